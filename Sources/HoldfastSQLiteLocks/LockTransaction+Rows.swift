@@ -121,26 +121,17 @@ extension LockTransaction {
         try self.database.run(Self.insertGrant, binding: [resource] + grant.values)
     }
 
-    /// Grants a free resource in one statement.
+    /// Returns the token for a request that can be granted without a look at the queue or at expired entries.
     ///
-    /// - Returns: The token, or `nil` if the file has any entry for the resource or the request.
-    func grantIdle(_ request: LockRequest) throws -> Int64? {
-        let grant = GrantRow(request: request, token: 0, now: self.now, client: self.client(of: request))
-        return try self.database.integer(
-            Self.insertIdleGrant,
-            binding: [request.resource.name] + grant.values.dropFirst()
-        )
-    }
-
-    /// Grants a shared lock or a permit beside compatible holders in one statement.
-    ///
-    /// - Returns: The token, or `nil` if the file has any other entry for the resource or the request.
-    func grantBeside(_ request: LockRequest) throws -> Int64? {
-        let grant = GrantRow(request: request, token: 0, now: self.now, client: self.client(of: request))
-        let values = [request.resource.name] + grant.values.dropFirst()
+    /// - Returns: The token; `nil` if the file has an entry for the request, or any for the resource besides compatible
+    ///   holders.
+    func uncontendedToken(for request: LockRequest) throws -> Int64? {
+        let key = Self.values(of: request.key)
+        if let token = try self.database.integer(Self.tokenIfIdle, binding: key) { return token }
         return switch request.mode {
-        case .shared: try self.database.integer(Self.insertReader, binding: values)
-        case .permit(of: let count): try self.database.integer(Self.insertPermit, binding: values + [count])
+        case .shared: try self.database.integer(Self.tokenOfReader, binding: key + [self.now.nanoseconds])
+        case .permit(of: let count):
+            try self.database.integer(Self.tokenOfPermit, binding: key + [self.now.nanoseconds, count])
         case .exclusive, .update: nil
         }
     }
@@ -198,6 +189,10 @@ extension LockTransaction {
 
     // MARK: - Running statements
 
+    static func values(of key: GrantKey) -> [(any SQLiteValue)?] {
+        [key.resource.name, Int64(bitPattern: key.id.high), Int64(bitPattern: key.id.low)]
+    }
+
     static func words(of id: RequestID) -> [(any SQLiteValue)?] {
         [Int64(bitPattern: id.high), Int64(bitPattern: id.low)]
     }
@@ -252,49 +247,51 @@ extension LockTransaction {
     private static let insertGrant = LockTransaction.insertion(into: "grants", columns: GrantRow.columns)
     private static let insertWaiter = LockTransaction.insertion(into: "waiters", columns: WaiterRow.columns)
 
-    private static let insertIdleGrant = insertGrantWhere(
-        "NOT EXISTS (SELECT 1 FROM grants WHERE resource = ?1)"
+    private static let tokenIfIdle = token(
+        where:
+            "NOT EXISTS (SELECT 1 FROM grants WHERE resource = ?1)"
     )
-    private static let insertReader = insertGrantBeside(
-        "(SELECT mode FROM grants WHERE resource = ?1 ORDER BY token LIMIT 1) IN ('shared', 'update')"
+    private static let tokenOfReader = token(
+        beside:
+            "(SELECT mode FROM grants WHERE resource = ?1 ORDER BY token LIMIT 1) IN ('shared', 'update')"
     )
-    private static let insertPermit = insertGrantBeside(
-        """
-        (SELECT mode FROM grants WHERE resource = ?1 ORDER BY token LIMIT 1) GLOB 'permit:*'
-            AND (SELECT permits FROM crowds WHERE resource = ?1) < ?\(GrantRow.columnCount + 1)
-        """
+    private static let tokenOfPermit = token(
+        beside:
+            """
+            (SELECT mode FROM grants WHERE resource = ?1 ORDER BY token LIMIT 1) GLOB 'permit:*'
+                AND (SELECT permits FROM crowds WHERE resource = ?1) < ?5
+            """
     )
 
-    /// Returns a statement that grants a lock beside others: ?1 is the resource, ?2 and ?3 are the ID, ?5 is the time.
+    /// Returns a query for the token of a further holder: ?1 is the resource, ?2 and ?3 are the ID, ?4 is the time.
     ///
-    /// The statement inserts nothing if a lease has expired, because a lock delay can follow it.
-    private static func insertGrantBeside(_ condition: String) -> String {
-        insertGrantWhere(
-            """
-            \(condition)
-                AND NOT EXISTS (SELECT 1 FROM grants INDEXED BY crowd_ends
-                    WHERE resource = ?1 AND mode <> 'exclusive' AND expires <= ?5)
-                AND NOT EXISTS (SELECT 1 FROM grants INDEXED BY updating
-                    WHERE resource = ?1 AND mode = 'update' AND upgrade IS NOT NULL)
-                AND NOT EXISTS (SELECT 1 FROM grants INDEXED BY crowd_ids
-                    WHERE low = ?3 AND high = ?2 AND mode <> 'exclusive')
-            """
+    /// The query finds nothing if a lease has expired, because a lock delay can follow it.
+    private static func token(beside condition: String) -> String {
+        token(
+            where:
+                """
+                \(condition)
+                    AND NOT EXISTS (SELECT 1 FROM grants INDEXED BY crowd_ends
+                        WHERE resource = ?1 AND mode <> 'exclusive' AND expires <= ?4)
+                    AND NOT EXISTS (SELECT 1 FROM grants INDEXED BY updating
+                        WHERE resource = ?1 AND mode = 'update' AND upgrade IS NOT NULL)
+                    AND NOT EXISTS (SELECT 1 FROM grants INDEXED BY crowd_ids
+                        WHERE low = ?3 AND high = ?2 AND mode <> 'exclusive')
+                """
         )
     }
 
-    /// Returns a statement that grants a lock under a condition: ?1 is the resource, ?2 and ?3 are the ID.
+    /// Returns a query for the next token under a condition: ?1 is the resource, ?2 and ?3 are the ID.
     ///
-    /// A trigger raises the counter in `meta`.
-    private static func insertGrantWhere(_ condition: String) -> String {
-        let marks = (2...GrantRow.columnCount).map { "?\($0)" }.joined(separator: ", ")
-        return """
-            INSERT INTO grants (resource, \(GrantRow.columns)) SELECT ?1, token + 1, \(marks) FROM meta
-            WHERE NOT EXISTS (SELECT 1 FROM ended WHERE high = ?2 AND low = ?3)
-                AND \(condition)
-                AND NOT EXISTS (SELECT 1 FROM waiters WHERE resource = ?1)
-                AND NOT EXISTS (SELECT 1 FROM rests WHERE resource = ?1)
-            RETURNING token
-            """
+    /// An `INSERT … SELECT … RETURNING` could also store the grant, but SQLite builds two temporary tables for that.
+    private static func token(where condition: String) -> String {
+        """
+        SELECT token + 1 FROM meta
+        WHERE NOT EXISTS (SELECT 1 FROM ended WHERE high = ?2 AND low = ?3)
+            AND \(condition)
+            AND NOT EXISTS (SELECT 1 FROM waiters WHERE resource = ?1)
+            AND NOT EXISTS (SELECT 1 FROM rests WHERE resource = ?1)
+        """
     }
 
     private static func insertion(into table: String, columns: String) -> String {

@@ -29,8 +29,8 @@ final class LockTransaction {
 
     func acquire(_ request: LockRequest) throws -> AcquireReply {
         let resource = request.resource.name
-        if let token = try self.grantIdle(request) ?? self.grantBeside(request) {
-            return .granted(FencingToken(rawValue: UInt64(bitPattern: token)))
+        if let token = try self.uncontendedToken(for: request) {
+            return .granted(try self.grant(request, token: token).fencingToken)
         }
         if try self.hasEnded(request.id) { return .finished }
         let entry = try self.settled(resource)
@@ -97,7 +97,7 @@ final class LockTransaction {
         for table in ["grants", "waiters"] {
             try self.database.run(
                 "UPDATE \(table) SET namespace = '' WHERE resource = ? AND high = ? AND low = ?",
-                binding: [key.resource.name] + Self.words(of: key.id)
+                binding: Self.values(of: key)
             )
         }
     }
@@ -133,8 +133,8 @@ final class LockTransaction {
 
     // MARK: - Steps
 
-    private func grant(_ request: LockRequest) throws -> GrantRow {
-        let token = try self.nextToken()
+    private func grant(_ request: LockRequest, token: Int64? = nil) throws -> GrantRow {
+        let token = try token ?? self.nextToken()
         let grant = GrantRow(request: request, token: token, now: self.now, client: self.client(of: request))
         try self.insert(grant, for: request.resource.name)
         return grant
@@ -181,19 +181,22 @@ final class LockTransaction {
     /// - Returns: Whether the statement applied.
     private func releaseUncontended(_ key: GrantKey) throws -> Bool {
         let count = try self.database.run(
-            """
-            DELETE FROM grants
-            WHERE resource = ?1 AND token = \(ContentionIndexes.token(resource: "?1", high: "?2", low: "?3")) AND expires > ?4
-                AND NOT EXISTS (SELECT 1 FROM waiters WHERE resource = ?1)
-                AND NOT EXISTS (SELECT 1 FROM grants INDEXED BY updating
-                    WHERE resource = ?1 AND mode = 'update' AND upgrade IS NOT NULL)
-            """,
-            binding: [key.resource.name] + Self.words(of: key.id) + [self.now.nanoseconds]
+            Self.deleteUncontended,
+            binding: Self.values(of: key) + [self.now.nanoseconds]
         )
         guard count > 0 else { return false }
         try self.remember(key.id)
         return true
     }
+
+    private static let deleteUncontended =
+        """
+        DELETE FROM grants
+        WHERE resource = ?1 AND token = \(ContentionIndexes.token(resource: "?1", high: "?2", low: "?3")) AND expires > ?4
+            AND NOT EXISTS (SELECT 1 FROM waiters WHERE resource = ?1)
+            AND NOT EXISTS (SELECT 1 FROM grants INDEXED BY updating
+                WHERE resource = ?1 AND mode = 'update' AND upgrade IS NOT NULL)
+        """
 
     /// Restarts the lease of a grant, and ties the grant to this process unless it is detached.
     private func extend(_ grant: GrantRow, of resource: String, by lease: Duration) throws {
@@ -216,7 +219,8 @@ final class LockTransaction {
         guard count < Limits.maximumWaiters else {
             throw LockError(.limitReached, "\(count) requests wait for \(request.resource) already")
         }
-        let place = try self.integer("UPDATE meta SET place = place + 1 RETURNING place")
+        try self.database.run("UPDATE meta SET place = place + 1")
+        let place = try self.integer("SELECT place FROM meta")
         let waiter = WaiterRow(request: request, place: place, now: self.now, client: self.client(of: request))
         try self.insert(waiter, for: resource)
         return waiter

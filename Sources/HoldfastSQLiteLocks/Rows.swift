@@ -72,7 +72,6 @@ struct GrantRow: Sendable {
     /// The columns that are written for a new grant, except for the resource.
     static let columns =
         "token, high, low, mode, since, expires, accepted, revoked, rest, priority, " + LockClient.columns
-    static let columnCount = Self.columns.split(separator: ",").count
     /// The columns that are read.
     static let allColumns = Self.columns + ", upgrade, holding"
 

@@ -128,9 +128,10 @@ package final class SQLiteDatabase: @unchecked Sendable {
         let statement = try self.prepared(sql)
         // The result can be ignored: it repeats the error of the last step, which was thrown already.
         defer { sqlite3_reset(statement) }
-        for (index, value) in zip(Int32(1)..., values) {
+        for place in values.indices {
+            let index = Int32(place + 1)
             let code =
-                value?.bind(to: Parameter(statement: statement, index: index))
+                values[place]?.bind(to: Parameter(statement: statement, index: index))
                 ?? sqlite3_bind_null(statement, index)
             guard code == SQLITE_OK else { throw self.failure(of: sql) }
         }
