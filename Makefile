@@ -17,11 +17,14 @@ ONLY ?=
 export HOLDFAST_ONLY := $(ONLY)
 # SwiftPM finds tests by an index, which needs nothing of Swift's own modules; to index those takes a quarter of the time.
 INDEX := -Xswiftc -index-ignore-system-modules -Xswiftc -index-ignore-clang-modules
+# The compiler's checks of its own intermediate code do not change the program; `Packaging/build` leaves them out too.
+UNCHECKED := $(foreach option,-sil-verify-none -disable-sil-ownership-verifier -disable-ast-verifier -disable-llvm-verify \
+	-disable-round-trip-debug-types,-Xswiftc -Xfrontend -Xswiftc $(option))
 # What tests are compiled with. RedisTLS brings BoringSSL, a quarter of the whole build: `make faults ONLY=tls`.
-TRAITS := $(INDEX) --traits Logging,Metrics,Tracing,ServiceLifecycle
+TRAITS := $(INDEX) $(UNCHECKED) --traits Logging,Metrics,Tracing,ServiceLifecycle
 
 # What `make traits` tests, each with packages that nothing else needs.
-EXTRAS := --scratch-path .build-traits $(INDEX) \
+EXTRAS := --scratch-path .build-traits $(INDEX) $(UNCHECKED) \
 	--traits Logging,Metrics,Tracing,ServiceLifecycle,Macros,Hummingbird,HTTPClient,LZ4,Snappy,Zstd,Encryption,Protobuf,YAML
 
 # What `program`, `install` and `package` add: traits such as Encryption, Zstd, LZ4, Snappy, which `holdfast cache` reads values with.
