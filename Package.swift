@@ -55,6 +55,10 @@ let memcached: [Target.Dependency] = [
 let nats: [Target.Dependency] = [
     "HoldfastNATS", "HoldfastCache", .product(name: "NIOCore", package: "swift-nio"),
 ]
+let hazelcast: [Target.Dependency] = [
+    "HoldfastHazelcast", "HoldfastKeyValue", "HoldfastCache", .product(name: "NIOCore", package: "swift-nio"),
+]
+let tiers: [Target.Dependency] = hazelcast + ["HoldfastFileCache", "HoldfastMemcached", "HoldfastNATS"]
 let python: [Target.Dependency] = [
     "HoldfastPython", "HoldfastCache", "HoldfastCodec", "HoldfastCompression", "HoldfastRedisCache",
 ]
@@ -79,11 +83,12 @@ func tests(_ subject: String, _ kind: String, _ dependencies: [Target.Dependency
 }
 
 /// What tests of one subject share.
-func support(_ name: String, at folder: String, _ dependencies: [Target.Dependency]) -> Target {
+func support(_ name: String, at folder: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
     .target(
         name: name,
         dependencies: ["HoldfastCore", "Holdfast", "HoldfastTesting"] + dependencies,
         path: "Tests/Support/\(folder)",
+        exclude: exclude,
         swiftSettings: strict
     )
 }
@@ -100,6 +105,7 @@ let testTargets: [Target] = [
     tests("Codec", "Unit", ["HoldfastCodec", "HoldfastCache"]),
     tests("Memcached", "Unit", memcached),
     tests("NATS", "Unit", nats),
+    tests("Tiers", "Unit", hazelcast + ["HoldfastNATS"]),
     tests("Python", "Unit", python),
     tests("Prometheus", "Unit", ["HoldfastPrometheus", "HoldfastCache"] + observability),
     tests("Redis", "Unit", redis),
@@ -116,6 +122,7 @@ let testTargets: [Target] = [
     tests("Alerts", "Integration", ["HoldfastAlerts"]),
     tests("Memcached", "Integration", memcached, exclude: ["Partners"]),
     tests("NATS", "Integration", nats),
+    tests("Tiers", "Integration", tiers + commands + ["TierTestSupport"]),
     tests("FileCache", "Integration", ["HoldfastFileCache", "HoldfastCache", "HoldfastSQLiteLocks"]),
     tests("Codec", "Integration", ["HoldfastCodec", "HoldfastCache"], exclude: ["Pickle/Partners"]),
     // Servers that are killed, stopped, cut off or restarted; several servers; times.
@@ -124,6 +131,7 @@ let testTargets: [Target] = [
     tests("RedisCache", "Fault", redis + cache + ["RedisTestSupport"]),
     tests("ZooKeeper", "Fault", ["HoldfastZooKeeper", "ZooKeeperTestSupport"] + observability, exclude: ["Partners"]),
     tests("SQLite", "Fault", commands + ["HoldfastSQLite"]),
+    tests("Tiers", "Fault", tiers + commands + ["TierTestSupport"], exclude: ["Partners"]),
     tests("Cache", "Fault", ["HoldfastCache"]),
     tests("Commands", "Fault", commands + cache + ["HoldfastRedis", "RedisTestSupport"]),
     // What traits add, with the packages that only they need: `make traits`.
@@ -225,6 +233,7 @@ let package = Package(
         .library(name: "HoldfastRedisCache", targets: ["HoldfastRedisCache", "HoldfastRedis"]),
         .library(name: "HoldfastMemcached", targets: ["HoldfastMemcached"]),
         .library(name: "HoldfastNATS", targets: ["HoldfastNATS"]),
+        .library(name: "HoldfastHazelcast", targets: ["HoldfastHazelcast"]),
         .library(name: "HoldfastFileCache", targets: ["HoldfastFileCache"]),
         .library(name: "HoldfastPython", targets: ["HoldfastPython"]),
         .library(name: "HoldfastZooKeeper", targets: ["HoldfastZooKeeper"]),
@@ -411,12 +420,31 @@ let package = Package(
             dependencies: ["HoldfastCore", "HoldfastCache", "HoldfastSQLiteLocks"],
             swiftSettings: strict
         ),
-        // A bus of caches on NATS.
+        // What the tiers on NATS and Hazelcast share: the rules of a tier by compare and swap, and a connection.
+        .target(
+            name: "HoldfastKeyValue",
+            dependencies: [
+                "HoldfastCore",
+                "HoldfastCache",
+                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
+            ],
+            swiftSettings: strict
+        ),
+        .target(
+            name: "HoldfastHazelcast",
+            dependencies: [
+                "HoldfastCore", "HoldfastCache", "HoldfastKeyValue", .product(name: "NIOCore", package: "swift-nio"),
+            ],
+            swiftSettings: strict
+        ),
+        // The shared tier and the bus of caches on NATS.
         .target(
             name: "HoldfastNATS",
             dependencies: [
                 "HoldfastCore",
                 "HoldfastCache",
+                "HoldfastKeyValue",
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
@@ -649,8 +677,10 @@ let package = Package(
                 "HoldfastCompression",
                 "HoldfastEncryption",
                 "HoldfastFileCache",
+                "HoldfastHazelcast",
                 "HoldfastMemcached",
                 "HoldfastMemcachedClient",
+                "HoldfastNATS",
                 "HoldfastRedisCache",
                 "HoldfastConsole",
                 "HoldfastViews",
@@ -666,6 +696,7 @@ let package = Package(
 
         support("HoldfastTestSupport", at: "Common", []),
         support("RedisTestSupport", at: "Redis", ["HoldfastTestSupport"] + redis + cache),
+        support("TierTestSupport", at: "Tiers", ["HoldfastTestSupport"] + tiers, exclude: ["hazelcast_member.py"]),
         support("ZooKeeperTestSupport", at: "ZooKeeper", ["HoldfastTestSupport", "HoldfastZooKeeper"]),
         support(
             "CommandTestSupport",

@@ -295,7 +295,7 @@ extension Cache {
         do {
             for key in Set(keys) {
                 let read = KeyRead(cache: self, key: key, hash: Self.hash(key), options: options, loader: load)
-                self.observe(key, hash: read.hash)
+                if !AccessContext.isAhead { self.observe(key, hash: read.hash) }
                 // One task loads all keys; the first key reserves its place among the loads of the service.
                 let (step, request) = try await read.lookUp(isFirst: true, as: id, hasRoom: !requests.isEmpty)
                 if let request { requests.append(request) }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCore
+package import HoldfastCore
 
 /// The limits of caches.
 public enum CacheLimits {
@@ -55,9 +55,9 @@ public enum CacheLimits {
     /// The highest first version of changes of a source.
     ///
     /// Leaves room to count up; fencing tokens are lower.
-    static let highestVersion: UInt64 = 1 << 62
+    package static let highestVersion: UInt64 = 1 << 62
     /// The pauses between attempts to change one entry of a tier.
-    static let pausesBetweenAttempts = RetrySchedule(base: .milliseconds(1), cap: .milliseconds(20))
+    package static let pausesBetweenAttempts = RetrySchedule(base: .milliseconds(1), cap: .milliseconds(20))
     /// How long a load waits for a response of the lock service, unless the tier has a timeout of its own.
     static let longestWait: Duration = .seconds(1)
     /// The longest ``CacheOptions/hardTimeout``.

@@ -43,6 +43,8 @@ public final class CacheService: Sendable {
 
     let configuration: CacheServiceConfiguration
     let locks: GuardedLocks?
+    /// The service behind ``locks`` if they are kept in the tier; this service runs it.
+    let tierLocks: LockService?
     /// The name of this process in the entries that it writes to the tier.
     let name: String
     let tier: GuardedTier?
@@ -69,7 +71,7 @@ public final class CacheService: Sendable {
     ///   - bus: Tells other processes about changes. Without one, a process notices changes of others when an entry
     ///     expires. The service runs it.
     ///   - locks: Lets one process load a key for all; run it beside this service. Without one, each process loads the
-    ///     key.
+    ///     key, unless the tier ``CacheTier/keepsLoadLocks``.
     ///   - observer: Receives events and reports.
     ///   - clock: The clock of lifetimes and timeouts; replace it in tests.
     ///   - generator: The source of randomness.
@@ -94,7 +96,8 @@ public final class CacheService: Sendable {
         self.jobs = (stream, input)
         let host = GuardedService.Host(clock: time, timers: self.timers) { input.yield(Self.inContext($0)) }
         let limit = tier?.timeout ?? CacheLimits.longestWait
-        self.locks = locks.map { GuardedLocks($0, host: host, limit: limit) }
+        self.tierLocks = locks == nil ? try TierLockStore.service(on: tier, clock: clock) : nil
+        self.locks = (locks ?? self.tierLocks).map { GuardedLocks($0, host: host, limit: limit) }
         var generator = generator
         let origin = generator.next()
         self.name = (locks?.identity ?? .current(instance: origin)).name
@@ -353,6 +356,7 @@ extension CacheService {
                 group.addTask { await self.awaitStop() }
                 group.addTask { try await self.awaitFailure() }
                 if let tier = self.tier { group.addTask { try await self.hold { try await tier.run() } } }
+                if let locks = self.tierLocks { group.addTask { try await self.hold { try await locks.run() } } }
                 if let bus = self.bus { group.addTask { try await self.hold { try await self.listen(bus) } } }
                 defer {
                     self.stop()

@@ -61,7 +61,7 @@ public final class FileCacheTier: CacheTier {
     public let configuration: FileCacheConfiguration
 
     /// Reads do not wait for writes.
-    private let reader: CacheDatabase
+    let reader: CacheDatabase
     private let writer: CacheDatabase
     private let files: ValueFiles
     private let uses = Mutex(Uses())

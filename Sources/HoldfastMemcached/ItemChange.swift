@@ -13,7 +13,7 @@ import NIOCore
 struct ItemChange: Sendable {
     /// What is changed.
     enum Purpose: Sendable {
-        /// An entry is written, under an epoch of the ledger.
+        /// An entry is written, under an epoch of the mark table.
         case write(TierWrite, epoch: UInt64)
         /// An entry is removed, and the tombstone stays for a number of seconds.
         case remove(life: UInt32)

@@ -5,7 +5,7 @@ import HoldfastMemcachedClient
 
 /// The keys of one namespace on the servers.
 ///
-/// An entry is stored at `<prefix><namespace>:<key>`, and the ledger of the namespace at `<prefix><namespace>%m`. Bytes
+/// An entry is stored at `<prefix><namespace>:<key>`, and the mark table of the namespace at `<prefix><namespace>%m`. Bytes
 /// that a key of Memcached cannot have, `%`, and `:` in a namespace are written as `%` and two hexadecimal digits.
 ///
 /// A name that is too long ends in `%h` and the SHA-256 of the whole name. The item then contains the key as well, and
@@ -24,14 +24,14 @@ struct ItemNames: Sendable {
 
     /// The start of the keys of all entries.
     let start: String
-    /// The key of the ledger.
-    let ledger: String
+    /// The key of the mark table.
+    let table: String
 
     init(prefix: String, namespace: String) {
         var name = Self.escaped(namespace, besides: UInt8(ascii: ":"))
         if name.utf8.count > Self.longestNamespace { name = "%h" + Self.digest(namespace) }
         self.start = "\(prefix)\(name):"
-        self.ledger = "\(prefix)\(name)%m"
+        self.table = "\(prefix)\(name)%m"
     }
 
     /// Returns the name of an entry.
@@ -50,6 +50,15 @@ struct ItemNames: Sendable {
         if rest.hasPrefix("%h") { return (nil, text) }
         // URLText refuses NUL, which a key may contain.
         return Self.unescaped(rest).map { ($0, text) }
+    }
+
+    /// Returns the namespace of an item, or its digest, and whether the item is the mark table; `nil` for other items.
+    static func place(of text: String, prefix: String) -> (namespace: String, isTable: Bool)? {
+        let rest = text.utf8.dropFirst(prefix.utf8.count)
+        let colon = rest.firstIndex(of: UInt8(ascii: ":"))
+        guard colon != nil || text.hasSuffix("%m") else { return nil }
+        let name = String(decoding: colon.map { rest[..<$0] } ?? rest.dropLast(2), as: UTF8.self)
+        return (self.unescaped(name) ?? name, colon == nil)
     }
 
     private static func digest(_ text: String) -> String {

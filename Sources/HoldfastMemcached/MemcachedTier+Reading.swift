@@ -6,12 +6,10 @@ import HoldfastMemcachedClient
 import NIOCore
 import Synchronization
 
-/// Reading and listing entries.
+/// Reading entries.
 extension MemcachedTier {
     /// How long a placeholder waits for the value that is loaded: as long as a tombstone would.
     private static let placeholderLife = StoredItem.seconds(CacheLimits.tombstoneLife)
-    /// The number of keys in one page.
-    private static let keysPerPage = 10_000
 
     /// Reads entries and marks; see ``CacheTier/read(_:in:)``.
     ///
@@ -27,7 +25,7 @@ extension MemcachedTier {
         try CacheLimits.check(keys, in: namespace)
         let names = self.names(namespace)
         let items = keys.map { names.entry($0) }
-        let home = self.client.ring.index(of: names.ledger)
+        let home = self.client.ring.index(of: names.table)
         var parts: [Int: Part] = [:]
         for (index, name) in items.enumerated() {
             let server = self.client.ring.index(of: name.text)
@@ -36,35 +34,35 @@ extension MemcachedTier {
         let isOnOneServer = parts.keys.allSatisfy { $0 == home }
         var known = self.known(namespace)
         for _ in 0..<2 where known != nil || isOnOneServer {
-            // The ledger is read before the entries on its server, so that no entry is older than the marks.
+            // The mark table is read before the entries on its server, so that no entry is older than the marks.
             var asked = parts
-            asked[home, default: Part(server: home)].ledger = self.ledgerCommand(names, known: known)
+            asked[home, default: Part(server: home)].table = self.tableCommand(names, known: known)
             let results = try await self.ask(Array(asked.values), home: home)
             if let result = results.first(where: { $0.part.server == home }), let answer = result.answer,
                 let reply = answer.replies.first,
-                let ledger = self.ledger(reply, from: answer.process, known: known, in: namespace),
+                let table = self.table(reply, from: answer.process, known: known, in: namespace),
                 // Entries of other servers may be older than marks that have just changed.
-                isOnOneServer || ledger.cas == known?.cas
+                isOnOneServer || table.cas == known?.cas
             {
-                return self.reading(results, of: items, ledger: ledger.ledger)
+                return self.reading(results, of: items, table: table.table)
             }
             known = nil
         }
-        let ledger = try await self.freshLedger(namespace, names: names).ledger
-        return self.reading(try await self.ask(Array(parts.values), home: home), of: items, ledger: ledger)
+        let table = try await self.freshTable(namespace, names: names).table
+        return self.reading(try await self.ask(Array(parts.values), home: home), of: items, table: table)
     }
 
     /// The reads on one server.
     private struct Part: Sendable {
         let server: Int
-        /// Reads the ledger first.
-        var ledger: MetaGet?
+        /// Reads the mark table first.
+        var table: MetaGet?
         private var entries: [MemcachedCommand] = []
         private(set) var indices: [Int] = []
 
         init(server: Int) { self.server = server }
 
-        var commands: [MemcachedCommand] { (self.ledger.map { [.get($0)] } ?? []) + self.entries }
+        var commands: [MemcachedCommand] { (self.table.map { [.get($0)] } ?? []) + self.entries }
 
         mutating func add(_ name: ItemNames.Name, at index: Int) {
             self.entries.append(.get(MetaGet(name.text, placeholderLife: MemcachedTier.placeholderLife)))
@@ -82,7 +80,7 @@ extension MemcachedTier {
     ///
     /// - Parameters:
     ///   - parts: The reads on each server.
-    ///   - home: The server of the ledger, which must answer.
+    ///   - home: The server of the mark table, which must answer.
     /// - Returns: The answers.
     /// - Throws: `CacheError`.
     private func ask(_ parts: [Part], home: Int) async throws(CacheError) -> [PartResult] {
@@ -108,17 +106,17 @@ extension MemcachedTier {
         }
     }
 
-    /// Returns the entries that belong to a ledger.
-    private func reading(_ results: [PartResult], of items: [ItemNames.Name], ledger: Ledger) -> TierReading {
+    /// Returns the entries that belong to a mark table.
+    private func reading(_ results: [PartResult], of items: [ItemNames.Name], table: MarkTable) -> TierReading {
         var entries = [TierEntry](repeating: .absent, count: items.count)
         for result in results {
             guard let answer = result.answer else { continue }
-            let replies = answer.replies.dropFirst(result.part.ledger == nil ? 0 : 1)
+            let replies = answer.replies.dropFirst(result.part.table == nil ? 0 : 1)
             for (index, reply) in zip(result.part.indices, replies) {
-                entries[index] = self.entry(reply, name: items[index], epoch: ledger.epoch, process: answer.process)
+                entries[index] = self.entry(reply, name: items[index], epoch: table.epoch, process: answer.process)
             }
         }
-        return TierReading(entries: entries, marks: ledger.marks)
+        return TierReading(entries: entries, marks: table.marks)
     }
 
     /// Returns an entry as the result of a read, and remembers a read without one for the write that may follow.
@@ -144,100 +142,5 @@ extension MemcachedTier {
         let look = Looks.Look(process: process, cas: item.cas, version: version, tombstoneEnd: end)
         self.looks.withLock { $0.note(look, at: name.text) }
         return TierEntry(payload: nil, version: version, age: item.age)
-    }
-
-    // MARK: - Listing
-
-    /// Lists keys, for operators; see ``CacheTier/keys(in:prefix:after:)``.
-    ///
-    /// Each page makes all servers list all their items, including those of other programs.
-    ///
-    /// - Parameters:
-    ///   - namespace: The namespace.
-    ///   - prefix: The prefix of the keys.
-    ///   - cursor: `nil` for the first page, then the cursor of the page before.
-    /// - Returns: A page.
-    /// - Throws: `CacheError`.
-    public func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage {
-        try CacheLimits.check([prefix], in: namespace)
-        let names = self.names(namespace)
-        var keys: [String] = []
-        var next: String?
-        let found = Mutex(try KeyPage(after: cursor, limit: Self.keysPerPage))
-        for pool in self.client.pools {
-            try await CacheFailure.converted { () async throws(MemcachedError) in
-                try await pool.listKeys { text in
-                    guard let text = ItemNames.unescaped(text), let item = names.key(of: text),
-                        item.key?.utf8.starts(with: prefix.utf8) ?? true
-                    else { return }
-                    found.withLock { $0.add(text) }
-                }
-            }
-        }
-        let page = found.withLock { $0 }
-        next = page.next
-        for batch in page.names.batches { keys += try await self.keys(of: batch, names: names) }
-        return TierKeyPage(keys: keys.filter { $0.utf8.starts(with: prefix.utf8) }, next: next)
-    }
-
-    /// Returns the keys of items that are entries.
-    private func keys(of items: [String], names: ItemNames) async throws(CacheError) -> [String] {
-        var keys: [String] = []
-        for (server, items) in Dictionary(grouping: items, by: { self.client.ring.index(of: $0) }) {
-            let commands = items.map { name in
-                MemcachedCommand.get(MetaGet(name, returnsValue: names.key(of: name)?.key == nil))
-            }
-            let answer = try await CacheFailure.converted { () async throws(MemcachedError) in
-                try await self.client.pools[server].send(commands)
-            }
-            for (name, reply) in zip(items, answer.replies) {
-                let item = StoredItem(reply)
-                guard item.kind == .entry, let key = names.key(of: name)?.key ?? item.longKey else { continue }
-                keys.append(key)
-            }
-        }
-        return keys
-    }
-}
-
-/// Collects a part of all keys that is small enough for one page.
-///
-/// When there are too many keys, only those whose hash is in every second class are kept, then in every fourth, and so on.
-/// The next pages have the other classes. The cursor is the class and the number of classes, such as `3:8`.
-private struct KeyPage: Sendable {
-    private static let mostClasses: UInt64 = 1 << 20
-
-    private let limit: Int
-    private var number: UInt64 = 0
-    private var classes: UInt64 = 1
-    private(set) var names: [String] = []
-
-    init(after cursor: String?, limit: Int) throws(CacheError) {
-        self.limit = limit
-        guard let cursor else { return }
-        let parts = cursor.split(separator: ":", omittingEmptySubsequences: false).map { UInt64($0) }
-        guard parts.count == 2, let number = parts[0], let classes = parts[1], number > 0, number < classes,
-            classes <= Self.mostClasses
-        else {
-            throw CacheError(.invalidArgument, "the cursor is not a place in the list of keys of the memcached tier")
-        }
-        (self.number, self.classes) = (number, classes)
-    }
-
-    /// The cursor of the next page; `nil` on the last one.
-    var next: String? { self.number + 1 < self.classes ? "\(self.number + 1):\(self.classes)" : nil }
-
-    mutating func add(_ name: String) {
-        guard self.has(name) else { return }
-        self.names.append(name)
-        // Later pages keep the classes of the first one.
-        while self.names.count > self.limit, self.number == 0, self.classes < Self.mostClasses {
-            self.classes *= 2
-            self.names = self.names.filter { self.has($0) }
-        }
-    }
-
-    private func has(_ name: String) -> Bool {
-        PlacementHash.mixed(FNV1a.hash(name.utf8)) % self.classes == self.number
     }
 }

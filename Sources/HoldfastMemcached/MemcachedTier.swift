@@ -9,7 +9,7 @@ import Synchronization
 ///
 /// ```swift
 /// let tier = try MemcachedTier(url: "memcached://cache-1.internal,cache-2.internal?prefix=shop:")
-/// let service = CacheService(tier: tier, locks: locks)
+/// let service = try CacheService(tier: tier)
 /// ```
 ///
 /// **Evictions and restarts** cost loads, and never make a removed or invalidated value valid again:
@@ -38,13 +38,13 @@ public final class MemcachedTier: CacheTier {
 
     /// How often a change of an item is tried.
     private static let maximumAttempts = 100
-    /// The number of namespaces whose ledgers are remembered.
+    /// The number of namespaces whose mark tables are remembered.
     static let maximumNamespaces = 1024
 
     struct State: Sendable {
-        /// The ledgers as of their last read.
-        var ledgers: [[UInt8]: KnownLedger] = [:]
-        /// Whether ledgers were forgotten because there were too many.
+        /// The mark tables as of their last read.
+        var tables: [[UInt8]: KnownTable] = [:]
+        /// Whether mark tables were forgotten because there were too many.
         var hasForgotten = false
         /// The first process of each server that answered, by the place of the server.
         var first: [Int: MemcachedProcess] = [:]
@@ -56,6 +56,10 @@ public final class MemcachedTier: CacheTier {
     public var name: String { "memcached" }
     /// The timeout of the connections.
     public var timeout: Duration? { self.client.configuration.timeout }
+    /// `true`: one process loads a key for all, also without a lock service.
+    public var keepsLoadLocks: Bool { true }
+    /// Two seconds, because the times of the write and of the read are whole seconds.
+    public var timeUncertainty: Duration { .seconds(2) }
     /// The prefix of all keys.
     public let prefix: String
     /// The layout of the servers, and the prefix.
@@ -127,7 +131,7 @@ public final class MemcachedTier: CacheTier {
         try CacheLimits.check(writes.map(\.key), in: namespace)
         guard !writes.isEmpty else { return [] }
         let names = self.names(namespace)
-        let epoch = try await self.recentLedger(namespace, names: names).epoch
+        let epoch = try await self.recentTable(namespace, names: names).epoch
         let now = self.clock.now
         let changes = writes.map { write in
             let name = names.entry(write.key)

@@ -49,7 +49,7 @@ struct StoredItem: Sendable {
     let cas: UInt64
     private(set) var token: UInt64 = 0
     private(set) var ground = StoredItem.noGround
-    /// The epoch of the ledger under which the entry was written.
+    /// The epoch of the mark table under which the entry was written.
     private(set) var epoch: UInt64 = 0
     private(set) var age = Duration.zero
     /// For how many seconds the item must still refuse values that were loaded before the last removal.

@@ -2,6 +2,7 @@
 
 public import HoldfastCache
 public import HoldfastCore
+import HoldfastKeyValue
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -152,8 +153,8 @@ public final class NATSCacheBus: CacheBus {
 
     // MARK: - On the event loop
 
-    private func handler(of attempt: Int) -> NATSHandler {
-        NATSHandler { bytes, channel in
+    private func handler(of attempt: Int) -> ByteHandler {
+        ByteHandler { bytes, channel in
             // A host name can have several addresses, and only the first channel that connects gets bytes.
             self.state.withLock { state in if state.attempt == attempt { state.channel = channel } }
             self.handle(.received(bytes), attempt: attempt)
@@ -170,7 +171,7 @@ public final class NATSCacheBus: CacheBus {
             case .secure: self.secure(channel)
             case .write(let bytes): channel?.writeAndFlush(bytes, promise: nil)
             case .listen: self.subscribers.welcome(everybody: true)
-            case .deliver(let message): self.subscribers.tell(.message(message))
+            case .deliver(let message): self.subscribers.tell(.message(message.payload))
             case .resume(let promise, let result): promise.resume(returning: result)
             case .close(let error):
                 self.state.withLock { $0.reason = error }
@@ -182,35 +183,12 @@ public final class NATSCacheBus: CacheBus {
     /// Puts the handlers for TLS between the socket and the protocol, after the first line of the server.
     private func secure(_ channel: (any Channel)?) {
         guard let channel else { return }
-        let (host, attempt) = self.state.withLock { ($0.host, $0.attempt) }
+        let host = self.state.withLock { $0.host }
         do {
-            try channel.pipeline.syncOperations.handler(type: NATSHandler.self).isForwarding = true
-            try self.configuration.secure?(channel, host)
-            try channel.pipeline.syncOperations.addHandler(self.handler(of: attempt))
+            try ByteHandler.secure(channel) { try self.configuration.secure?(channel, host) }
         } catch {
             self.state.withLock { $0.reason = CacheError(.tierRefused, "TLS cannot be used for NATS: \(error)") }
             channel.close(promise: nil)
         }
     }
-}
-
-/// Passes the bytes of a channel to the session.
-private final class NATSHandler: ChannelInboundHandler {
-    typealias InboundIn = ByteBuffer
-
-    /// Whether handlers for TLS follow, which get the bytes first.
-    var isForwarding = false
-    private let onBytes: (ByteBuffer, any Channel) -> Void
-
-    init(_ onBytes: @escaping (ByteBuffer, any Channel) -> Void) { self.onBytes = onBytes }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        if self.isForwarding {
-            context.fireChannelRead(data)
-        } else {
-            self.onBytes(self.unwrapInboundIn(data), context.channel)
-        }
-    }
-
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 }

@@ -46,6 +46,14 @@ public struct NATSConfiguration: Sendable {
     ///
     /// Each group of processes that share entries needs one of its own.
     public var subject: String
+    /// The key-value bucket of a ``NATSCacheTier``.
+    public var bucket = "holdfast"
+    /// The size of the bucket in bytes, if the tier has to create it.
+    public var bucketSize = 256 << 20
+    /// The number of servers that keep the bucket, if the tier has to create it: 1 to 5.
+    public var replicas = 1
+    /// Whether the tier creates a bucket that is missing.
+    public var createsBucket = true
     /// The timeout for a connection and for a message.
     public var timeout: Duration
     /// Adds handlers for TLS to the pipeline of a new connection; `nil` for unencrypted connections.
@@ -71,7 +79,8 @@ public struct NATSConfiguration: Sendable {
     /// Creates a configuration from a URL.
     ///
     /// The form is `nats://[user:password@]host[:port][,host[:port]…][?setting=value&…]`, or `nats://token@host`. All parts
-    /// are percent-decoded. The settings are `subject` and `timeout`, in seconds or with a unit as in `500ms`.
+    /// are percent-decoded. The settings are `subject`, `bucket`, `size` in bytes or as in `512MB` and `2GB`, `replicas`,
+    /// and `timeout` in seconds or with a unit as in `500ms`.
     ///
     /// - Parameter url: The URL. Errors never quote it, because it may contain a password.
     /// - Throws: `CacheError` with code `invalidArgument` if the URL is invalid.
@@ -87,7 +96,7 @@ public struct NATSConfiguration: Sendable {
         }
         guard !parts.hosts.isEmpty else { throw Self.invalid("it has no host; \(form)") }
         guard parts.path.isEmpty || parts.path == "/" else {
-            throw Self.invalid("NATS has no databases; write ?subject= to keep applications apart")
+            throw Self.invalid("NATS has no databases; write ?subject= and ?bucket= to keep applications apart")
         }
         self.init(servers: parts.hosts.map { Server(host: $0.name, port: $0.port ?? Server.defaultPort) })
         if let user = parts.user {
@@ -96,12 +105,16 @@ public struct NATSConfiguration: Sendable {
         for setting in parts.settings {
             switch setting.name {
             case "subject": self.subject = setting.value
+            case "bucket": self.bucket = setting.value
+            case "size": self.bucketSize = Self.bytes(setting.value) ?? 0
+            case "replicas": self.replicas = Int(setting.value) ?? 0
             case "timeout":
                 guard let duration = URLText.duration(setting.value) else {
                     throw Self.invalid("timeout must be a number of seconds, or have a unit like 500ms or 2s")
                 }
                 self.timeout = duration
-            default: throw Self.invalid("it has an unknown setting; there are subject and timeout")
+            default:
+                throw Self.invalid("it has an unknown setting; there are subject, bucket, size, replicas and timeout")
             }
         }
         try self.check()
@@ -124,6 +137,22 @@ public struct NATSConfiguration: Sendable {
         else {
             throw Self.invalid("the subject must be words with dots between them, without spaces and wildcards")
         }
+        guard (1...64).contains(self.bucket.utf8.count),
+            self.bucket.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-" || $0 == "_") })
+        else { throw Self.invalid("the name of a bucket has 1 to 64 letters, digits, - and _") }
+        guard self.bucketSize >= 1 << 20 else { throw Self.invalid("size must be 1MB or more, such as 512MB or 2GB") }
+        guard (1...5).contains(self.replicas) else { throw Self.invalid("replicas must be from 1 to 5") }
+    }
+
+    /// Reads a size; its units are powers of two, as in the configuration of NATS.
+    private static func bytes(_ text: String) -> Int? {
+        let digits = text.prefix(while: \.isNumber)
+        let unit = text.dropFirst(digits.count).drop(while: \.isWhitespace).lowercased()
+        let shifts = [
+            "": 0, "b": 0, "k": 10, "kb": 10, "kib": 10, "m": 20, "mb": 20, "mib": 20, "g": 30, "gb": 30, "gib": 30,
+        ]
+        guard let number = Int(digits), let shift = shifts[unit], number <= Int.max >> shift else { return nil }
+        return number << shift
     }
 
     private static func invalid(_ reason: String) -> CacheError {

@@ -5,6 +5,14 @@ import FoundationEssentials
 import HoldfastCache
 import NIOCore
 
+/// A message from a NATS server.
+struct NATSMessage: Sendable {
+    let subject: Substring
+    /// Whether this is the server's own answer to a request that nobody listens for.
+    let isUnanswered: Bool
+    let payload: [UInt8]
+}
+
 /// The protocol of one connection to a NATS server, as a machine without I/O.
 ///
 /// The server sends a line with its properties. The client answers with its login and a subscription, and asks for a
@@ -29,7 +37,7 @@ struct NATSSession<Promise: Sendable>: Sendable {
         case write(ByteBuffer)
         /// The subscription works.
         case listen
-        case deliver([UInt8])
+        case deliver(NATSMessage)
         case resume(Promise, Result<Void, CacheError>)
         /// Close the connection.
         case close(CacheError)
@@ -40,16 +48,19 @@ struct NATSSession<Promise: Sendable>: Sendable {
         enum CodingKeys: String, CodingKey {
             case maximumPayload = "max_payload"
             case requiresTLS = "tls_required"
+            case hasHeaders = "headers"
         }
 
         let maximumPayload: Int?
         let requiresTLS: Bool?
+        let hasHeaders: Bool?
     }
 
     /// The line with which a client begins.
     private struct Login: Encodable {
         enum CodingKeys: String, CodingKey {
-            case verbose, pedantic, name, lang, version, user
+            case verbose, pedantic, name, lang, version, user, headers
+            case reportsUnanswered = "no_responders"
             case password = "pass"
             case token = "auth_token"
             case hasTLS = "tls_required"
@@ -62,6 +73,8 @@ struct NATSSession<Promise: Sendable>: Sendable {
         let lang = "swift"
         let version = "1"
         let protocolVersion = 1
+        var headers = false
+        var reportsUnanswered = false
         var hasTLS = false
         var user: String?
         var password: String?
@@ -81,6 +94,8 @@ struct NATSSession<Promise: Sendable>: Sendable {
 
     /// The longest line; the properties of a server with a large cluster have some kilobytes.
     private static var longestLine: Int { 256 * 1024 }
+    /// The longest message: the largest value of a cache in Base64, and some room.
+    private static var longestMessage: Int { 2 * CacheLimits.largestValue }
     /// The pause between questions on a silent connection.
     private static var heartbeat: TimeAmount { .seconds(5) }
 
@@ -89,7 +104,8 @@ struct NATSSession<Promise: Sendable>: Sendable {
     private var buffer = ByteBuffer()
     private var questions: Deque<Question> = []
     private var nextHeartbeat: NIODeadline
-    private var maximumPayload = CacheLimits.maximumMessage
+    /// The largest message that the server accepts, with its headers.
+    private(set) var maximumPayload = Int.max
 
     /// Creates the session of a new connection.
     init(_ configuration: NATSConfiguration, now: NIODeadline) {
@@ -163,7 +179,7 @@ struct NATSSession<Promise: Sendable>: Sendable {
     /// Handles all complete lines and messages.
     private mutating func read() -> [Effect] {
         var effects: [Effect] = []
-        while self.phase != .closed {
+        reading: while self.phase != .closed {
             let view = self.buffer.readableBytesView
             guard let end = view.firstIndex(of: UInt8(ascii: "\n")) else {
                 if view.count > Self.longestLine { effects.append(self.unreadable()) }
@@ -176,16 +192,18 @@ struct NATSSession<Promise: Sendable>: Sendable {
             switch words.first?.uppercased() {
             case "MSG", "HMSG":
                 let hasHeaders = words[0].count == 4
-                guard let total = words.last.flatMap({ Int($0) }), (0...Self.longestLine).contains(total),
+                guard words.count >= 4, let total = words.last.flatMap({ Int($0) }),
+                    (0...Self.longestMessage).contains(total),
                     let headers = hasHeaders ? words.dropLast().last.flatMap({ Int($0) }) : 0,
                     (0...total).contains(headers)
                 else { return effects + [self.unreadable()] }
                 // The line, the message, and a line end.
-                guard view.count >= length + total + 2 else { return effects }
-                self.buffer.moveReaderIndex(forwardBy: length + headers)
-                let message = self.buffer.readBytes(length: total - headers) ?? []
+                guard view.count >= length + total + 2 else { break reading }
+                self.buffer.moveReaderIndex(forwardBy: length)
+                let isUnanswered = self.buffer.readString(length: headers)?.hasPrefix("NATS/1.0 503") ?? false
+                let payload = self.buffer.readBytes(length: total - headers) ?? []
                 self.buffer.moveReaderIndex(forwardBy: 2)
-                effects.append(.deliver(message))
+                effects.append(.deliver(NATSMessage(subject: words[1], isUnanswered: isUnanswered, payload: payload)))
                 continue
             case "INFO": if self.phase == .greeting { effects += self.greet(line) }
             case "PING": effects.append(.write(ByteBuffer(string: "PONG\r\n")))
@@ -212,14 +230,15 @@ struct NATSSession<Promise: Sendable>: Sendable {
         guard let properties = try? JSONDecoder().decode(Properties.self, from: Data(line.dropFirst(5).utf8)) else {
             return [self.unreadable()]
         }
-        self.maximumPayload = min(self.maximumPayload, properties.maximumPayload ?? .max)
+        self.maximumPayload = properties.maximumPayload ?? .max
         let isSecured = self.configuration.secure != nil
         guard isSecured || properties.requiresTLS != true else {
             return [
                 self.close(as: .tierRefused, message: "the NATS server requires TLS; set `secure` in the configuration")
             ]
         }
-        var login = Login(hasTLS: isSecured)
+        let hasHeaders = properties.hasHeaders ?? false
+        var login = Login(headers: hasHeaders, reportsUnanswered: hasHeaders, hasTLS: isSecured)
         switch self.configuration.login {
         case .password(let user, let password)?: (login.user, login.password) = (user, password)
         case .token(let token)?: login.token = token

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
+package import HoldfastCache
 import HoldfastCore
 import HoldfastRedisClient
 
 /// Inspection of the data on the servers, for operators.
-extension RedisCacheTier {
+extension RedisCacheTier: CountingTier {
     /// The `COUNT` of a `SCAN` that counts keys, which occupies the server for about half a millisecond.
     private static let keysPerScan = 1000
 
@@ -42,40 +42,6 @@ extension RedisCacheTier {
     }
 
     // MARK: - Counting
-
-    /// The number of keys of a namespace, by kind.
-    package struct KeyCounts: Sendable, Hashable {
-        /// Entries, including stale and invalid ones.
-        package var entries: Int64 = 0
-        /// The stored size of the entries, in bytes.
-        package var bytes: Int64 = 0
-        /// Tombstones of removed entries.
-        package var tombstones: Int64 = 0
-        /// Marks of invalidations: of everything, of prefixes and of tags.
-        package var marks: Int64 = 0
-        /// Keys with damaged values or values of other programs.
-        package var foreign: Int64 = 0
-
-        /// Creates counts of no keys.
-        package init() {}
-
-        /// Adds the numbers of another page.
-        package mutating func add(_ other: KeyCounts) {
-            self.entries += other.entries
-            self.bytes += other.bytes
-            self.tombstones += other.tombstones
-            self.marks += other.marks
-            self.foreign += other.foreign
-        }
-    }
-
-    /// The counts of a part of the keys.
-    package struct KeyCountPage: Sendable {
-        /// The numbers by namespace, as UTF-8 bytes, because Swift's `String` can treat different names as equal.
-        package var counts: [[UInt8]: KeyCounts]
-        /// The cursor of the next page; `nil` on the last one.
-        package var next: String?
-    }
 
     /// Counts the keys of a page.
     ///

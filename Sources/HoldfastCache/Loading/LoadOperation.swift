@@ -165,7 +165,8 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private func readTier(for items: [Item], in tierClient: Client) async -> [Item] {
         guard !items.isEmpty else { return [] }
         let lookups = await tierClient.lookUp(items.compactMap(\.name), by: self.budget)
-        return zip(items, lookups).compactMap { item, lookup in
+        return zip(items, lookups).compactMap { item, found in
+            let lookup = self.limitingAge(found, of: item, in: tierClient)
             self.cache.count(lookup)
             if let result = self.result(of: lookup, for: item.request) {
                 self.end(item.request, with: result)
@@ -175,6 +176,20 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             item.lookup = lookup
             return item
         }
+    }
+
+    /// Makes an entry that was written during a load no older than that load.
+    ///
+    /// Servers that count whole seconds round ages up. Each process that waited for a short-lived value would otherwise
+    /// find it expired, and load it again.
+    private func limitingAge(_ lookup: Client.Lookup, of item: Item, in tierClient: Client) -> Client.Lookup {
+        let elapsed = self.cache.now - item.request.load.startedAt
+        // A much older entry was hidden from the first read, for example on a server that was away.
+        guard case .found(var value) = lookup, let before = item.lookup?.place?.version, value.place.version > before,
+            value.age <= elapsed.after(tierClient.tier.tier.timeUncertainty)
+        else { return lookup }
+        value.age = min(value.age, elapsed)
+        return .found(value)
     }
 
     /// Requests the lock of each key, without waiting for other processes.
@@ -393,7 +408,8 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             let reasons = await watch.slot.wait()
             timers.cancel(alarm)
             guard !reasons.contains(.cancelled) else { return nil }
-            if case .found(let value) = await tierClient.lookUp(name, by: self.budget), value.freshness == .fresh {
+            let lookup = self.limitingAge(await tierClient.lookUp(name, by: self.budget), of: item, in: tierClient)
+            if case .found(let value) = lookup, value.freshness == .fresh {
                 return .loaded(value)
             }
             guard reasons.contains(.timer) || lockBudget.silentSince != nil else { continue }

@@ -83,7 +83,10 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
         self.cache.service.perform {
             defer { self.loads.subtract(1, ordering: .relaxed) }
             // An error is that of nobody: whoever needs the key loads it again.
-            guard let found = try? await self.cache.values(for: keys, loader: self.loader) else { return }
+            let found = try? await AccessContext.$isAhead.withValue(true) {
+                try await self.cache.values(for: keys, loader: self.loader)
+            }
+            guard let found else { return }
             self.predictor.withLock { predictor in for key in found.keys { predictor.loadedAhead(key) } }
         }
     }

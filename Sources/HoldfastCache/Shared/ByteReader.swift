@@ -1,32 +1,34 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// Reads numbers and strings from untrusted bytes.
-struct ByteReader {
+package struct ByteReader {
     /// The bytes that are not read yet.
-    private(set) var rest: ArraySlice<UInt8>
+    package private(set) var rest: ArraySlice<UInt8>
 
-    init(_ bytes: ArraySlice<UInt8>) { self.rest = bytes }
+    package init(_ bytes: ArraySlice<UInt8>) { self.rest = bytes }
 
     /// Whether all bytes are read.
-    var isAtEnd: Bool { self.rest.isEmpty }
+    package var isAtEnd: Bool { self.rest.isEmpty }
 
     /// Reads a number of bytes; `nil` if fewer are left.
-    mutating func bytes(_ count: Int) -> ArraySlice<UInt8>? {
+    package mutating func bytes(_ count: Int) -> ArraySlice<UInt8>? {
         guard count >= 0, count <= self.rest.count else { return nil }
         defer { self.rest = self.rest.dropFirst(count) }
         return self.rest.prefix(count)
     }
 
     /// Reads a big-endian number of up to 8 bytes.
-    mutating func number(_ width: Int) -> UInt64? { self.bytes(width)?.reduce(0) { $0 << 8 | UInt64($1) } }
+    package mutating func number(_ width: Int) -> UInt64? { self.bytes(width)?.reduce(0) { $0 << 8 | UInt64($1) } }
 
     /// Reads a UTF-8 string of a number of bytes.
-    mutating func text(_ count: Int) -> String? { self.bytes(count).flatMap { String(validating: $0, as: UTF8.self) } }
+    package mutating func text(_ count: Int) -> String? {
+        self.bytes(count).flatMap { String(validating: $0, as: UTF8.self) }
+    }
 }
 
 extension [UInt8] {
     /// Appends a big-endian number with a number of bytes.
-    mutating func append(_ number: UInt64, width: Int) {
+    package mutating func append(_ number: UInt64, width: Int) {
         for place in (0..<width).reversed() { self.append(UInt8(truncatingIfNeeded: number >> UInt64(8 * place))) }
     }
 }

@@ -37,6 +37,18 @@ public protocol CacheTier: Sendable {
     /// forward this too.
     var timeout: Duration? { get }
 
+    /// Whether a service without a lock service keeps the locks of its loads in this tier, so that one process loads a
+    /// key for all.
+    ///
+    /// This needs only reads and conditional writes. Waiting processes poll, so a tier whose server can also run a
+    /// lock service returns `false`.
+    var keepsLoadLocks: Bool { get }
+
+    /// By how much the tier may report an entry older than it is, because its server counts coarsely.
+    ///
+    /// Caches let the tier keep each entry for at least this time, so that waiting processes find it.
+    var timeUncertainty: Duration { get }
+
     /// Runs the tier until the task is cancelled.
     ///
     /// Returns at once if it has nothing to run.
@@ -119,6 +131,12 @@ extension CacheTier {
 
     /// Unknown.
     public var timeout: Duration? { nil }
+
+    /// Without a lock service, each process loads a key.
+    public var keepsLoadLocks: Bool { false }
+
+    /// Times are exact.
+    public var timeUncertainty: Duration { .zero }
 
     /// Makes calls whose results are compared with each other, and repeats them if the tier switched to another store
     /// meanwhile.

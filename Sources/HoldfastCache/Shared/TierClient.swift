@@ -183,7 +183,7 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         return TierWrite(
             key: name,
             payload: envelope.encoded(for: name, in: self.namespace),
-            timeToLive: max(life, .milliseconds(1)),
+            timeToLive: max(life, self.tier.tier.timeUncertainty, .milliseconds(1)),
             condition: condition
         )
     }

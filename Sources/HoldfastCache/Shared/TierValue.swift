@@ -7,7 +7,7 @@ struct TierValue<Value: Sendable>: Sendable {
     let content: Content<Value>
     let metadata: EntryMetadata
     /// The age in nanoseconds.
-    let age: Int64
+    var age: Int64
     let place: TierPlace
     /// The invalidation generation up to which the entry is valid.
     let generation: UInt64

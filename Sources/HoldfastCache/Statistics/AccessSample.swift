@@ -1,44 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-public import Synchronization
-
-/// Passes the reads of a cache to a sample while one is taken.
-@usableFromInline
-final class AccessObservation<Key: Hashable & Sendable>: Sendable {
-    /// Whether a sample is taken.
-    @usableFromInline
-    let isActive = Atomic(false)
-    private let sample = Mutex<AccessSample<Key>?>(nil)
-
-    /// Starts to take a sample, unless another one is being taken.
-    func begin(_ sample: AccessSample<Key>) -> Bool {
-        let begins = self.sample.withLock { current in
-            guard current == nil else { return false }
-            current = sample
-            return true
-        }
-        if begins { self.isActive.store(true, ordering: .releasing) }
-        return begins
-    }
-
-    /// Ends the sample.
-    func end() {
-        self.isActive.store(false, ordering: .relaxed)
-        self.sample.withLock { $0 = nil }
-    }
-
-    /// Records a read.
-    @usableFromInline
-    func record(_ key: Key, hash: UInt64) { self.sample.withLock { $0 }?.record(key, hash: hash) }
-}
+import Synchronization
 
 /// A sample of the reads of a cache.
 ///
 /// Simulated caches with the policy of the real one see a random part of all *keys*, and their capacity is reduced in
 /// the same proportion. Source: Waldspurger, Saemundsson, Ahmad, Park, "Cache Modeling and Optimization using Miniature
-/// Simulations", USENIX ATC 2017. Frequent keys are found among a part of all *reads* with counters. Source: Misra,
-/// Gries, "Finding repeated elements", 1982.
+/// Simulations", USENIX ATC 2017. Frequent keys are found among a part of all *reads*.
 final class AccessSample<Key: Hashable & Sendable>: Sendable {
     private struct State: Sendable {
         var simulations: [any AccessSimulation]
@@ -46,7 +15,7 @@ final class AccessSample<Key: Hashable & Sendable>: Sendable {
         var keys: [UInt64: Bool] = [:]
         /// The keys with higher hashes are left out of ``keys``.
         var highestKey: UInt64
-        var counters: [Key: Int] = [:]
+        var frequent = FrequentKeys<Key>(capacity: AccessSample.mostCounters)
     }
 
     /// The capacities of the simulations, as multiples of the real one.
@@ -92,7 +61,7 @@ final class AccessSample<Key: Hashable & Sendable>: Sendable {
         let isCounted = PlacementHash.mixed(UInt64(number)) % UInt64(Self.readsPerCount) == 0
         guard isCounted || mixed <= self.highest else { return }
         self.state.withLock { state in
-            if isCounted { Self.count(key, in: &state) }
+            if isCounted { state.frequent.count(key) }
             guard mixed <= self.highest else { return }
             for index in state.simulations.indices { state.simulations[index].access(TraceRequest(key: mixed)) }
             guard mixed <= state.highestKey else { return }
@@ -105,14 +74,6 @@ final class AccessSample<Key: Hashable & Sendable>: Sendable {
         }
     }
 
-    private static func count(_ key: Key, in state: inout State) {
-        if state.counters[key] != nil || state.counters.count < Self.mostCounters {
-            state.counters[key, default: 0] += 1
-        } else {
-            state.counters = state.counters.compactMapValues { $0 > 1 ? $0 - 1 : nil }
-        }
-    }
-
     /// The result.
     var patterns: AccessPatterns<Key> {
         let reads = self.reads.load(ordering: .relaxed)
@@ -120,7 +81,7 @@ final class AccessSample<Key: Hashable & Sendable>: Sendable {
             let rate = Double(state.highestKey) / Double(UInt64.max)
             let counted = Double(max(1, reads / Self.readsPerCount))
             // A counter is too low by a thousandth of all counted reads at most.
-            let hot = state.counters.filter { $0.value >= Self.leastCount }
+            let hot = state.frequent.counts.filter { $0.value >= Self.leastCount }
                 .map { AccessPatterns.HotKey(key: $0, share: min(1, Double($1) / counted)) }
             return AccessPatterns(
                 reads: reads,

@@ -39,6 +39,16 @@ struct CacheClock: Sendable {
         return self.origin.duration(to: injected.clock.now).nanoseconds
     }
 
+    /// The time since 1970, which processes need to agree on a time of day; with the clock of a test, since its start.
+    ///
+    /// No lifetime and no timeout depends on it.
+    var unixTime: Duration {
+        guard self.injected == nil else { return .nanoseconds(self.now) }
+        var time = timespec()
+        clock_gettime(CLOCK_REALTIME, &time)
+        return .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec)
+    }
+
     /// Converts a time to an instant of the clock to sleep on.
     func instant(of time: Int64) -> ContinuousClock.Instant {
         guard self.injected == nil else { return self.origin.advanced(by: .nanoseconds(time)) }

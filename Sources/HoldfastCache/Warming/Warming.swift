@@ -37,7 +37,9 @@ extension SharedCache {
             let clock = self.memory.service.clock.sleeper
             let start = clock.now
             do {
-                progress.values += try await self.values(for: keys, loader: loader).count
+                progress.values += try await AccessContext.$isAhead.withValue(true) {
+                    try await self.values(for: keys, loader: loader).count
+                }
             } catch {
                 if error is CancellationError || Task.isCancelled { throw error }
                 progress.failures += keys.count
@@ -47,18 +49,14 @@ extension SharedCache {
             guard let keysPerSecond else { return }
             try await clock.sleep(until: start.advanced(by: .seconds(keys.count) / keysPerSecond), tolerance: nil)
         }
-        switch source.kind {
-        case .keys(let keys):
+        func loadAll(_ keys: [Key]) async throws {
             progress.total = keys.count
             for batch in keys.chunked(by: Self.warmingBatch) { try await load(batch) }
-        case .lastRun:
-            let keys = try await self.savedKeys()
-            return try await self.warm(
-                .keys(keys),
-                keysPerSecond: keysPerSecond,
-                onProgress: onProgress,
-                loader: loader
-            )
+        }
+        switch source.kind {
+        case .keys(let keys): try await loadAll(keys)
+        case .lastRun: try await loadAll(self.savedKeys())
+        case .mostUsed(let limit): try await loadAll(self.mostUsedKeys(limit: limit))
         case .prefix(let prefix):
             var cursor: String?
             repeat {
@@ -77,8 +75,8 @@ extension SharedCache {
 
     // MARK: - The keys of the last run
 
-    /// The cache in the tier that has the keys of the last run.
-    private var savedKeysName: String { self.name + "#keys" }
+    /// The cache in the tier that has the keys of the last run, and the usage of keys.
+    var savedKeysName: String { self.name + "#keys" }
 
     /// Saves the keys in the memory of this process, for ``WarmingSource/lastRun`` of the next one.
     ///

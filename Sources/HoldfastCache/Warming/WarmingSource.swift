@@ -6,6 +6,7 @@ public struct WarmingSource<Key: CacheKey>: Sendable {
         case keys([Key])
         case prefix(String)
         case lastRun
+        case mostUsed(Int)
     }
 
     let kind: Kind
@@ -18,6 +19,12 @@ public struct WarmingSource<Key: CacheKey>: Sendable {
 
     /// The keys that ``SharedCache/saveKeys(limit:)`` saved last, in any process.
     public static var lastRun: Self { Self(kind: .lastRun) }
+
+    /// The keys that all processes read most often in the last 24 hours, as ``SharedCache/recordUsage()`` counted them.
+    ///
+    /// - Parameter limit: The largest number of keys.
+    /// - Returns: The source.
+    public static func mostUsed(_ limit: Int) -> Self { Self(kind: .mostUsed(limit)) }
 }
 
 /// How far a cache is with ``SharedCache/warm(_:keysPerSecond:onProgress:loader:)``.

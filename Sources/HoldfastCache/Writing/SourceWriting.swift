@@ -165,7 +165,11 @@ extension SharedCache {
     ///
     /// Loads have another lock, because they may take long.
     private func writeLock(_ key: Key, options: CacheOptions) async throws -> Lease? {
-        guard options.coordination == .distributed, let locks = self.memory.service.locks else { return nil }
+        let service = self.memory.service
+        // The source compares the tokens for ever, so they cannot come from a tier, which may be replaced.
+        guard options.coordination == .distributed, service.tierLocks == nil, let locks = service.locks else {
+            return nil
+        }
         do {
             let resource = Resource(escaping: "cache-write/\(self.name)/\(self.tierClient.keyName(key))")
             return try await locks.acquire(resource, lease: self.tierClient.loadLease)

@@ -4,7 +4,6 @@ package import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
 import HoldfastFileCache
-import HoldfastMemcached
 package import HoldfastRedis
 package import HoldfastRedisCache
 
@@ -25,10 +24,12 @@ package struct CacheParts: Sendable {
     ///
     /// - Parameters:
     ///   - url: The store.
-    ///   - timeout: The timeout of a call to Redis if the URL does not set one; `nil` for the default.
+    ///   - timeout: The timeout of a call if the URL does not set one; `nil` for the default.
+    ///   - createsBucket: Whether a missing bucket of NATS is created; otherwise it is an error, most likely a typo.
     /// - Returns: The parts; nothing is sent yet.
     /// - Throws: ``CommandFailure`` if the URL names a store that keeps no caches.
-    package static func make(_ url: StoreURL, timeout: Duration? = nil) throws -> CacheParts {
+    package static func make(_ url: StoreURL, timeout: Duration? = nil, createsBucket: Bool = true) throws -> CacheParts
+    {
         switch url {
         case .redis(let text) where RedisQuorumConfiguration.names(severalIn: text):
             let servers = try RedisQuorumConfiguration(url: text).servers
@@ -43,13 +44,14 @@ package struct CacheParts: Sendable {
             return CacheParts(tier: try RedisCacheTier(connection), bus: RedisAnnouncements(connection))
         case .directory(let path):
             return CacheParts(tier: try FileCacheTier(directory: path), bus: try FileCacheBus(directory: path))
-        case .memcached(let text): return CacheParts(tier: try MemcachedTier(url: text), bus: nil)
+        case .cacheServer(let url):
+            return CacheParts(tier: try url.tier(timeout: timeout, createsBucket: createsBucket), bus: try url.bus())
         case .memory, .sqlite, .zookeeper:
             throw CommandFailure(
                 ExitStatus.configuration,
                 message:
-                    "a shared cache needs a Redis server, Redis Sentinel, a Redis Cluster, Memcached or a directory; "
-                    + "use --store redis://HOST, memcached://HOST or file:/DIRECTORY"
+                    "a shared cache needs a Redis server, Redis Sentinel, a Redis Cluster, Memcached, NATS, Hazelcast "
+                    + "or a directory; use --store redis://HOST, memcached://HOST, nats://HOST, hazelcast://HOST or file:/DIRECTORY"
             )
         }
     }

@@ -38,7 +38,7 @@ package enum StoreFactory {
             }
             return store
         case .zookeeper(let url): return try ZooKeeperLockStore(url: url)
-        case .directory, .memcached:
+        case .directory, .cacheServer:
             throw CommandFailure(
                 ExitStatus.configuration,
                 message: "\(url) keeps entries of caches and no locks; use a sqlite:, redis: or zookeeper: URL"
@@ -56,7 +56,7 @@ package enum StoreFactory {
         case .sqlite(let path): return SQLiteLockStore(path: path, offersExecutor: true)
         case .redis(let text) where !RedisQuorumConfiguration.names(severalIn: text):
             return try RedisLockStore(url: "\(text)\(text.contains("?") ? "&" : "?")executor=loop")
-        case .memory, .redis, .zookeeper, .directory, .memcached:
+        case .memory, .redis, .zookeeper, .directory, .cacheServer:
             throw CommandFailure(
                 ExitStatus.configuration,
                 message: "--executor loop needs a SQLite store, a Redis server, Redis Sentinel or a Redis Cluster"

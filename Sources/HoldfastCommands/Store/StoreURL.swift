@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastMemcachedClient
 import HoldfastRedis
 import HoldfastZooKeeper
 
@@ -9,7 +8,7 @@ import HoldfastZooKeeper
 ///
 /// The forms are `memory:`, `sqlite:PATH`, `redis://[USER[:PASSWORD]@]HOST[:PORT][,HOST[:PORT]…][/DATABASE]` and
 /// `zookeeper://[USER:PASSWORD@]HOST[:PORT],…[/PATH]`; for caches also `file:DIRECTORY` and
-/// `memcached://[USER:PASSWORD@]HOST[:PORT],…`. ``description`` never contains the user and the password.
+/// those of ``CacheServerURL``. ``description`` never contains the user and the password.
 package enum StoreURL: Sendable, Hashable {
     /// The memory of one process, for tests.
     case memory
@@ -21,8 +20,8 @@ package enum StoreURL: Sendable, Hashable {
     case zookeeper(url: String)
     /// A directory with the entries of caches; no locks.
     case directory(path: String)
-    /// Memcached servers with the entries of caches; no locks. The text is the whole URL with its credentials.
-    case memcached(url: String)
+    /// Memcached, NATS or Hazelcast with the entries of caches; no locks.
+    case cacheServer(CacheServerURL)
 
     /// What is wrong with a URL.
     ///
@@ -71,12 +70,11 @@ package enum StoreURL: Sendable, Hashable {
                 throw Problem(description: "the URL of the file cache has no directory; use file:/DIRECTORY")
             }
             self = .directory(path: path)
-        case "memcached", "memcacheds":
-            do throws(MemcachedError) { _ = try MemcachedConfiguration(url: text) } catch {
-                throw Problem(description: error.message)
-            }
-            self = .memcached(url: text)
         default:
+            if let url = try CacheServerURL(text, scheme: scheme) {
+                self = .cacheServer(url)
+                return
+            }
             if rest.prefix(while: { $0 != "/" }).allSatisfy(\.isNumber),
                 scheme.contains(where: { ".0123456789".contains($0) })
                     || scheme == "localhost"
@@ -98,7 +96,7 @@ package enum StoreURL: Sendable, Hashable {
         case .redis: "redis"
         case .zookeeper: "zookeeper"
         case .directory: "file"
-        case .memcached: "memcached"
+        case .cacheServer(let url): url.kind.rawValue
         }
     }
 
@@ -113,7 +111,8 @@ package enum StoreURL: Sendable, Hashable {
         case .memory: "memory:"
         case .sqlite(let path): "sqlite:\(path ?? "")"
         case .directory(let path): "file:\(path)"
-        case .redis(let url), .zookeeper(let url), .memcached(let url): url
+        case .redis(let url), .zookeeper(let url): url
+        case .cacheServer(let url): url.text
         }
     }
 
@@ -229,7 +228,7 @@ extension StoreURL: CustomStringConvertible {
     package var description: String {
         switch self {
         case .memory, .sqlite, .directory: self.text
-        case .memcached(let url): "memcached://\(Self.authority(of: url).map(String.init) ?? "")"
+        case .cacheServer(let url): url.description
         case .redis(let url): Self.description(ofRedis: url)
         case .zookeeper(let url):
             "zookeeper://\(Self.authority(of: url).map(String.init) ?? "")\(Self.path(after: url))"

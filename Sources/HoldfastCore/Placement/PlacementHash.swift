@@ -30,13 +30,13 @@ package enum PlacementHash {
         }
     }
 
-    /// The 32-bit MurmurHash3 with seed 0.
-    static func murmur3(_ bytes: some Sequence<UInt8>) -> UInt32 {
+    /// The 32-bit MurmurHash3.
+    package static func murmur3(_ bytes: some Sequence<UInt8>, seed: UInt32 = 0) -> UInt32 {
         func spread(_ block: UInt32) -> UInt32 {
             let product = block &* 0xCC9E_2D51
             return (product << 15 | product >> 17) &* 0x1B87_3593
         }
-        var (hash, block, count): (UInt32, UInt32, UInt32) = (0, 0, 0)
+        var (hash, block, count): (UInt32, UInt32, UInt32) = (seed, 0, 0)
         for byte in bytes {
             block |= UInt32(byte) << (8 * (count % 4))
             count += 1

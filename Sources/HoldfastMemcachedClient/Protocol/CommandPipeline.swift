@@ -147,7 +147,12 @@ package struct CommandPipeline<Promise: Sendable>: Sendable {
             return self.flush(to: process)
         case .time(let now):
             guard let deadline = self.deadline, deadline <= now else { return [] }
-            return [.close(MemcachedError(.unavailable, message: "the Memcached server did not answer in time"))]
+            var message = "the Memcached server did not answer in time"
+            // Such a server waits for the binary protocol.
+            if case .greeting = self.phase {
+                message += "; if it runs with SASL (-S), use a file of users (-Y) instead"
+            }
+            return [.close(MemcachedError(.unavailable, message: message))]
         case .lost(let error):
             self.phase = .closed
             let waiting = self.sent + self.queued

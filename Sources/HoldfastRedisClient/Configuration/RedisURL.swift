@@ -228,7 +228,7 @@ extension RedisConfiguration {
         }
     }
 
-    private static func changed(_ tls: RedisTLS, setting name: String, to value: String) throws(LockError) -> RedisTLS {
+    package static func changed(_ tls: RedisTLS, setting name: String, to value: String) throws(LockError) -> RedisTLS {
         guard !value.isEmpty else { throw Self.invalid("\(name)= is empty") }
         var tls = tls
         switch name {

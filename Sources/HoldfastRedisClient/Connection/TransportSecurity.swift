@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCore
-import NIOCore
+package import HoldfastCore
+package import NIOCore
 
 #if RedisTLS
 import NIOSSL
@@ -96,7 +96,7 @@ struct TransportSecurity: Sendable {
     init(_ settings: RedisTLS) throws(LockError) {
         throw LockError(
             .unsupported,
-            "this build has no TLS for Redis; build with the package trait RedisTLS, or put a TLS proxy before the server"
+            "this build has no TLS; build with the package trait RedisTLS, or put a TLS proxy before the server"
         )
     }
 
@@ -105,3 +105,12 @@ struct TransportSecurity: Sendable {
     static func failure(_ error: any Error) -> ConnectionFailure? { nil }
 }
 #endif
+
+extension RedisTLS {
+    /// Returns a function that adds TLS with these settings to a connection, for servers of other kinds.
+    ///
+    /// - Throws: ``LockError`` if a file cannot be read, or the build has no TLS.
+    package func securing() throws(LockError) -> @Sendable (any Channel, String) throws -> Void {
+        try TransportSecurity(self).secure
+    }
+}

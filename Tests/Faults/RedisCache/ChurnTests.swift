@@ -38,13 +38,13 @@ struct ChurnTests {
         }
         // No index has kept their names: once they have expired, nothing of them is there.
         try await eventually("something of the entries is left") {
-            var (counts, cursor) = (RedisCacheTier.KeyCounts(), String?.none)
+            var (counts, cursor) = (KeyCounts(), String?.none)
             repeat {
                 let page = try await bench.tier.countKeys(of: "churn", after: cursor)
                 for count in page.counts.values { counts.add(count) }
                 cursor = page.next
             } while cursor != nil
-            return counts == RedisCacheTier.KeyCounts()
+            return counts == KeyCounts()
         }
     }
 }

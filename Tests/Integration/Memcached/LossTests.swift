@@ -91,10 +91,10 @@ struct LossTests {
         #expect(before.entries[0].payload != nil)
         let mark = try await old.invalidate(.tag("t"), in: "n", keepFor: .seconds(600))
         #expect(try await client.delete("hfc:n%m"))
-        // A process that knows of no invalidation makes the next ledger.
+        // A process that knows of no invalidation makes the next mark table.
         let new = try MemcachedTier(url: server.url)
         #expect(try await new.read(["x"], in: "n").entries[0].payload == nil)
-        // One that knows the old ledger invalidates what is in its memory.
+        // One that knows the old mark table invalidates what is in its memory.
         let after = try await old.read(["x"], in: "n")
         #expect(after.entries[0].payload == nil)
         #expect(!after.marks.admits("x", since: mark))

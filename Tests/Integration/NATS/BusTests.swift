@@ -27,13 +27,13 @@ struct BusTests {
 
     @Test(arguments: TierContract.busCases)
     func `keeps the contract of buses`(_ promise: TierContract.BusCase) async throws {
-        let (url, subject) = (try await NATSTestServer.shared.value.url(), self.subject())
+        let (url, subject) = (try await SharedServers.nats.value.url(), self.subject())
         try await promise.check { try NATSCacheBus(url: "\(url)&subject=\(subject)") }
     }
 
     @Test
     func `reports an interruption, and listens again when the server is back`() async throws {
-        let server = try await NATSTestServer()
+        let server = try await TestServer.nats()
         let bus = try NATSCacheBus(url: server.url())
         try await self.run(bus) { log in
             server.kill()
@@ -48,7 +48,7 @@ struct BusTests {
 
     @Test
     func `uses another server of the list when one is down`() async throws {
-        let server = try await NATSTestServer()
+        let server = try await TestServer.nats()
         let url = server.url().replacingFirst("127.0.0.1", with: "127.0.0.1:\(try LoopbackSocket.freePort()),127.0.0.1")
         try await self.run(try NATSCacheBus(url: url)) { _ in }
     }
@@ -63,7 +63,7 @@ struct BusTests {
         right: String,
         wrong: String
     ) async throws {
-        let server = try await NATSTestServer(arguments)
+        let server = try await TestServer.nats(arguments)
         try await self.run(try NATSCacheBus(url: server.url(as: right))) { _ in }
         let bus = try NATSCacheBus(url: server.url(as: wrong))
         let error = await #expect(throws: CacheError.self) { try await bus.run() }

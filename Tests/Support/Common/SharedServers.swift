@@ -2,7 +2,7 @@
 
 package import HoldfastTesting
 
-/// The servers that all integration tests of a run share: one Redis, one ZooKeeper.
+/// The servers that all integration tests of a run share: one of each kind.
 ///
 /// Each test uses names that no other has (``uniqueName(_:)``), and changes nothing that others could notice. A test that
 /// stops, restarts or configures a server belongs to the fault tests and starts its own.
@@ -11,6 +11,8 @@ package enum SharedServers {
     package static let redis = SharedResource { try await RedisServer(arguments: ["--unixsocket", "redis.sock"]) }
     /// The ZooKeeper server.
     package static let zooKeeper = SharedResource { try await ZooKeeperServer() }
+    /// The NATS server, with JetStream.
+    package static let nats = SharedResource { try await TestServer.nats(["--jetstream"]) }
 
     /// A name, key prefix or path element that no other test uses.
     package static func uniqueName(_ start: String = "test") -> String {

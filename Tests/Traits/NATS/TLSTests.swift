@@ -14,7 +14,7 @@ struct TLSTests {
     @Test("messages are encrypted, and a client without TLS is told to use it")
     func encrypted() async throws {
         let certificates = try await TestCertificates()
-        let server = try await NATSTestServer([
+        let server = try await TestServer.nats([
             "--tls", "--tlscert", certificates.path("server.crt"), "--tlskey", certificates.path("server.key"),
         ])
         var configuration = try NATSConfiguration(url: server.url())

@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Measures caches of Python as `holdfast bench tier` does.
 
-tiers.py DIRECTORY REDIS_PORT MEMCACHED_PORT; --ports prints two free ports, --median sums up the lines on stdin.
+tiers.py DIRECTORY REDIS_PORT MEMCACHED_PORT NATS_PORT; --ports prints three free ports, --median sums up the lines on stdin.
 """
 
+import asyncio
 import json
 import socket
 import statistics
@@ -35,8 +36,9 @@ def measure(name, write, read):
     print(json.dumps(result | {"write_p50_us": write_50, "write_p99_us": write_99}))
 
 
-def measure_all(directory, redis_port, memcached_port):
+def measure_all(directory, redis_port, memcached_port, nats_port):
     import diskcache
+    import nats
     import pymemcache
     import redis
 
@@ -46,6 +48,11 @@ def measure_all(directory, redis_port, memcached_port):
     measure("redis-py", lambda key: server.set(key, VALUE, ex=600), server.get)
     client = pymemcache.Client(("127.0.0.1", int(memcached_port)))
     measure("pymemcache", lambda key: client.set(key, VALUE, expire=600, noreply=False), client.get)
+    run = asyncio.new_event_loop().run_until_complete
+    connection = run(nats.connect(f"nats://127.0.0.1:{nats_port}"))
+    bucket = run(connection.jetstream().create_key_value(bucket="python", storage="memory", direct=True))
+    measure("nats-py", lambda key: run(bucket.put(key, VALUE)), lambda key: run(bucket.get(key)).value)
+    run(connection.close())
 
 
 def median():
@@ -59,7 +66,7 @@ def median():
 
 
 def free_ports():
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
+    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]
     print(*(found.getsockname()[1] for found in sockets))
 
 

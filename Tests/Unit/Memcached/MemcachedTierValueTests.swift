@@ -24,7 +24,7 @@ import Testing
         var all: Set<String> = []
         for space in spaces {
             let names = ItemNames(prefix: "p:", namespace: space)
-            for name in keys.map({ names.entry($0) }) + [ItemNames.Name(text: names.ledger, long: nil)] {
+            for name in keys.map({ names.entry($0) }) + [ItemNames.Name(text: names.table, long: nil)] {
                 try MemcachedCommand.get(MetaGet(name.text)).check()
                 #expect(all.insert(name.text).inserted)
             }
@@ -33,53 +33,53 @@ import Testing
                 let found = try #require(names.key(of: name.text))
                 #expect((found.key ?? name.long).map { Array($0.utf8) } == Array(key.utf8))
             }
-            #expect(names.key(of: names.ledger) == nil)
+            #expect(names.key(of: names.table) == nil)
         }
     }
 
-    // MARK: - Ledger
+    // MARK: - Mark table
 
-    @Test func `a ledger survives its way to the server and back`() throws {
-        var ledger = Ledger(epoch: 100, isFirst: true)
-        #expect(ledger.marks == TierMarks())
-        #expect(ledger.invalidate(.tag("t"), keepFor: .seconds(60), now: self.now) == 101)
-        #expect(ledger.invalidate(.prefix("u/"), keepFor: .seconds(60), now: self.now) == 102)
-        #expect(ledger.invalidate(.tag("short"), keepFor: .seconds(5), now: self.now) == 103)
-        let bytes = ledger.encoded(now: self.now)
+    @Test func `a table survives its way to the server and back`() throws {
+        var table = MarkTable(epoch: 100, isFirst: true)
+        #expect(table.marks == TierMarks())
+        #expect(table.invalidate(.tag("t"), keepFor: .seconds(60), now: self.now) == 101)
+        #expect(table.invalidate(.prefix("u/"), keepFor: .seconds(60), now: self.now) == 102)
+        #expect(table.invalidate(.tag("short"), keepFor: .seconds(5), now: self.now) == 103)
+        let bytes = table.encoded(now: self.now)
         let later = self.now.advanced(by: .seconds(10))
-        var read = try #require(Ledger(ByteBuffer(bytes: bytes), age: 10, now: later))
-        #expect(read.marks == ledger.marks && read.epoch == 100)
+        var read = try #require(MarkTable(Array(bytes)[...], age: 10, now: later))
+        #expect(read.marks == table.marks && read.epoch == 100)
         #expect(["t", "short", "other"].map { read.mark(of: $0) } == [101, 103, 0])
         #expect(read.invalidate(.all, keepFor: .seconds(60), now: later) == 104)
         #expect(read.marks == TierMarks(current: 104, all: 104))
-        let next = try #require(Ledger(ByteBuffer(bytes: read.encoded(now: later)), age: 0, now: later))
+        let next = try #require(MarkTable(Array(read.encoded(now: later))[...], age: 0, now: later))
         #expect(["t", "short"].map { next.mark(of: $0) } == [101, 0])
     }
 
-    @Test func `a ledger that is cut off or changed is none`() {
-        var ledger = Ledger(epoch: 1, isFirst: false)
-        _ = ledger.invalidate(.prefix("abc"), keepFor: .seconds(60), now: self.now)
-        _ = ledger.invalidate(.tag("t"), keepFor: .seconds(60), now: self.now)
-        let bytes = ledger.encoded(now: self.now)
+    @Test func `a table that is cut off or changed is none`() {
+        var table = MarkTable(epoch: 1, isFirst: false)
+        _ = table.invalidate(.prefix("abc"), keepFor: .seconds(60), now: self.now)
+        _ = table.invalidate(.tag("t"), keepFor: .seconds(60), now: self.now)
+        let bytes = table.encoded(now: self.now)
         for length in 0..<bytes.count {
-            #expect(Ledger(ByteBuffer(bytes: bytes[..<length]), age: 0, now: self.now) == nil)
+            #expect(MarkTable(Array(bytes[..<length])[...], age: 0, now: self.now) == nil)
         }
         for index in bytes.indices {
             var other = bytes
             other[index] ^= 0x10
-            #expect(Ledger(ByteBuffer(bytes: other), age: 0, now: self.now) == nil)
+            #expect(MarkTable(Array(other)[...], age: 0, now: self.now) == nil)
         }
     }
 
-    @Test func `tags that do not fit into a ledger stay invalid`() {
-        var ledger = Ledger(epoch: 1, isFirst: true)
+    @Test func `tags that do not fit into a table stay invalid`() {
+        var table = MarkTable(epoch: 1, isFirst: true)
         var marks: [UInt64] = []
-        for number in 0..<(Ledger.maximumTags + 500) {
-            marks.append(ledger.invalidate(.tag("\(number)"), keepFor: .seconds(600), now: self.now))
+        for number in 0..<(MarkTable.maximumTags + 500) {
+            marks.append(table.invalidate(.tag("\(number)"), keepFor: .seconds(600), now: self.now))
         }
-        for (number, mark) in marks.enumerated() { #expect(ledger.mark(of: "\(number)") >= mark) }
-        #expect(ledger.mark(of: "never") < ledger.marks.current)
-        #expect(ledger.encoded(now: self.now).count < 128 << 10)
+        for (number, mark) in marks.enumerated() { #expect(table.mark(of: "\(number)") >= mark) }
+        #expect(table.mark(of: "never") < table.marks.current)
+        #expect(table.encoded(now: self.now).count < 128 << 10)
     }
 
     // MARK: - Items

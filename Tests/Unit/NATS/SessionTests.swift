@@ -25,7 +25,7 @@ import Testing
             case .secure: "secure"
             case .write(let bytes): "write " + String(buffer: bytes)
             case .listen: "listen"
-            case .deliver(let message): "deliver " + String(decoding: message, as: UTF8.self)
+            case .deliver(let message): "deliver " + String(decoding: message.payload, as: UTF8.self)
             case .resume(let promise, .success): "sent \(promise)"
             case .resume(let promise, .failure(let error)): "failed \(promise) \(error.code)"
             case .close(let error): "close \(error.code)"
@@ -123,6 +123,9 @@ import Testing
         #expect(configuration.subject == "x.y" && configuration.timeout == .milliseconds(500))
         #expect(try NATSConfiguration(url: "nats://t@a").login == .token("t"))
         #expect("\(configuration)" == "nats://a:4222,[::1]:5")
+        for size in ["2GB", "2g", "2%20GiB", "2048MB", "2147483648"] {
+            #expect(try NATSConfiguration(url: "nats://a?size=\(size)").bucketSize == 2 << 30)
+        }
         var dumped = ""
         dump(configuration, to: &dumped)
         #expect(!dumped.contains("p@"))
@@ -132,7 +135,8 @@ import Testing
         ("a", "scheme"), ("redis://a", "scheme"), ("tls://secret@a", "secure"), ("nats://", "host"),
         ("nats://a/1", "subject"),
         ("nats://a?subject=a.*", "wildcards"), ("nats://a?subject=", "words"), ("nats://a?timeout=1h", "60s"),
-        ("nats://a?secret=1", "unknown"), ("nats://a:0", "port"),
+        ("nats://a?secret=1", "unknown"), ("nats://a:0", "port"), ("nats://a?bucket=a.b", "letters"),
+        ("nats://a?size=1.5GB", "512MB"), ("nats://a?size=99999999999GB", "size"), ("nats://a?replicas=x", "1 to 5"),
     ])
     func `an invalid URL is refused with the reason and without its text`(_ url: String, reason: String) {
         let error = #expect(throws: CacheError.self) { try NATSConfiguration(url: url) }

@@ -79,21 +79,27 @@ package struct Stampede: Sendable {
     /// - Throws: ``CommandFailure``, `LockError` or `CacheError` if the store does not work.
     package func work(on url: StoreURL, start: Int64) async throws -> Log {
         let parts = try CacheParts.make(url)
+        if parts.tier.keepsLoadLocks { return try await self.work(with: parts, locks: nil, start: start) }
         return try await withLockService(store: try StoreFactory.make(url.locks)) { locks in
-            let caches = try CacheService(tier: parts.tier, bus: parts.bus, locks: locks)
-            let cache = try caches.sharedCache("bench", of: String.self, keyedBy: String.self) {
-                $0.options.timeToLive = self.timeToLive
-                if self.expiry != nil { $0.options.staleWhileRevalidate = self.timeToLive * 10 }
+            try await self.work(with: parts, locks: locks, start: start)
+        }
+    }
+
+    private func work(with parts: CacheParts, locks: LockService?, start: Int64) async throws -> Log {
+        let caches = try CacheService(tier: parts.tier, bus: parts.bus, locks: locks)
+        let cache = try caches.sharedCache("bench", of: String.self, keyedBy: String.self) {
+            $0.options.timeToLive = self.timeToLive
+            if self.expiry != nil { $0.options.staleWhileRevalidate = self.timeToLive * 10 }
+        }
+        return try await withCacheService(caches) { _ in
+            // Open the connections before the start.
+            _ = try await cache.get("warm up")
+            try await locks?.acquire(Resource(escaping: "cache/bench/\(self.run)-warm"), lease: .seconds(5)).release()
+            while parts.bus != nil, !caches.isListening, BootTime.now < start {
+                try await Task.sleep(for: .milliseconds(1))
             }
-            return try await withCacheService(caches) { _ in
-                // Open the connections before the start.
-                _ = try await cache.get("warm up")
-                try await locks.withLock(Resource(escaping: "cache/bench/\(self.run)-warm"), lease: .seconds(5)) { _ in
-                }
-                while !caches.isListening, BootTime.now < start { try await Task.sleep(for: .milliseconds(1)) }
-                // The entry is not removed, because other processes can still need it; it expires.
-                return try await self.get(from: cache, start)
-            }
+            // The entry is not removed, because other processes can still need it; it expires.
+            return try await self.get(from: cache, start)
         }
     }
 

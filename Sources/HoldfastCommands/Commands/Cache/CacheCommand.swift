@@ -16,8 +16,9 @@ package struct CacheCommand: AsyncParsableCommand {
               holdfast cache explain products 42
               holdfast cache invalidate products --tag shop/7
 
-            The store is a Redis server, Redis Sentinel, a Redis Cluster, a directory (file:/var/cache/shop) or \
-            Memcached (memcached://HOST). Running services are notified of each change at once, except with Memcached.
+            The store is Redis, a directory (file:/var/cache/shop), memcached://HOST, nats://HOST or \
+            hazelcast://HOST. Running services are notified of each change at once; with Memcached and Hazelcast, \
+            name their bus with --bus.
             """,
         subcommands: [
             CacheGetCommand.self, CacheSetCommand.self, CacheRemoveCommand.self, CacheInvalidateCommand.self,

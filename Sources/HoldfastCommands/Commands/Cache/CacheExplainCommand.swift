@@ -37,14 +37,18 @@ package struct CacheExplainCommand: AsyncParsableCommand {
         guard let found = try await cache.inspector.find(self.key) else { return }
         let remainder = try await cache.parts.redis?.remainder(of: found.key, in: self.target.namespace)
         let resource = TierInspector.resource(found.key, in: self.target.namespace)
-        let lock = try await self.lock(of: resource)
+        let lock = try await self.lock(of: resource, beside: cache.parts.tier)
         let explanation = CacheExplanation(CacheEntryView(found), remainder: remainder, lock: lock)
         guard self.output.format == .table else { return try Output.line(explanation.json.text) }
         for line in explanation.lines { try Output.line(line) }
     }
 
     /// The state of the lock, or the reason why it cannot be read: the entry is explained in both cases.
-    private func lock(of resource: Resource) async throws -> CacheExplanation.Lock {
+    private func lock(of resource: Resource, beside tier: any CacheTier) async throws -> CacheExplanation.Lock {
+        if tier.keepsLoadLocks {
+            let status = try await TierLockStore(tier).status(of: resource)
+            return status.isFree ? .unknown("the tier has no lock; a lock service of the services may") : .seen(status)
+        }
         guard case .redis(let url) = try self.target.storage.url() else {
             return .unknown("the locks are in another store")
         }

@@ -50,7 +50,7 @@ package struct CacheSetCommand: AsyncParsableCommand {
 
     /// Stores the value.
     package func run() async throws {
-        let cache = try self.target.open()
+        let cache = try self.target.open(writing: true)
         let value = try await self.json()
         let draft = TierEditor.Draft(
             key: Spelling.common(self.key),

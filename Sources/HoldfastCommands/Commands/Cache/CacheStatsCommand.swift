@@ -26,7 +26,7 @@ package struct CacheStatsCommand: AsyncParsableCommand {
               MARKS       invalidations of tags, of prefixes and of the whole cache
               FOREIGN     keys with the prefix of the cache that are not its entries
 
-            The statistics of a server include all programs that use it.
+            Statistics of servers are shown for Redis, and include all programs that use it.
             """
     )
 
@@ -41,44 +41,46 @@ package struct CacheStatsCommand: AsyncParsableCommand {
     /// Counts the entries and prints the statistics.
     package func run() async throws {
         let url = try self.storage.url()
-        guard let tier = try CacheParts.make(url, timeout: CacheParts.operatorTimeout).redis else {
-            throw CommandFailure(
-                ExitStatus.configuration,
-                message: "only Redis counts the entries of caches; `holdfast cache ls` lists those of \(url)"
-            )
-        }
+        let tier = try CacheParts.make(url, timeout: CacheParts.operatorTimeout, createsBucket: false).tier
         if let namespace = self.namespace { _ = try TierInspector(tier, namespace: namespace) }
-        try await tier.refuseNode()
-        let counts = try await self.count(tier)
-        let servers = try await tier.figures()
+        let shards = (tier as? ShardedTier)?.shards.map(\.tier) ?? [tier]
+        let redis = shards.compactMap { $0 as? RedisCacheTier }
+        for server in redis { try await server.refuseNode() }
+        let counts = try await self.count(shards.compactMap { $0 as? any CountingTier })
+        var servers: [RedisCacheTier.ServerFigures] = []
+        for server in redis { servers += try await server.figures() }
         guard self.output.format == .table else {
             return try Output.line(Self.json(counts: counts, servers: servers).text)
         }
         let style = TerminalStyle.forOutput()
         for line in Self.table(counts).lines(style: style) { try Output.line(line) }
+        guard !servers.isEmpty else { return }
         try Output.line("")
         for line in Self.table(servers).lines(style: style) { try Output.line(line) }
     }
 
-    private func count(_ tier: RedisCacheTier) async throws -> [(name: String, keyCounts: RedisCacheTier.KeyCounts)] {
+    private func count(_ tiers: [any CountingTier]) async throws -> [(name: String, keyCounts: KeyCounts)] {
         // The keys are bytes, because the tier compares names by their bytes.
-        var counts: [[UInt8]: RedisCacheTier.KeyCounts] = [:]
+        var counts: [[UInt8]: KeyCounts] = [:]
         // A cache that was named has a row even if it is empty.
-        if let namespace = self.namespace { counts[Array(namespace.utf8)] = RedisCacheTier.KeyCounts() }
+        if let namespace = self.namespace { counts[Array(namespace.utf8)] = KeyCounts() }
         var progress = Progress()
-        var cursor: String?
-        repeat {
-            let page = try await tier.countKeys(of: self.namespace, after: cursor)
-            for (name, keyCounts) in page.counts { counts[name, default: RedisCacheTier.KeyCounts()].add(keyCounts) }
-            progress.show("\(counts.values.reduce(0) { $0 + $1.entries }) entries so far …")
-            cursor = page.next
-        } while cursor != nil
+        for tier in tiers {
+            var cursor: String?
+            repeat {
+                let page = try await tier.countKeys(of: self.namespace, after: cursor)
+                for (name, keyCounts) in page.counts { counts[name, default: KeyCounts()].add(keyCounts) }
+                progress.show("\(counts.values.reduce(0) { $0 + $1.entries }) entries so far …")
+                cursor = page.next
+            } while cursor != nil
+        }
+        counts[Array(TierLockStore.namespace.utf8)] = nil
         progress.clear()
         return counts.sorted { $0.key.lexicographicallyPrecedes($1.key) }
             .map { (String(decoding: $0.key, as: UTF8.self), $0.value) }
     }
 
-    private static func table(_ counts: [(name: String, keyCounts: RedisCacheTier.KeyCounts)]) -> TextTable {
+    private static func table(_ counts: [(name: String, keyCounts: KeyCounts)]) -> TextTable {
         var table = TextTable([
             ("CACHE", .left), ("ENTRIES", .right), ("BYTES", .right), ("TOMBSTONES", .right), ("MARKS", .right),
             ("FOREIGN", .right),
@@ -108,7 +110,7 @@ package struct CacheStatsCommand: AsyncParsableCommand {
     }
 
     private static func json(
-        counts: [(name: String, keyCounts: RedisCacheTier.KeyCounts)],
+        counts: [(name: String, keyCounts: KeyCounts)],
         servers: [RedisCacheTier.ServerFigures]
     ) -> JSONValue {
         .object([

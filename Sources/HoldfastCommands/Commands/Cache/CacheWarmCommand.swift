@@ -40,7 +40,7 @@ package struct CacheWarmCommand: AsyncParsableCommand {
 
     /// Loads the input into the cache.
     package func run() async throws {
-        let cache = try self.target.open()
+        let cache = try self.target.open(writing: true)
         let work = CacheWarming(cache.editor, namespace: self.target.namespace, onlyIfAbsent: self.onlyIfAbsent)
         let inbox = SignalInbox()
         do {

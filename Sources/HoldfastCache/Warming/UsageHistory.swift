@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+
+/// The usage of keys by all processes, which the tier keeps for some days, and the keys that are warmed from it.
+extension SharedCache {
+    /// How often a process adds its counts to the tier; a divisor of the period.
+    private static var savingInterval: Duration { .seconds(5 * 60) }
+    /// How long before a period its keys are loaded.
+    private static var lead: Duration { .seconds(60) }
+    /// The number of records that are read at once.
+    private static var recordsPerCall: Int { 16 }
+
+    /// Counts which keys this process reads, and adds the counts to the tier every five minutes, until the task is
+    /// cancelled.
+    ///
+    /// ``WarmingSource/mostUsed(_:)`` and ``warmByTimeOfDay(limit:keysPerSecond:onProgress:loader:)`` use the counts.
+    /// The tier keeps the 1,000 most used keys of each quarter of an hour for three days, unencrypted like all keys.
+    /// Counts that it does not accept are dropped, and counted in ``CacheStatistics/tierFailures``.
+    ///
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` if the usage is being recorded already.
+    public func recordUsage() async throws {
+        guard self.memory.access.beginUsage(capacity: 2 * KeyUsage.maximumKeys) else {
+            throw CacheError(.invalidArgument, "the usage of cache '\(self.name)' is being recorded already")
+        }
+        defer { self.memory.access.endUsage() }
+        while let end = await self.sleep(untilMultipleOf: Self.savingInterval) {
+            var usage = KeyUsage()
+            for (key, count) in self.memory.access.takeUsage() { usage.add(count, to: self.tierClient.keyName(key)) }
+            guard !usage.reads.isEmpty else { continue }
+            do {
+                try await self.save(usage, in: KeyUsage.period(at: end - Self.savingInterval))
+            } catch {
+                if !Task.isCancelled { self.memory.noteTierFailure(error) }
+            }
+        }
+    }
+
+    /// Loads keys shortly before the time of day at which they are usually read, until the task is cancelled.
+    ///
+    /// A minute before each quarter of an hour, it warms the keys that ``recordUsage()`` counted in that quarter on at
+    /// least two of the last three days. Keys without a daily pattern therefore cost no loads.
+    ///
+    /// - Parameters:
+    ///   - limit: The largest number of keys for each quarter of an hour; the most used ones come first.
+    ///   - keysPerSecond: The highest rate, to spare the source; `nil` for no limit.
+    ///   - onProgress: Called after each 100 keys.
+    ///   - loader: Loads the missing values. Keys that are missing in the result have no value.
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` if a number is below 1. A quarter whose
+    ///   keys the tier does not tell is left out, and counted in ``CacheStatistics/tierFailures``.
+    public func warmByTimeOfDay(
+        limit: Int = 1000,
+        keysPerSecond: Int? = nil,
+        onProgress: (WarmingProgress) -> Void = { _ in },
+        loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]
+    ) async throws {
+        guard limit > 0, keysPerSecond ?? 1 > 0 else {
+            throw CacheError(.invalidArgument, "limit and keysPerSecond must be 1 or more")
+        }
+        while let start = await self.sleep(untilMultipleOf: KeyUsage.period, less: Self.lead) {
+            let earlier = (1...KeyUsage.days).map { KeyUsage.period(at: start) - $0 * KeyUsage.periodsPerDay }
+            do {
+                let names = KeyUsage.recurring(in: try await self.records(of: earlier).map { KeyUsage($0.payload) })
+                let keys = names.compactMap(self.tierClient.keyNamed).prefix(limit)
+                try await self.warm(.keys(keys), keysPerSecond: keysPerSecond, onProgress: onProgress, loader: loader)
+            } catch {
+                if !Task.isCancelled { self.memory.noteTierFailure(error) }
+            }
+        }
+    }
+
+    /// Returns the most used keys of the last 24 hours.
+    func mostUsedKeys(limit: Int) async throws -> [Key] {
+        let now = KeyUsage.period(at: self.memory.service.clock.unixTime)
+        var sum = KeyUsage()
+        for periods in Array((now - KeyUsage.periodsPerDay)...now).chunked(by: Self.recordsPerCall) {
+            for record in try await self.records(of: periods) { sum.add(KeyUsage(record.payload)) }
+        }
+        return Array(sum.ranking.compactMap(self.tierClient.keyNamed).prefix(max(0, limit)))
+    }
+
+    /// Sleeps until the time since 1970 is a multiple of an interval, or until shortly before.
+    ///
+    /// - Returns: The multiple; `nil` if the task was cancelled.
+    private func sleep(untilMultipleOf interval: Duration, less lead: Duration = .zero) async -> Duration? {
+        let clock = self.memory.service.clock
+        let now = clock.unixTime + lead
+        let next = interval * (now.nanoseconds / interval.nanoseconds + 1)
+        try? await clock.sleeper.sleep(for: next - now)
+        return Task.isCancelled ? nil : next
+    }
+
+    // MARK: - Records in the tier
+
+    private static func recordName(_ period: Int64) -> String { "usage/\(period)" }
+
+    private func records(of periods: [Int64]) async throws -> [TierEntry] {
+        let (names, namespace) = (periods.map(Self.recordName), self.savedKeysName)
+        return try await self.tierClient.tier.ask(.read) { try await $0.read(names, in: namespace) }.entries
+    }
+
+    /// Adds counts to those of the other processes, which save theirs at the same moment.
+    private func save(_ usage: KeyUsage, in period: Int64) async throws {
+        var pauses = RetrySchedule(base: .milliseconds(100), cap: .seconds(10))
+        var generator = SystemRandomNumberGenerator()
+        let namespace = self.savedKeysName
+        for _ in 0..<CacheLimits.maximumAttempts {
+            let record = try await self.records(of: [period]).first ?? .absent
+            var sum = KeyUsage(record.payload)
+            sum.add(usage)
+            let write = TierWrite(
+                key: Self.recordName(period),
+                payload: try sum.encoded(),
+                timeToLive: KeyUsage.period * (KeyUsage.days * KeyUsage.periodsPerDay + 1),
+                condition: .version(record.version)
+            )
+            let replies = try await self.tierClient.tier.ask(.write) { try await $0.write([write], in: namespace) }
+            if case .written? = replies.first { return }
+            try await self.memory.service.clock.sleeper.sleep(for: pauses.next(using: &generator))
+        }
+        throw CacheError(.conflict, "others changed the usage of \(self.name) during each attempt to add to it")
+    }
+}

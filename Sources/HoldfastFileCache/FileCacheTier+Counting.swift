@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import HoldfastCache
+import HoldfastSQLiteLocks
+
+extension FileCacheTier: CountingTier {
+    /// Counts all entries, tombstones and marks in one page.
+    package func countKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage {
+        let counts = try await self.reader.read { try $0.counts() }
+        return KeyCountPage(counts: counts.filter { namespace?.utf8.elementsEqual($0.key) ?? true }, next: nil)
+    }
+}
+
+extension CacheTransaction {
+    /// Counts the rows of each namespace that have not ended.
+    fileprivate func counts() throws -> [[UInt8]: KeyCounts] {
+        var counts: [[UInt8]: KeyCounts] = [:]
+        let query = """
+            SELECT namespace, sum(live), sum(live * size), sum(NOT live AND blocked > ?1), 0
+                FROM (SELECT namespace, size, blocked, ends > ?1 AND size > 0 AS live FROM entries) GROUP BY namespace
+            UNION ALL
+            SELECT namespace, 0, 0, 0, count(*) FROM marks WHERE ends > ?1 AND kind != ?2 GROUP BY namespace
+            """
+        try self.database.forEachRow(of: query, binding: [self.now, MarkKind.current.rawValue]) { row in
+            var part = KeyCounts()
+            (part.entries, part.bytes) = (row.integer(1), row.integer(2))
+            (part.tombstones, part.marks) = (row.integer(3), row.integer(4))
+            counts[row.optionalBytes(0) ?? [], default: KeyCounts()].add(part)
+            return true
+        }
+        return counts
+    }
+}

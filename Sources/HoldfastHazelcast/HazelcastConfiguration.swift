@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import HoldfastCache
+import HoldfastCore
+public import NIOCore
+
+/// The addresses of members of a Hazelcast cluster, and the options of a connection.
+///
+/// The description never contains the password.
+public struct HazelcastConfiguration: Sendable {
+    /// A member of the cluster.
+    public struct Member: Sendable, Hashable {
+        /// The default port of Hazelcast.
+        public static let defaultPort = 5701
+
+        /// The host name or address.
+        public var host: String
+        /// The port.
+        public var port: Int
+
+        /// Creates an address.
+        public init(host: String, port: Int = Member.defaultPort) {
+            self.host = host
+            self.port = port
+        }
+    }
+
+    /// Members of the cluster; the client uses one of them at a time.
+    public var members: [Member]
+    /// The name of the cluster; the default is that of Hazelcast.
+    public var cluster = "dev"
+    /// The map of the entries.
+    public var map = "holdfast"
+    /// The user; `nil` for a cluster without logins.
+    public var user: String?
+    /// The password of the user.
+    public var password: String?
+    /// The timeout of a round trip, from 10 ms to 60 s.
+    public var timeout: Duration = .seconds(2)
+    /// Adds handlers for TLS to the pipeline of a new connection; `nil` for unencrypted connections.
+    ///
+    /// The second argument is the host name of the member. The function is called on the event loop of the channel.
+    public var secure: (@Sendable (any Channel, String) throws -> Void)?
+
+    /// Creates a configuration with defaults for all other settings.
+    ///
+    /// - Parameter members: Members of the cluster.
+    public init(members: [Member]) { self.members = members }
+
+    /// Creates a configuration from a URL.
+    ///
+    /// The form is `hazelcast://[user:password@]host[:port][,host[:port]…][?setting=value&…]`. All parts are
+    /// percent-decoded. The settings are `cluster`, `map`, and `timeout` in seconds or with a unit as in `500ms`.
+    ///
+    /// - Parameter url: The URL. Errors never quote it, because it may contain a password.
+    /// - Throws: `CacheError` with code `invalidArgument` if the URL is invalid.
+    public init(url: String) throws(CacheError) {
+        let form = "write hazelcast://[user:password@]host[:port][,host[:port]…][?cluster=NAME&map=NAME]"
+        let parts: ServerURL
+        do throws(ServerURL.Problem) { parts = try ServerURL(url) } catch {
+            throw Self.invalid("\(error.reason); \(form)")
+        }
+        guard parts.scheme == "hazelcast" else { throw Self.invalid("its scheme is unknown; \(form)") }
+        guard parts.path.isEmpty || parts.path == "/" else { throw Self.invalid("it has a path; \(form)") }
+        self.init(members: parts.hosts.map { Member(host: $0.name, port: $0.port ?? Member.defaultPort) })
+        (self.user, self.password) = (parts.user, parts.password)
+        for setting in parts.settings {
+            switch setting.name {
+            case "cluster": self.cluster = setting.value
+            case "map": self.map = setting.value
+            case "timeout": self.timeout = URLText.duration(setting.value) ?? .zero
+            default: throw Self.invalid("it has an unknown setting; there are cluster, map and timeout")
+            }
+        }
+        try self.check()
+    }
+
+    /// Checks the settings.
+    ///
+    /// - Throws: `CacheError` with code `invalidArgument` if a setting is out of its range.
+    public func check() throws(CacheError) {
+        guard !self.members.isEmpty, self.members.allSatisfy({ !$0.host.isEmpty && (1...65_535).contains($0.port) })
+        else {
+            throw Self.invalid("it needs a member with a host and a port from 1 to 65535")
+        }
+        guard [self.cluster, self.map].allSatisfy({ (1...100).contains($0.utf8.count) }) else {
+            throw Self.invalid("the names of the cluster and the map have 1 to 100 bytes")
+        }
+        guard (self.user == nil) == (self.password == nil) else {
+            throw Self.invalid("a login needs a user and a password")
+        }
+        guard (Duration.milliseconds(10) ... .seconds(60)).contains(self.timeout) else {
+            throw Self.invalid("timeout must be from 10ms to 60s")
+        }
+    }
+
+    private static func invalid(_ reason: String) -> CacheError {
+        CacheError(.invalidArgument, "this Hazelcast address cannot be used: \(reason)")
+    }
+}
+
+extension HazelcastConfiguration: CustomStringConvertible, CustomReflectable {
+    /// The URL without login and settings.
+    public var description: String {
+        let addresses = self.members.map { $0.host.contains(":") ? "[\($0.host)]:\($0.port)" : "\($0.host):\($0.port)" }
+        return "hazelcast://\(addresses.joined(separator: ","))"
+    }
+
+    /// Contains only the description, so that `dump` does not show the password.
+    public var customMirror: Mirror { Mirror(self, children: ["address": self.description]) }
+}

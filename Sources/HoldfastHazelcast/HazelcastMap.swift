@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCache
+import HoldfastCore
+import HoldfastKeyValue
+
+/// A map of Hazelcast with texts as keys and byte arrays as values.
+///
+/// Hazelcast compares whole values, so the revision of an item is its serialized value.
+struct HazelcastMap: KeyValueStore {
+    /// The time to live of the item `clock`, in milliseconds.
+    private static let clockLife: Int64 = 120_000
+    /// The number of keys from which a page of a scan ends.
+    private static let keysPerPage: Int32 = 256
+    /// The iteration pointers at the start of a partition.
+    private static let firstPointers: [Int32] = [.max, -1]
+
+    private let requests: MapRequests
+    private let client: RequestClient<HazelcastSession>
+
+    var timeResolution: Duration { .seconds(1) }
+
+    init(_ configuration: HazelcastConfiguration) {
+        self.requests = MapRequests(name: configuration.map)
+        let options = ClientOptions(
+            product: "Hazelcast",
+            servers: configuration.members.map { ($0.host, $0.port) },
+            timeout: configuration.timeout,
+            secure: configuration.secure
+        )
+        self.client = RequestClient(options) { HazelcastSession(configuration) }
+    }
+
+    /// Writes the item `clock` and reads when it expires, because members keep the time of a write only on request.
+    func time() async throws -> Duration {
+        let key = Self.key("clock")
+        _ = try await self.send([
+            self.requests.set(key, value: SerializedData.byteArray.encode([]), timeToLive: Self.clockLife)
+        ])
+        guard let view = try await self.send([self.requests.getEntryView(key)])[0].entryView(),
+            view.timeToLive == Self.clockLife, (Self.clockLife..<Int64.max).contains(view.expiration)
+        else {
+            throw CacheError(
+                .tierUnavailable,
+                "the Hazelcast map \(self.requests.name) did not keep an item with a time to live"
+            )
+        }
+        guard view.maximumIdle <= 0 || .milliseconds(view.maximumIdle) >= CacheLimits.tombstoneLife else {
+            throw CacheError(
+                .tierRefused,
+                "the Hazelcast map \(self.requests.name) must remember removals for \(CacheLimits.tombstoneLife.brief); "
+                    + "raise its max-idle-seconds"
+            )
+        }
+        return .milliseconds(view.expiration - Self.clockLife)
+    }
+
+    func get(_ names: [String]) async throws -> [KeyValueItem] {
+        try zip(names, try await self.send(names.map { self.requests.get(Self.key($0)) })).map { name, reply in
+            guard let data = try reply.data() else { return KeyValueItem(name: name) }
+            return KeyValueItem(name: name, value: SerializedData.byteArray.decode(data) ?? data[...], revision: data)
+        }
+    }
+
+    /// Replaces items, and sets the time to live in a second round trip for those that existed.
+    ///
+    /// The second request can reach a newer value, so it gives at least the time that a tombstone needs.
+    func swap(_ swaps: [KeyValueSwap]) async throws -> [Bool] {
+        let changes = swaps.map { swap in
+            let (key, value) = (Self.key(swap.item.name), SerializedData.byteArray.encode(swap.value))
+            return swap.item.revision.map { self.requests.replaceIfSame(key, expected: $0, value: value) }
+                ?? self.requests.putIfAbsent(key, value: value, timeToLive: swap.life.millisecondsRoundedUp)
+        }
+        let outcomes = try zip(swaps, try await self.send(changes)).map { swap, reply in
+            swap.item.revision == nil ? try reply.data() == nil : try reply.boolean()
+        }
+        var lives: [HazelcastRequest] = []
+        for (swap, isStored) in zip(swaps, outcomes) where isStored && swap.item.revision != nil {
+            let life = max(swap.life, CacheLimits.tombstoneLife).millisecondsRoundedUp
+            lives.append(self.requests.setTimeToLive(Self.key(swap.item.name), to: life))
+        }
+        _ = try await self.send(lives)
+        return outcomes
+    }
+
+    /// Goes through the partitions; the cursor is a partition and its iteration pointers, with commas between them.
+    func scan(prefix: String, after cursor: String?) async throws -> (items: [KeyValueItem], next: String?) {
+        var (partition, pointers) = try cursor.map(Self.place) ?? (0, Self.firstPointers)
+        var (names, seen, isAtEnd) = ([String](), 0, false)
+        while seen < Self.keysPerPage, !isAtEnd {
+            let reply = try await self.send([
+                self.requests.fetchKeys(of: partition, pointers: pointers, count: Self.keysPerPage)
+            ])[0]
+            let page = try reply.fetchedKeys()
+            seen += page.keys.count
+            names += page.keys.compactMap(SerializedData.text.decode).filter { $0.starts(with: prefix.utf8) }
+                .compactMap { String(validating: $0, as: UTF8.self) }
+            pointers = page.pointers
+            if page.keys.isEmpty || pointers[pointers.count - 2] < 0 {
+                (partition, pointers) = (partition + 1, Self.firstPointers)
+            }
+            isAtEnd = partition >= reply.partitions
+        }
+        let items = try await self.get(names)
+        return (items, isAtEnd ? nil : ([partition] + pointers).map(String.init).joined(separator: ","))
+    }
+
+    private static func place(of cursor: String) throws -> (partition: Int32, pointers: [Int32]) {
+        let parts = cursor.split(separator: ",", omittingEmptySubsequences: false)
+        let numbers = parts.compactMap { Int32($0) }
+        guard numbers.count == parts.count, numbers.count >= 3, numbers.count % 2 == 1,
+            (0 ..< .max).contains(numbers[0])
+        else {
+            throw CacheError(.invalidArgument, "the cursor is not a place in the list of keys of the hazelcast tier")
+        }
+        return (numbers[0], Array(numbers.dropFirst()))
+    }
+
+    private static func key(_ name: String) -> [UInt8] { SerializedData.text.encode(name.utf8) }
+
+    private func send(_ requests: [HazelcastRequest]) async throws -> [HazelcastReply] {
+        let replies = try await self.client.send(requests)
+        for (request, reply) in zip(requests, replies) { try reply.check(answers: request) }
+        return replies
+    }
+}

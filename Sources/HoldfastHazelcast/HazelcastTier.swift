@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import HoldfastCache
+package import HoldfastKeyValue
+
+/// A cache tier in a map of Hazelcast 4 or 5.
+///
+/// ```swift
+/// let tier = try HazelcastTier(url: "hazelcast://member-1.internal,member-2.internal?cluster=shop&map=cache")
+/// let caches = try CacheService(tier: tier)
+/// ```
+///
+/// **It has not been tested against a real member**, only against the reference messages of the Open Binary Client
+/// Protocol and a scripted member.
+///
+/// The client talks to one member at a time, which passes requests on. Times have the resolution of Hazelcast, one
+/// second. The loss of the whole map costs loads, and never makes a removed or invalidated value valid again. A
+/// tombstone that is evicted or lost during a load no longer refuses the value of that load.
+public final class HazelcastTier: CacheTier, CountingTier {
+    /// The address and options of the cluster.
+    public let configuration: HazelcastConfiguration
+    private let tier: KeyValueTier
+
+    /// `hazelcast`.
+    public var name: String { "hazelcast" }
+    /// The cluster and the map.
+    public var keyspace: String { "hazelcast/\(self.configuration.cluster)/\(self.configuration.map)" }
+    /// The timeout of a round trip.
+    public var timeout: Duration? { self.configuration.timeout }
+    /// `true`: one process loads a key for all, also without a lock service.
+    public var keepsLoadLocks: Bool { true }
+    /// Two seconds, because the times of the write and of the read are whole seconds.
+    public var timeUncertainty: Duration { .seconds(2) }
+
+    /// Creates a tier without connecting yet.
+    ///
+    /// - Parameter configuration: The address and options of the cluster.
+    /// - Throws: `CacheError` with code `invalidArgument` if a setting is out of its range.
+    public convenience init(_ configuration: HazelcastConfiguration) throws(CacheError) {
+        try self.init(configuration, clock: ServerClock())
+    }
+
+    /// Creates a tier from a URL; see ``HazelcastConfiguration/init(url:)``.
+    ///
+    /// - Parameter url: The URL. Errors never quote it.
+    /// - Throws: `CacheError` with code `invalidArgument` if the URL is invalid.
+    public convenience init(url: String) throws(CacheError) { try self.init(HazelcastConfiguration(url: url)) }
+
+    package init(_ configuration: HazelcastConfiguration, clock: ServerClock) throws(CacheError) {
+        try configuration.check()
+        self.configuration = configuration
+        self.tier = KeyValueTier(HazelcastMap(configuration), clock: clock)
+    }
+
+    /// Checks once whether the servers accept this client, and returns.
+    ///
+    /// - Throws: `CacheError` with code `tierRefused`, for example for a wrong password. Servers that cannot be reached
+    ///   are no error.
+    public func run() async throws { try await self.tier.check() }
+
+    /// Reads entries and marks in one round trip, or two after an invalidation.
+    public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
+        try await self.tier.read(keys, in: namespace)
+    }
+
+    /// Writes entries after reading them.
+    public func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
+        try await self.tier.write(writes, in: namespace)
+    }
+
+    /// Replaces entries by tombstones.
+    public func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
+        try await self.tier.remove(keys, in: namespace, keepFor: keepFor)
+    }
+
+    /// Invalidates entries by a new mark.
+    public func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64 {
+        try await self.tier.invalidate(scope, in: namespace, keepFor: keepFor)
+    }
+
+    /// Reads the marks of tags.
+    public func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {
+        try await self.tier.marks(of: tags, in: namespace)
+    }
+
+    /// Lists keys, for operators, by going through the items of all namespaces.
+    public func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage {
+        try await self.tier.keys(in: namespace, prefix: prefix, after: cursor)
+    }
+
+    package func countKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage {
+        try await self.tier.countKeys(of: namespace, after: cursor)
+    }
+}

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCache
+import HoldfastCore
+
+/// An entry or a tombstone as it is stored, and the rules for replacing it.
+///
+/// The record has its own times, because the servers cannot end an entry and its tombstone separately. The value is
+/// `HFK1`, the seven numbers of ``encoded``, their FNV-1a checksum (8 bytes each, big-endian), and the envelope.
+struct EntryRecord: Sendable {
+    /// What becomes of a change.
+    enum Decision: Sendable {
+        case store(EntryRecord)
+        /// Nothing has to be stored.
+        case reply(TierWriteReply)
+    }
+
+    private static let magic: UInt64 = 0x4846_4B31
+    private static let headLength = 4 + 7 * 8
+    /// How long a record outlasts its end, so that the next version is higher even if the writer's time is behind.
+    private static let grace: Duration = .seconds(60)
+
+    private(set) var version: UInt64 = 0
+    private var origin = EntryOrigin(token: 0, ground: nil)
+    /// The epoch of the mark table under which the entry was written.
+    private(set) var epoch: UInt64 = 0
+    private var writtenAt: UInt64 = 0
+    private var entryEnd: UInt64 = 0
+    private var tombstoneEnd: UInt64 = 0
+    private var payload: ArraySlice<UInt8> = []
+
+    /// Creates the record of a key that has nothing.
+    init() {}
+
+    /// Reads the value of an item; `nil` if it is damaged or of another program.
+    init?(_ value: ArraySlice<UInt8>) {
+        if value.isEmpty { return }
+        var reader = ByteReader(value)
+        guard reader.number(4) == Self.magic else { return nil }
+        let numbers = (0..<7).compactMap { _ in reader.number(8) }
+        guard reader.number(8) == FNV1a.hash(value.prefix(Self.headLength)), numbers[0] < CacheLimits.highestVersion
+        else { return nil }
+        self.version = numbers[0]
+        self.origin = EntryOrigin(token: numbers[1], ground: numbers[2] == .max ? nil : numbers[2])
+        (self.epoch, self.writtenAt) = (numbers[3], numbers[4])
+        (self.entryEnd, self.tombstoneEnd) = (numbers[5], numbers[6])
+        self.payload = reader.rest
+    }
+
+    var encoded: [UInt8] {
+        let numbers = [
+            self.version, self.origin.token, self.origin.ground ?? .max, self.epoch, self.writtenAt, self.entryEnd,
+            self.tombstoneEnd,
+        ]
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(Self.headLength + 8 + self.payload.count)
+        bytes.append(Self.magic, width: 4)
+        for number in numbers { bytes.append(number, width: 8) }
+        bytes.append(FNV1a.hash(bytes), width: 8)
+        bytes += self.payload
+        return bytes
+    }
+
+    // MARK: - Reading
+
+    func hasEntry(at now: ServerTime) -> Bool { now.earliest < self.entryEnd }
+
+    func hasTombstone(at now: ServerTime) -> Bool { now.earliest < self.tombstoneEnd }
+
+    /// Returns what a read finds; an entry of another epoch has ended, because its invalidations are unknown.
+    func entry(in epoch: UInt64, at now: ServerTime) -> TierEntry {
+        let isValid = self.hasEntry(at: now) && self.epoch == epoch
+        guard isValid || self.hasTombstone(at: now) else { return .absent }
+        let age = Duration.microseconds(now.latest - min(self.writtenAt, now.latest))
+        return TierEntry(payload: isValid ? Array(self.payload) : nil, version: self.version, age: age)
+    }
+
+    /// Returns how long the server has to keep the record.
+    func life(at now: ServerTime) -> Duration {
+        let left = Duration.microseconds(max(self.entryEnd, self.tombstoneEnd, now.earliest) - now.earliest)
+        return min(left, CacheLimits.markLife) + Self.grace
+    }
+
+    // MARK: - Changing
+
+    /// Applies the rules of `TierWrite.Condition`.
+    func applying(_ write: TierWrite, in epoch: UInt64, at now: ServerTime) -> Decision {
+        var next = self.successor(at: now)
+        (next.epoch, next.entryEnd, next.payload) = (epoch, now.end(after: write.timeToLive), write.payload[...])
+        next.origin.token = write.token
+        guard case .version(let seen) = write.condition else { return .store(next) }
+        next.origin.ground = seen
+        let isValid = self.hasEntry(at: now) && self.epoch == epoch
+        guard isValid || self.hasTombstone(at: now) else { return .store(next) }
+        let origin = EntryOrigin(token: isValid ? self.origin.token : 0, ground: self.origin.ground)
+        guard let ground = origin.groundOfReplacement(token: write.token, seen: seen, version: self.version) else {
+            // An earlier copy of the same write, whose reply was lost.
+            let isOwn = isValid && self.origin == next.origin && self.payload == next.payload
+            return .reply(isOwn ? .written(version: self.version) : .refused(version: self.version))
+        }
+        next.origin.ground = ground
+        return .store(next)
+    }
+
+    /// Returns the tombstone that replaces the record.
+    func removed(for life: Duration, at now: ServerTime) -> EntryRecord {
+        var next = self.successor(at: now)
+        next.tombstoneEnd = max(self.tombstoneEnd, now.end(after: life))
+        return next
+    }
+
+    /// Versions follow the clock of the server, so that they also grow when it has lost the record.
+    private func successor(at now: ServerTime) -> EntryRecord {
+        var next = EntryRecord()
+        next.version = max(self.version + 1, now.earliest)
+        (next.writtenAt, next.tombstoneEnd) = (now.earliest, self.tombstoneEnd)
+        return next
+    }
+}

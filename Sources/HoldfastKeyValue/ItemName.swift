@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+
+/// The name of an item: `NAMESPACE.e.KEY`, `NAMESPACE.marks` or `NAMESPACE.tags`.
+///
+/// Bytes other than letters, digits and `-_/` are written as `=` and two hexadecimal digits, and an empty key as `=`.
+/// The names are therefore valid keys of NATS, the strictest of the servers.
+struct ItemName: Sendable {
+    enum Kind: Sendable, Equatable {
+        case entry(key: String)
+        /// The mark table.
+        case marks
+        /// The archive of the marks of tags.
+        case tags
+    }
+
+    let kind: Kind
+    let namespace: String
+
+    init(_ kind: Kind, in namespace: String) {
+        self.kind = kind
+        self.namespace = namespace
+    }
+
+    /// Parses a name; `nil` for that of another program.
+    init?(text: String) {
+        let parts = text.split(separator: ".", omittingEmptySubsequences: false)
+        guard parts.count >= 2, let namespace = Self.unescaped(parts[0]) else { return nil }
+        switch (parts[1], parts.count) {
+        case ("marks", 2): self.init(.marks, in: namespace)
+        case ("tags", 2): self.init(.tags, in: namespace)
+        case ("e", 3):
+            guard let key = parts[2] == "=" ? "" : Self.unescaped(parts[2]) else { return nil }
+            self.init(.entry(key: key), in: namespace)
+        default: return nil
+        }
+    }
+
+    var text: String {
+        switch self.kind {
+        case .entry(let key): Self.start(of: self.namespace, keyPrefix: key) + (key.isEmpty ? "=" : "")
+        case .marks: Self.start(of: self.namespace) + "marks"
+        case .tags: Self.start(of: self.namespace) + "tags"
+        }
+    }
+
+    /// Returns the start of the names of a namespace, or of those of its entries whose keys have a prefix.
+    static func start(of namespace: String, keyPrefix: String? = nil) -> String {
+        self.escaped(namespace) + "." + (keyPrefix.map { "e." + self.escaped($0) } ?? "")
+    }
+
+    private static func escaped(_ text: String) -> String {
+        if text.utf8.allSatisfy(self.isPlain) { return text }
+        return text.utf8.map { self.isPlain($0) ? String(Unicode.Scalar($0)) : "=" + Hex.text(of: $0) }.joined()
+    }
+
+    private static func isPlain(_ byte: UInt8) -> Bool {
+        switch Unicode.Scalar(byte) {
+        case "a"..."z", "A"..."Z", "0"..."9", "-", "_", "/": true
+        default: false
+        }
+    }
+
+    private static func unescaped(_ text: Substring) -> String? {
+        let parts = text.split(separator: "=", omittingEmptySubsequences: false)
+        var bytes = Array(parts[0].utf8)
+        for part in parts.dropFirst() {
+            guard part.count >= 2, let byte = UInt8(part.prefix(2), radix: 16) else { return nil }
+            bytes.append(byte)
+            bytes += part.dropFirst(2).utf8
+        }
+        return String(validating: bytes, as: UTF8.self)
+    }
+}

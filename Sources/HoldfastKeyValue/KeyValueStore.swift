@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCache
+import HoldfastCore
+
+/// A server that stores bytes by name, and replaces them on the condition that they have not changed.
+///
+/// ``KeyValueTier`` makes a cache tier of it. Calls throw `CacheError`, end within the timeout of the store, and are not
+/// interrupted by cancellation. The parts of one call take effect in any order.
+package protocol KeyValueStore: Sendable {
+    /// By how much ``time()`` can be behind the clock of the server.
+    var timeResolution: Duration { get }
+
+    /// Reads the clock of the server, as the time since 1970.
+    func time() async throws -> Duration
+
+    /// Reads items, never from a replica that is behind.
+    ///
+    /// - Returns: An item for each name, in order.
+    func get(_ names: [String]) async throws -> [KeyValueItem]
+
+    /// Replaces items that have not changed since they were read.
+    ///
+    /// - Returns: Whether each one was replaced, in order.
+    func swap(_ swaps: [KeyValueSwap]) async throws -> [Bool]
+
+    /// Reads a part of the items whose names begin with a prefix.
+    ///
+    /// - Parameters:
+    ///   - prefix: The prefix.
+    ///   - cursor: `nil` for the first page, then the cursor of the page before.
+    /// - Returns: The items, possibly none, and the cursor of the next page; `nil` after the last one.
+    /// - Throws: `CacheError` with code `invalidArgument` for any other cursor.
+    func scan(prefix: String, after cursor: String?) async throws -> (items: [KeyValueItem], next: String?)
+}
+
+/// What a server has under a name.
+package struct KeyValueItem: Sendable {
+    package let name: String
+    /// The value; empty if there is none.
+    package let value: ArraySlice<UInt8>
+    /// What the server compares in a swap, in an encoding of the store's own; `nil` if it does not know the name.
+    package let revision: [UInt8]?
+
+    package init(name: String, value: ArraySlice<UInt8> = [], revision: [UInt8]? = nil) {
+        self.name = name
+        self.value = value
+        self.revision = revision
+    }
+}
+
+/// The replacement of an item.
+package struct KeyValueSwap: Sendable {
+    /// The item as it was read.
+    package let item: KeyValueItem
+    /// The new value.
+    package let value: [UInt8]
+    /// How long the value is needed; the server may keep it for longer.
+    package let life: Duration
+}
+
+/// Repeats a read and a swap while others change the same item.
+struct SwapAttempts {
+    private static let maximum = 200
+
+    private var count = 0
+    private var pauses = CacheLimits.pausesBetweenAttempts
+
+    /// Pauses before the next attempt.
+    ///
+    /// - Throws: `CacheError` with code `conflict` after the last one.
+    mutating func pause() async throws(CacheError) {
+        self.count += 1
+        guard self.count < Self.maximum else {
+            throw CacheError(.conflict, "others changed an item during each attempt to write it")
+        }
+        var generator = SystemRandomNumberGenerator()
+        if self.count > 2 { try? await Task.sleep(for: self.pauses.next(using: &generator)) }
+    }
+}

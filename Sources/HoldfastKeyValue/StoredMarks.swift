@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCache
+import HoldfastCore
+import Synchronization
+
+/// The marks of all namespaces in a key-value store.
+///
+/// Each read of entries also reads the mark table of their namespace, so the table has only the most recent tags. The
+/// others are in an archive, which a process reads once after each change. The server may lose either item:
+///
+/// - A new table has another epoch, which ends all entries. A process that knew the old one may still have loads under
+///   way, and invalidates everything once more.
+/// - Without the archive, every tag has the highest mark that was moved there.
+final class StoredMarks: Sendable {
+    /// An item with a mark table: the time of its write (8 bytes), and the table with the seconds since 1970 as lives.
+    struct Record: Sendable {
+        /// Stands for 1970, because a table counts in instants.
+        private static let origin = ContinuousClock.now
+
+        var table: MarkTable
+        var writtenAt: UInt64
+
+        init(_ table: MarkTable, at now: ServerTime) {
+            self.table = table
+            self.writtenAt = now.earliest
+        }
+
+        init?(_ value: ArraySlice<UInt8>) {
+            var reader = ByteReader(value)
+            guard let time = reader.number(8), let table = MarkTable(reader.rest, age: 0, now: Self.origin) else {
+                return nil
+            }
+            (self.table, self.writtenAt) = (table, time)
+        }
+
+        var encoded: [UInt8] {
+            var bytes: [UInt8] = []
+            bytes.append(self.writtenAt, width: 8)
+            return bytes + self.table.encoded(now: Self.origin)
+        }
+
+        static func instant(of time: ServerTime) -> ContinuousClock.Instant {
+            self.origin.advanced(by: .microseconds(time.earliest))
+        }
+    }
+
+    /// The result of ``read(_:with:at:)``.
+    struct Reading: Sendable {
+        fileprivate let record: Record
+        fileprivate let item: KeyValueItem
+        /// The other items.
+        let items: [KeyValueItem]
+        /// Whether the table was the same before the call, so that it is not newer than the items.
+        let wasKnown: Bool
+
+        var table: MarkTable { self.record.table }
+    }
+
+    /// The number of tags from which they are moved to the archive.
+    private static let recentTags = 16
+    /// How often a table is written again while entries are, so that it expires and is evicted after them.
+    private static let refreshInterval: Duration = .seconds(60)
+
+    private let store: any KeyValueStore
+    /// The newest tables and archives that this process has read, by the names of their items.
+    private let known = Mutex<[String: MarkTable]>([:])
+
+    init(in store: any KeyValueStore) { self.store = store }
+
+    /// Reads the table of a namespace and other items, usually in one round trip.
+    func read(_ namespace: String, with names: [String] = [], at now: ServerTime) async throws -> Reading {
+        let name = ItemName(.marks, in: namespace).text
+        var attempts = SwapAttempts()
+        while true {
+            let before = self.known.withLock { $0[name] }
+            var items = try await self.store.get(names + [name])
+            let item = items.removeLast()
+            let record = Record(item.value)
+            if let record, record.table.includes(before) {
+                self.remember(record.table, as: name)
+                return Reading(
+                    record: record,
+                    item: item,
+                    items: items,
+                    wasKnown: record.table.current == before?.current
+                )
+            }
+            var table = record?.table ?? MarkTable(epoch: now.earliest, isFirst: item.revision == nil)
+            if let before { table.invalidateAll(above: before.current) }
+            _ = try await self.replace(item, with: table, at: now)
+            try await attempts.pause()
+        }
+    }
+
+    /// Writes a table again if that is due.
+    func refresh(_ reading: Reading, at now: ServerTime) async throws {
+        guard now.earliest > reading.record.writtenAt &+ Self.refreshInterval.microseconds else { return }
+        _ = try await self.replace(reading.item, with: reading.table, at: now)
+    }
+
+    /// Adds an invalidation, and returns its mark.
+    func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration, at now: ServerTime)
+        async throws -> UInt64
+    {
+        var attempts = SwapAttempts()
+        while true {
+            let reading = try await self.read(namespace, at: now)
+            if var table = try await self.makeRoom(in: reading.table, of: namespace, at: now) {
+                let mark = table.invalidate(scope, keepFor: keepFor, now: Record.instant(of: now))
+                if try await self.replace(reading.item, with: table, at: now) {
+                    self.remember(table, as: reading.item.name)
+                    return mark
+                }
+            }
+            try await attempts.pause()
+        }
+    }
+
+    /// Returns the marks of tags.
+    func marks(of tags: [String], in namespace: String, at now: ServerTime) async throws -> [UInt64] {
+        let table = try await self.read(namespace, at: now).table
+        let needsArchive = table.otherTags > 0 && !tags.allSatisfy(table.lists)
+        let archive = needsArchive ? try await self.archive(of: table, in: namespace) : nil
+        return tags.map { (table.lists($0) ? table : archive ?? table).mark(of: $0) }
+    }
+
+    private func archive(of table: MarkTable, in namespace: String) async throws -> MarkTable? {
+        let name = ItemName(.tags, in: namespace).text
+        if let known = self.known.withLock({ $0[name] }), known.isArchive(of: table) { return known }
+        guard let archive = Record(try await self.store.get([name])[0].value)?.table, archive.isArchive(of: table)
+        else {
+            return nil
+        }
+        self.known.withLock { $0[name] = archive }
+        return archive
+    }
+
+    /// Moves the tags of a full table to the archive; `nil` if another process has changed that meanwhile.
+    private func makeRoom(in table: MarkTable, of namespace: String, at now: ServerTime) async throws -> MarkTable? {
+        guard table.tagCount >= Self.recentTags else { return table }
+        var table = table
+        let item = try await self.store.get([ItemName(.tags, in: namespace).text])[0]
+        let archive = table.moveTags(to: Record(item.value)?.table, now: Record.instant(of: now))
+        return try await self.replace(item, with: archive, at: now) ? table : nil
+    }
+
+    private func replace(_ item: KeyValueItem, with table: MarkTable, at now: ServerTime) async throws -> Bool {
+        let swap = KeyValueSwap(item: item, value: Record(table, at: now).encoded, life: CacheLimits.markLife)
+        return try await self.store.swap([swap]) == [true]
+    }
+
+    private func remember(_ table: MarkTable, as name: String) {
+        self.known.withLock { if table.includes($0[name]) { $0[name] = table } }
+    }
+}
+
+extension MarkTable {
+    /// Whether the table invalidates all that an earlier one did, and all that may have been invalidated since.
+    fileprivate func includes(_ earlier: MarkTable?) -> Bool {
+        guard let earlier else { return true }
+        return self.epoch == earlier.epoch ? self.current >= earlier.current : self.all > earlier.current
+    }
+}

@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import HoldfastCache
+
+/// A reply of the JetStream API, with the parts that a bucket needs.
+struct JetStreamReply: Decodable {
+    struct Failure: Decodable {
+        enum CodingKeys: String, CodingKey {
+            case status = "code"
+            case number = "err_code"
+            case description
+        }
+
+        let status: Int
+        let number: Int?
+        let description: String?
+
+        var isMissingMessage: Bool { self.number == 10037 }
+        var isMissingStream: Bool { self.number == 10059 }
+        var isExistingStream: Bool { self.number == 10058 }
+        /// Whether the subject has another last message than a write expected.
+        var isConflict: Bool { self.number == 10071 || self.number == 10164 }
+
+        /// Returns the error for the caller.
+        func error(about bucket: String) -> CacheError {
+            let words = "NATS cannot use the bucket \(bucket): \(self.description ?? "error \(self.status)")"
+            return switch self.number {
+            case 10054: CacheError(.invalidArgument, "\(words); raise the largest size of its values")
+            case 10002, 10023, 10028, 10047: CacheError(.tierRefused, "\(words); choose a lower size= in the URL")
+            case 10039, 10076: CacheError(.tierRefused, "\(words); start the server with --jetstream")
+            case 10074: CacheError(.tierRefused, "\(words); remove replicas= from the URL")
+            case 10077: CacheError(.tierUnavailable, "\(words); a full bucket needs the discard policy `old`")
+            // Too few servers for the replicas, which passes when they are back.
+            case 10005: CacheError(.tierUnavailable, words)
+            default: CacheError(self.status == 400 ? .tierRefused : .tierUnavailable, words)
+            }
+        }
+    }
+
+    struct Message: Decodable {
+        let subject: String
+        let seq: UInt64
+        let data: Data?
+        let time: String
+
+        /// When the server stored the message, since 1970; the text has up to nine decimal places.
+        var storedAt: Duration? {
+            let rest = self.time.dropFirst(19).trimmingPrefix(".")
+            let fraction = rest.prefix(while: \.isNumber)
+            guard let date = try? Date("\(self.time.prefix(19))\(rest.dropFirst(fraction.count))", strategy: .iso8601),
+                let nanoseconds = Int("\(fraction)000000000".prefix(9))
+            else { return nil }
+            return .seconds(Int64(date.timeIntervalSince1970)) + .nanoseconds(nanoseconds)
+        }
+    }
+
+    /// The configuration of a stream.
+    struct Settings: Decodable {
+        enum CodingKeys: String, CodingKey {
+            case maximumAge = "max_age"
+            case history = "max_msgs_per_subject"
+            case allowsTimeToLive = "allow_msg_ttl"
+        }
+
+        /// In nanoseconds; 0 for no limit.
+        let maximumAge: Int64?
+        let history: Int?
+        let allowsTimeToLive: Bool?
+    }
+
+    struct State: Decodable {
+        enum CodingKeys: String, CodingKey {
+            case lastSequence = "last_seq"
+        }
+
+        let lastSequence: UInt64
+    }
+
+    let error: Failure?
+    /// The sequence number of a message that was stored.
+    let seq: UInt64?
+    let message: Message?
+    let config: Settings?
+    let state: State?
+
+    static let unreadable = CacheError(.tierUnavailable, "the NATS server sent a reply that is not one of JetStream")
+
+    /// Reads a reply.
+    init(_ reply: NATSMessage) throws(CacheError) {
+        guard !reply.isUnanswered else {
+            throw CacheError(
+                .tierUnavailable,
+                "JetStream does not answer; check that the NATS server runs with --jetstream"
+            )
+        }
+        do { self = try JSONDecoder().decode(Self.self, from: Data(reply.payload)) } catch { throw Self.unreadable }
+    }
+}

@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import HoldfastCache
+import HoldfastCore
+import HoldfastKeyValue
+import Synchronization
+
+/// A key-value bucket of JetStream: the stream `KV_BUCKET`, with the subject `$KV.BUCKET.NAME` for each item.
+///
+/// The revision of an item is the sequence number of its last message, in decimal digits. Reads go to the leader of
+/// the stream, because the faster direct reads can come from a replica that is behind.
+final class NATSBucket: KeyValueStore {
+    private typealias Request = NATSRequests.Request
+
+    /// The number of messages that a page of a scan looks at, and that it asks for at once.
+    private static let messagesPerPage = 512
+    private static let messagesPerCall = 32
+
+    private let configuration: NATSConfiguration
+    private let client: RequestClient<NATSRequests>
+    /// The start of all subjects.
+    private let start: String
+    /// Whether messages have times to live of their own, as from server 2.11.
+    private let expiresMessages = Mutex(false)
+
+    var timeResolution: Duration { .milliseconds(1) }
+
+    init(_ configuration: NATSConfiguration) {
+        self.configuration = configuration
+        self.start = "$KV.\(configuration.bucket)."
+        let options = ClientOptions(
+            product: "NATS",
+            servers: configuration.servers.map { ($0.host, $0.port) },
+            timeout: configuration.timeout,
+            secure: configuration.secure
+        )
+        self.client = RequestClient(options) { NATSRequests(configuration) }
+    }
+
+    /// Writes the item `clock`, and reads when it was stored.
+    func time() async throws -> Duration {
+        try await self.open()
+        try self.check(await self.send([Request(subject: self.start + "clock")])[0])
+        guard let time = try await self.messages([self.query(lastOf: "clock")])[0]?.storedAt else {
+            throw JetStreamReply.unreadable
+        }
+        return time
+    }
+
+    func get(_ names: [String]) async throws -> [KeyValueItem] {
+        try zip(names, try await self.messages(names.map(self.query(lastOf:)))).map { name, message in
+            let item = message.map(self.item) ?? KeyValueItem(name: name)
+            guard item.name == name else { throw JetStreamReply.unreadable }
+            return item
+        }
+    }
+
+    func swap(_ swaps: [KeyValueSwap]) async throws -> [Bool] {
+        let expires = self.expiresMessages.withLock { $0 }
+        let requests = swaps.map { swap in
+            let revision = swap.item.revision.map { String(decoding: $0, as: UTF8.self) } ?? "0"
+            var headers = ["Nats-Expected-Last-Subject-Sequence: \(revision)"]
+            if expires { headers.append("Nats-TTL: \(swap.life.components.seconds + 1)s") }
+            return Request(subject: self.start + swap.item.name, headers: headers, payload: swap.value)
+        }
+        return try await self.send(requests).map { reply in
+            if reply.error?.isConflict == true { return false }
+            try self.check(reply)
+            guard reply.seq != nil else { throw JetStreamReply.unreadable }
+            return true
+        }
+    }
+
+    /// Goes through the messages that the stream had at the first page; the cursor is `NEXT:LAST`.
+    func scan(prefix: String, after cursor: String?) async throws -> (items: [KeyValueItem], next: String?) {
+        let text = if let cursor { cursor } else { "1:\(try await self.open().lastSequence)" }
+        let numbers = text.split(separator: ":", omittingEmptySubsequences: false).map { UInt64($0) }
+        guard numbers.count == 2, var next = numbers[0], let last = numbers[1], last < CacheLimits.highestVersion else {
+            throw CacheError(.invalidArgument, "the cursor is not a place in the list of keys of the nats tier")
+        }
+        var items: [KeyValueItem] = []
+        var (seen, width) = (0, 1)
+        while next <= last, seen < Self.messagesPerPage {
+            let queries = (next..<next + UInt64(width)).map { #"{"seq":\#($0),"next_by_subj":">"}"# }
+            var found = 0
+            for case let message? in try await self.messages(queries) where message.seq >= next && message.seq <= last {
+                (next, found) = (message.seq + 1, found + 1)
+                if message.subject.hasPrefix(self.start + prefix) { items.append(self.item(message)) }
+            }
+            if found == 0 { return (items, nil) }
+            // Replaced messages leave gaps, across which several queries find the same message.
+            (seen, width) = (seen + found, min(2 * found, Self.messagesPerCall))
+        }
+        return (items, next <= last ? "\(next):\(last)" : nil)
+    }
+
+    // MARK: - Messages
+
+    private func query(lastOf name: String) -> String { #"{"last_by_subj":"\#(self.start)\#(name)"}"# }
+
+    private func item(_ message: JetStreamReply.Message) -> KeyValueItem {
+        KeyValueItem(
+            name: String(message.subject.dropFirst(self.start.count)),
+            value: message.data.map { ArraySlice($0) } ?? [],
+            revision: Array("\(message.seq)".utf8)
+        )
+    }
+
+    /// Reads messages, and creates the bucket again if the servers have lost it.
+    private func messages(_ queries: [String]) async throws -> [JetStreamReply.Message?] {
+        let requests = queries.map { self.request("MSG.GET", json: $0) }
+        var replies = try await self.send(requests)
+        if replies.contains(where: { $0.error?.isMissingStream == true }) {
+            try await self.open()
+            replies = try await self.send(requests)
+        }
+        return try replies.map { reply in
+            if reply.error?.isMissingMessage == true { return nil }
+            try self.check(reply)
+            guard let message = reply.message else { throw JetStreamReply.unreadable }
+            return message
+        }
+    }
+
+    // MARK: - The stream
+
+    /// Creates the bucket if it is missing, and checks its settings.
+    @discardableResult
+    private func open() async throws -> JetStreamReply.State {
+        let bucket = self.configuration.bucket
+        var reply = try await self.send([self.request("INFO")])[0]
+        if reply.error?.isMissingStream == true {
+            guard self.configuration.createsBucket else {
+                throw CacheError(.tierRefused, "NATS has no bucket \(bucket); name that of the services with ?bucket=")
+            }
+            reply = try await self.send([self.request("CREATE", json: self.settings)])[0]
+            if reply.error?.isExistingStream == true { reply = try await self.send([self.request("INFO")])[0] }
+        }
+        try self.check(reply)
+        guard let settings = reply.config, let state = reply.state else { throw JetStreamReply.unreadable }
+        if let age = settings.maximumAge, age > 0, .nanoseconds(age) < CacheLimits.tombstoneLife {
+            throw CacheError(
+                .tierRefused,
+                "the bucket \(bucket) keeps items for \(Duration.nanoseconds(age).brief), and removals must be "
+                    + "remembered for \(CacheLimits.tombstoneLife.brief); raise its TTL"
+            )
+        }
+        // With a history, the end of a message would bring back the one before.
+        self.expiresMessages.withLock { $0 = settings.allowsTimeToLive == true && settings.history == 1 }
+        return state
+    }
+
+    /// The settings of a new stream; servers before 2.11 ignore the last one.
+    private var settings: String {
+        """
+        {"name":"KV_\(self.configuration.bucket)","subjects":["\(self.start)>"],"storage":"memory","discard":"old",\
+        "max_bytes":\(self.configuration.bucketSize),"num_replicas":\(self.configuration.replicas),\
+        "max_age":\(CacheLimits.markLife.nanoseconds),"max_msgs_per_subject":1,"allow_rollup_hdrs":true,\
+        "deny_delete":true,"allow_direct":true,"allow_msg_ttl":true}
+        """
+    }
+
+    private func request(_ operation: String, json: String = "") -> Request {
+        Request(subject: "$JS.API.STREAM.\(operation).KV_\(self.configuration.bucket)", payload: Array(json.utf8))
+    }
+
+    private func send(_ requests: [Request]) async throws -> [JetStreamReply] {
+        try await self.client.send(requests).map { try JetStreamReply($0) }
+    }
+
+    private func check(_ reply: JetStreamReply) throws(CacheError) {
+        if let failure = reply.error { throw failure.error(about: self.configuration.bucket) }
+    }
+}

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCache
+import HoldfastCore
+import HoldfastKeyValue
+import NIOCore
+
+/// Requests and replies on a session that subscribes to an inbox; the subject of a reply ends in the number of its request.
+struct NATSRequests: ClientProtocol {
+    struct Request: Sendable {
+        let subject: String
+        /// Lines of the form `Name: value`.
+        var headers: [String] = []
+        var payload: [UInt8] = []
+    }
+
+    /// None, because the server asks for signs of life.
+    static var heartbeat: Request? { nil }
+
+    private let inbox = "_INBOX.\(Hex.text(of: .random(in: 0 ... .max), .random(in: 0 ... .max)))."
+    private var session: NATSSession<Never>
+
+    init(_ configuration: NATSConfiguration) {
+        var configuration = configuration
+        configuration.subject = self.inbox + "*"
+        self.session = NATSSession(configuration, now: .now())
+    }
+
+    /// Does nothing, because the server speaks first.
+    func start() -> [ClientEffect<NATSMessage>] { [] }
+
+    mutating func receive(_ bytes: ByteBuffer) -> [ClientEffect<NATSMessage>] {
+        self.session.handle(.received(bytes)).compactMap { effect in
+            switch effect {
+            case .secure: .secure
+            case .write(let bytes): .write(bytes)
+            case .listen: .ready
+            case .deliver(let message):
+                Int64(Substring(message.subject.utf8.dropFirst(self.inbox.utf8.count))).map {
+                    .reply(message, number: $0)
+                }
+            case .close(let error): .close(error)
+            }
+        }
+    }
+
+    func encode(_ request: Request, number: Int64, into buffer: inout ByteBuffer) throws(CacheError) {
+        let head = request.headers.isEmpty ? "" : "NATS/1.0\r\n\(request.headers.joined(separator: "\r\n"))\r\n\r\n"
+        let size = head.utf8.count + request.payload.count
+        guard size <= self.session.maximumPayload else {
+            throw CacheError(
+                .invalidArgument,
+                "the entry has \(size) bytes, and the NATS server accepts \(self.session.maximumPayload); raise its max_payload"
+            )
+        }
+        let address = "\(request.subject) \(self.inbox)\(number)"
+        buffer.writeString(
+            head.isEmpty ? "PUB \(address) \(size)\r\n" : "HPUB \(address) \(head.utf8.count) \(size)\r\n\(head)"
+        )
+        buffer.writeBytes(request.payload)
+        buffer.writeStaticString("\r\n")
+    }
+}

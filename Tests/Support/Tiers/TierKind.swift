@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Glibc
+package import HoldfastCache
+import HoldfastHazelcast
+package import HoldfastKeyValue
+import HoldfastMemcached
+import HoldfastNATS
+package import HoldfastTestSupport
+import Testing
+
+/// The kinds of servers that keep entries of caches and no locks.
+package enum TierKind: String, Sendable, CaseIterable {
+    case memcached, nats
+    /// The scripted member `hazelcast_member.py`, not a real one.
+    case hazelcast
+
+    /// The directory of the package.
+    package static let root = "/" + #filePath.split(separator: "/").dropLast(4).joined(separator: "/")
+
+    private static let sharedMemcached = SharedResource { try await TierKind.memcached.start() }
+    private static let sharedMember = SharedResource { try await TierKind.hazelcast.start() }
+
+    /// The server for tests that neither stop nor fill it.
+    package var shared: TestServer {
+        get async throws {
+            switch self {
+            case .memcached: try await Self.sharedMemcached.value
+            case .nats: try await SharedServers.nats.value
+            case .hazelcast: try await Self.sharedMember.value
+            }
+        }
+    }
+
+    /// Starts a private server with additional arguments.
+    package func start(_ arguments: [String] = []) async throws -> TestServer {
+        switch self {
+        case .memcached:
+            try await TestServer(scheme: self.rawValue) { port, _ in
+                ["memcached", "-l", "127.0.0.1", "-p", "\(port)"] + (geteuid() == 0 ? ["-u", "root"] : []) + arguments
+            }
+        case .nats: try await TestServer.nats(["--jetstream"] + arguments)
+        case .hazelcast:
+            try await TestServer(scheme: self.rawValue) { port, _ in
+                ["/usr/bin/python3", "\(Self.root)/Tests/Support/Tiers/hazelcast_member.py", "\(port)"] + arguments
+            }
+        }
+    }
+
+    /// Creates a client; Memcached has no use for the clock.
+    package func tier(_ url: String, clock: ServerClock = ServerClock()) throws -> any CacheTier {
+        switch self {
+        case .memcached: try MemcachedTier(url: url)
+        case .nats: try NATSCacheTier(NATSConfiguration(url: url), clock: clock)
+        case .hazelcast: try HazelcastTier(HazelcastConfiguration(url: url), clock: clock)
+        }
+    }
+
+    /// Runs work with a cache of a service of its own, as another process would have.
+    package func withCache<Result: Sendable>(
+        _ name: String = "test",
+        at url: String,
+        bus: (any CacheBus)? = nil,
+        work: @escaping @Sendable (SharedCache<String, String>) async throws -> Result
+    ) async throws -> Result {
+        let service = try CacheService(tier: try self.tier(url), bus: bus)
+        let cache = try service.sharedCache(name, of: String.self, keyedBy: String.self) {
+            $0.options.timeToLive = .seconds(3600)
+            $0.options.hardTimeout = .seconds(600)
+            $0.loadLease = .seconds(120)
+        }
+        return try await withCacheService(service) { _ in
+            try await eventually { bus == nil || service.isListening }
+            return try await work(cache)
+        }
+    }
+}
