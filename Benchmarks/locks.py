@@ -20,6 +20,7 @@ import sys
 import tempfile
 
 TOLERANCE = 1.05
+VALGRIND = ["valgrind", "--tool=cachegrind", "--cache-sim=no", "--fair-sched=yes"]
 
 
 @contextlib.contextmanager
@@ -67,7 +68,7 @@ def instructions_per_cycle(program, url):
     runs = []
     for seconds in 1, 4:
         with tempfile.NamedTemporaryFile() as file:
-            command = ["valgrind", "--tool=cachegrind", "--cache-sim=no", f"--cachegrind-out-file={file.name}", program]
+            command = [*VALGRIND, f"--cachegrind-out-file={file.name}", program]
             (result,) = bench(command, store=url, workload="seq1", seconds=seconds)
             total = int(re.search(rb"^summary: (\d+)", pathlib.Path(file.name).read_bytes(), re.MULTILINE)[1])
         runs.append((total, result["ops_per_s"] * result["secs"]))

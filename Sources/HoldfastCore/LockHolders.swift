@@ -121,7 +121,7 @@ struct LockHolders: Sendable {
     mutating func takeEnded(at now: Timestamp) -> Hold? {
         let ended =
             if let indexed = self.indexed { indexed.firstToEnd(at: now) } else {
-                self.unindexed.first { $0.expires <= now }?.request.id
+                self.unindexed.firstIndex { $0.expires <= now }.map { self.unindexed[$0].request.id }
             }
         return ended.flatMap { self.take($0) }
     }

@@ -10,23 +10,10 @@ extension Engine {
         let started = self.now
         do {
             let result = try await self.acquire(call, from: started)
-            guard let lease = result.lease else {
-                self.observe(.notAcquired(self.failure(of: call, outcome: .busy, since: started, error: nil)))
-                return nil
-            }
-            self.observe(
-                .acquired(.init(grant: lease.grant, path: result.path, waited: started.duration(to: self.now)))
-            )
-            return lease
+            if self.isObserved { self.report(result, of: call, since: started) }
+            return result.lease
         } catch {
-            let outcome: LockEvent.Failure.Outcome =
-                switch error {
-                case is CancellationError: .cancelled
-                case let error as LockError where error.code == .timeout: .timeout
-                case let error as LockError where error.code == .deadlock: .deadlock
-                case _: .failed
-                }
-            self.observe(.notAcquired(self.failure(of: call, outcome: outcome, since: started, error: error)))
+            self.report(error, of: call, since: started)
             throw error
         }
     }
@@ -100,6 +87,29 @@ extension Engine {
         }
     }
 
+    // MARK: - Events
+
+    /// Not inlined: an asynchronous function allocates room for each event at its start, also without an observer.
+    @inline(never)
+    private func report(_ result: AcquireResult, of call: AcquireCall, since started: Instant) {
+        guard let lease = result.lease else {
+            return self.observe(.notAcquired(self.failure(of: call, outcome: .busy, since: started, error: nil)))
+        }
+        self.observe(.acquired(.init(grant: lease.grant, path: result.path, waited: started.duration(to: self.now))))
+    }
+
+    @inline(never)
+    private func report(_ error: any Error, of call: AcquireCall, since started: Instant) {
+        let outcome: LockEvent.Failure.Outcome =
+            switch error {
+            case is CancellationError: .cancelled
+            case let error as LockError where error.code == .timeout: .timeout
+            case let error as LockError where error.code == .deadlock: .deadlock
+            case _: .failed
+            }
+        self.observe(.notAcquired(self.failure(of: call, outcome: outcome, since: started, error: error)))
+    }
+
     private func failure(
         of call: AcquireCall,
         outcome: LockEvent.Failure.Outcome,
@@ -156,6 +166,7 @@ extension Engine {
     /// Returns the deadline for a wait limit.
     ///
     /// - Throws: ``LockError`` when the limit is negative.
+    @inline(never)
     static func deadline(of limit: Duration?, from started: Instant) throws(LockError) -> Instant? {
         guard let limit else { return nil }
         guard limit >= .zero else { throw LockError(.invalidArgument, "a wait limit cannot be negative") }
@@ -185,6 +196,7 @@ extension Engine {
 
 extension LockRequest {
     /// Sets the wait limit to the time that is left until a deadline, if there is one.
+    @inline(never)
     mutating func limitWait(to deadline: Engine.Instant?, from now: Engine.Instant) {
         if let deadline { self.waitLimit = max(.zero, now.duration(to: deadline)) }
     }

@@ -38,19 +38,24 @@ extension Engine {
             do {
                 return try await self.store.release(core.key)
             } catch {
-                self.observe(.cleanUpFailed(core.key.resource, error))
-                // A release of a held lock is repeated later. For a lost lock, one attempt is enough.
-                if core.loss == nil { self.cleanUpLater(core.key, until: core.validUntil) }
+                self.releaseFailed(core, error: error)
                 return .unknown
             }
         }
     }
 
+    @inline(never)
+    private func releaseFailed(_ core: LeaseCore, error: any Error) {
+        self.observe(.cleanUpFailed(core.key.resource, error))
+        // A release of a held lock is repeated later. For a lost lock, one attempt is enough.
+        if core.loss == nil { self.cleanUpLater(core.key, until: core.validUntil) }
+    }
+
     /// Removes a lease, which stops its renewals, and admits the next request of this process.
     private func remove(_ core: LeaseCore) {
         let next = self.state.withLock { state in
-            if state.leases[core.key.id] === core {
-                state.leases[core.key.id] = nil
+            if let index = state.leases.index(forKey: core.key.id), state.leases.values[index] === core {
+                state.leases.remove(at: index)
                 state.wheel.clear(.lease(core.key.id))
             }
             return state.localQueue.leave(core.localKey).compactMap { state.waiting[$0]?.event }

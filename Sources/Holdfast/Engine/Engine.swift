@@ -173,7 +173,7 @@ final class Engine: Sendable {
 
     /// - Returns: Whether the timekeeper must be woken to meet the deadline.
     private static func armed(for instant: Instant, in state: inout State) -> Bool {
-        guard let armed = state.armed, instant < armed else { return state.armed == nil }
+        if let armed = state.armed, armed <= instant { return false }
         // Recorded now, so that several deadlines wake the timekeeper only once.
         state.armed = instant
         return true

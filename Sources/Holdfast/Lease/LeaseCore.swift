@@ -226,7 +226,7 @@ final class LeaseCore: Sendable {
         let listeners = self.state.withLock { state in
             state.reply = reply
             defer { state.listeners = [:] }
-            return Array(state.listeners.values)
+            return state.listeners.values
         }
         for listener in listeners {
             listener.yield(.released(reply))

@@ -54,6 +54,17 @@ package enum LockScripts {
     ///
     /// The numbers replace the names of the limits, because variables would add a small cost to each call.
     private static func text(_ file: [UInt8]) -> String {
-        limits.reduce(String(decoding: file, as: UTF8.self)) { $0.replacing($1.key, with: $1.value) }
+        // One pass over the bytes: `String.replacing` would add milliseconds to each `holdfast run`.
+        func isInName(_ byte: UInt8) -> Bool {
+            byte == UInt8(ascii: "_") || (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(byte)
+        }
+        var (text, rest) = ("", file[...])
+        while let start = rest.firstIndex(where: isInName) {
+            let word = rest[start...].prefix(while: isInName)
+            let name = String(decoding: word, as: UTF8.self)
+            text += String(decoding: rest[..<start], as: UTF8.self) + (limits[name] ?? name)
+            rest = rest[word.endIndex...]
+        }
+        return text + String(decoding: rest, as: UTF8.self)
     }
 }
