@@ -58,9 +58,10 @@ package enum StatusMerge {
         var result = holders[0]
         for holder in holders.dropFirst() {
             if holder.heldFor ?? .zero > result.heldFor ?? .zero { result.heldFor = holder.heldFor }
-            // An exclusive holder that has another mode on some server is still being converted.
             if holder.mode != .exclusive { result.mode = holder.mode }
         }
+        // An upgrade is complete once a majority has it, although a late server may not.
+        if holders.count(where: { $0.mode == .exclusive }) >= needed { result.mode = .exclusive }
         // A majority knows the token. A higher one of a late server was never returned to a caller.
         let tokens = holders.compactMap(\.fencingToken).sorted(by: >)
         result.fencingToken = tokens.isEmpty ? nil : tokens[min(needed, tokens.count) - 1]

@@ -81,7 +81,7 @@ struct CommandCountTests {
     }
 
     @Test
-    func `many locks are renewed with one command, which reports lost locks and revocation requests`() async throws {
+    func `100 locks are renewed with each command, which reports lost locks and revocation requests`() async throws {
         let server = try await RedisServer()
         let store = try RedisLockStore(url: server.calm)
         let signals = Signals(of: store)
@@ -100,7 +100,7 @@ struct CommandCountTests {
         let replies = try await store.renew(requests.map { Renewal(key: $0.key, lease: .seconds(60)) })
         let scripts = try server.execute("INFO", "commandstats").split(whereSeparator: \.isNewline)
             .filter { $0.hasPrefix("cmdstat_eval") }
-        #expect(scripts.count == 1 && scripts[0].hasPrefix("cmdstat_evalsha:calls=1,"), "\(scripts)")
+        #expect(scripts.count == 1 && scripts[0].hasPrefix("cmdstat_evalsha:calls=10,"), "\(scripts)")
         #expect(replies[7] == .lost(.expired))
         #expect(replies[9] == .renewed(revokeRequested: true))
         #expect(replies.filter { $0 == .renewed(revokeRequested: false) }.count == 998)

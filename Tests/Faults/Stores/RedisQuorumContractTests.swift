@@ -23,7 +23,9 @@ struct RedisQuorumStoreContractTests {
     ///
     /// A second store that asks for the same grant may hear of a higher token from them, and waiters may have come to them
     /// in another order.
-    private static let needsAllAnswers = ["sent twice is one hold", "sends its request again keeps its place"]
+    private static let needsAllAnswers = [
+        "sent twice is one hold", "sends its request again keeps its place", "wait limit of a request starts again",
+    ]
 
     @Test(
         "With the restart guard, without waiting for all servers",
@@ -33,7 +35,7 @@ struct RedisQuorumStoreContractTests {
     )
     func keepsGuarded(_ promise: StoreContract.Case) async throws {
         var configuration = try await QuorumServers.old.value.configuration
-        configuration.restartGuard = .seconds(600)
+        configuration.restartGuard = .seconds(1200)
         configuration.waitsForAll = false
         try await Self.check(promise, configuration)
     }

@@ -212,6 +212,22 @@ struct QuorumPartsTests {
     }
 
     @Test
+    func `a holder is exclusive when a majority says so`() {
+        func merged(_ modes: [LockMode]) -> LockMode? {
+            let lists = modes.map { mode in
+                var holder = Self.holder("a")
+                holder.mode = mode
+                return [holder]
+            }
+            return StatusMerge.holders(lists, needed: 2).first?.mode
+        }
+        #expect(merged([.update, .exclusive, .exclusive]) == .exclusive)
+        #expect(merged([.exclusive, .exclusive, .update]) == .exclusive)
+        #expect(merged([.exclusive, .update, .update]) == .update)
+        #expect(merged([.exclusive, .update]) == .update)
+    }
+
+    @Test
     func `a resource rests when so many servers rest that no majority is left`() {
         func resting(_ time: Duration?) -> ResourceStatus {
             ResourceStatus(resource: "x", holders: [], waiters: [], restingFor: time)
