@@ -98,10 +98,10 @@ bench: program ## Measure the embedded and the in-memory store (STORE=URL for an
 # The optimised program, for `bench`, `install` and `package`.
 program:
 	@.ci/bootstrap python3 binutils $(LIBRARIES) $(OPTIONAL)
-	@.ci/say .build/release "compiling an optimised program" "9 minutes"
+	@.ci/say .build/release "compiling an optimised program" "8 minutes"
 	@$(COMPILE) Packaging/build "$(SWIFT)"
 
-install: program ## Install `holdfast`, its manual pages and completions (PREFIX=/usr/local, WITH=Encryption,Zstd,…; 9 minutes the first time)
+install: program ## Install `holdfast`, its manual pages and completions (PREFIX=/usr/local, WITH=Encryption,Zstd,…; 8 minutes the first time)
 	@Packaging/install .build/release/holdfast "$(PREFIX)" "$(DESTDIR)"
 	@echo "installed $(DESTDIR)$(PREFIX)/bin/holdfast"
 
@@ -112,7 +112,7 @@ install-server: ## Install `holdfast-serve`, which `holdfast serve` starts (PREF
 	@install -D -s -m 0755 .build/release/holdfast-serve "$(DESTDIR)$(PREFIX)/bin/holdfast-serve"
 	@echo "installed $(DESTDIR)$(PREFIX)/bin/holdfast-serve"
 
-package: program ## Build a Debian package of `holdfast` (OUTPUT=.build; 9 minutes the first time)
+package: program ## Build a Debian package of `holdfast` (OUTPUT=.build; 8 minutes the first time)
 	@.ci/bootstrap dpkg-dev
 	@Packaging/package .build/release/holdfast "$(OUTPUT)"
 
