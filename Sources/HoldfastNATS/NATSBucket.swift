@@ -132,7 +132,10 @@ final class NATSBucket: KeyValueStore {
         var reply = try await self.send([self.request("INFO")])[0]
         if reply.error?.isMissingStream == true {
             guard self.configuration.createsBucket else {
-                throw CacheError(.tierRefused, "NATS has no bucket \(bucket); name that of the services with ?bucket=")
+                throw CacheError(
+                    .tierRefused,
+                    "NATS has no bucket \(bucket); check ?bucket=, or create it with a service or `cache set`"
+                )
             }
             reply = try await self.send([self.request("CREATE", json: self.settings)])[0]
             if reply.error?.isExistingStream == true { reply = try await self.send([self.request("INFO")])[0] }

@@ -38,7 +38,7 @@ package struct BenchCommand: AsyncParsableCommand {
               r75w25    three reads, one write
               through   reads, and a write after each miss
 
-            A cache that processes share on Redis:
+            A cache that processes share:
               stampede  all getters ask for one key, whose load takes --load-time; once, or
                         again and again with --expiry
 

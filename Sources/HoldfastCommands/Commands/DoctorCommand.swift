@@ -2,6 +2,7 @@
 
 package import ArgumentParser
 import Holdfast
+import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
 
@@ -43,9 +44,20 @@ package struct DoctorCommand: AsyncParsableCommand {
                 )
             )
         }
+        switch url {
+        case .directory, .cacheServer: findings.append(try await Self.checkTier(at: url))
+        case .memory, .sqlite, .redis, .zookeeper: findings += try await Self.checkLocks(at: url)
+        }
+        findings.append(Finding(name: "holdfast", value: HoldfastProgram.version))
+        findings += StoreFactory.libraries.map { Finding(name: $0.name, value: $0.version) }
+        try self.write(findings)
+        if findings.contains(where: { $0.severity == .problem }) { throw CommandFailure(ExitStatus.unavailable) }
+    }
+
+    private static func checkLocks(at url: StoreURL) async throws -> [Finding] {
         let store = try StoreFactory.make(url)
         do {
-            findings += try await withLockService(store: store) { service in
+            return try await withLockService(store: store) { service in
                 let own = if let store = store as? any DiagnosableStore { await store.diagnose() } else { [Finding]() }
                 let latency = await Self.latency(of: service)
                 // A store that has reported a problem needs no second message about its latency.
@@ -53,12 +65,19 @@ package struct DoctorCommand: AsyncParsableCommand {
                 return own + (isKnown ? [] : [latency])
             }
         } catch let error as LockError {
-            findings.append(Finding(name: "reachable", value: "no", severity: .problem, advice: error.message))
+            return [Finding(name: "reachable", value: "no", severity: .problem, advice: error.message)]
         }
-        findings.append(Finding(name: "holdfast", value: HoldfastProgram.version))
-        findings += StoreFactory.libraries.map { Finding(name: $0.name, value: $0.version) }
-        try self.write(findings)
-        if findings.contains(where: { $0.severity == .problem }) { throw CommandFailure(ExitStatus.unavailable) }
+    }
+
+    /// Reads from a store that keeps only caches.
+    private static func checkTier(at url: StoreURL) async throws -> Finding {
+        do {
+            let tier = try CacheParts.make(url, timeout: CacheParts.operatorTimeout, mayCreate: false).tier
+            _ = try await tier.read([], in: TierLockStore.namespace)
+            return Finding(name: "reachable", value: "yes, for caches")
+        } catch let error as CacheError {
+            return Finding(name: "reachable", value: "no", severity: .problem, advice: error.message)
+        }
     }
 
     /// The median time to read the status of a lock that nobody holds.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Glibc
 package import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
@@ -25,11 +26,10 @@ package struct CacheParts: Sendable {
     /// - Parameters:
     ///   - url: The store.
     ///   - timeout: The timeout of a call if the URL does not set one; `nil` for the default.
-    ///   - createsBucket: Whether a missing bucket of NATS is created; otherwise it is an error, most likely a typo.
+    ///   - mayCreate: Whether a missing directory or bucket is created; otherwise it is an error, most likely a typo.
     /// - Returns: The parts; nothing is sent yet.
     /// - Throws: ``CommandFailure`` if the URL names a store that keeps no caches.
-    package static func make(_ url: StoreURL, timeout: Duration? = nil, createsBucket: Bool = true) throws -> CacheParts
-    {
+    package static func make(_ url: StoreURL, timeout: Duration? = nil, mayCreate: Bool = true) throws -> CacheParts {
         switch url {
         case .redis(let text) where RedisQuorumConfiguration.names(severalIn: text):
             let servers = try RedisQuorumConfiguration(url: text).servers
@@ -43,9 +43,13 @@ package struct CacheParts: Sendable {
             let connection = try RedisCacheConnection(configuration: configuration)
             return CacheParts(tier: try RedisCacheTier(connection), bus: RedisAnnouncements(connection))
         case .directory(let path):
+            guard mayCreate || access(path, F_OK) == 0 || errno != ENOENT else {
+                let message = "there is no directory \(TerminalText.escaped(path)); a service or `cache set` creates it"
+                throw CommandFailure(ExitStatus.unavailable, message: message)
+            }
             return CacheParts(tier: try FileCacheTier(directory: path), bus: try FileCacheBus(directory: path))
         case .cacheServer(let url):
-            return CacheParts(tier: try url.tier(timeout: timeout, createsBucket: createsBucket), bus: try url.bus())
+            return CacheParts(tier: try url.tier(timeout: timeout, mayCreate: mayCreate), bus: try url.bus())
         case .memory, .sqlite, .zookeeper:
             throw CommandFailure(
                 ExitStatus.configuration,

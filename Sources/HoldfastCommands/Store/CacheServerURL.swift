@@ -64,8 +64,8 @@ package struct CacheServerURL: Sendable, Hashable, CustomStringConvertible {
         (self.tls, self.plain) = (tls, "\(self.kind.rawValue)\(parts[0])?\(others.joined(separator: "&"))")
     }
 
-    /// Creates the tier; see ``CacheParts/make(_:timeout:createsBucket:)``.
-    func tier(timeout: Duration?, createsBucket: Bool) throws -> any CacheTier {
+    /// Creates the tier; see ``CacheParts/make(_:timeout:mayCreate:)``.
+    func tier(timeout: Duration?, mayCreate: Bool) throws -> any CacheTier {
         let timeout = self.settings.contains { $0.name == "timeout" } ? nil : timeout
         switch self.kind {
         case .memcached:
@@ -76,7 +76,7 @@ package struct CacheServerURL: Sendable, Hashable, CustomStringConvertible {
         case .nats:
             var configuration = try self.nats()
             configuration.timeout = timeout ?? configuration.timeout
-            configuration.createsBucket = createsBucket
+            configuration.createsBucket = mayCreate
             return try NATSCacheTier(configuration)
         case .hazelcast:
             var configuration = try HazelcastConfiguration(url: self.plain)

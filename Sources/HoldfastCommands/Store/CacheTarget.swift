@@ -26,7 +26,7 @@ package struct CacheTarget: ParsableArguments {
 
     /// Opens the cache.
     ///
-    /// - Parameter writing: Whether the command adds entries, for which it creates a missing bucket.
+    /// - Parameter writing: Whether the command adds entries, for which it creates a missing directory or bucket.
     /// - Returns: The objects that read and change the cache; nothing is sent yet.
     /// - Throws: ``CommandFailure`` if the store cannot keep a cache, `CacheError` if the name is not valid.
     package func open(writing: Bool = false) throws -> (inspector: TierInspector, editor: TierEditor, parts: CacheParts)
@@ -34,7 +34,7 @@ package struct CacheTarget: ParsableArguments {
         let parts = try CacheParts.make(
             try self.storage.url(),
             timeout: CacheParts.operatorTimeout,
-            createsBucket: writing
+            mayCreate: writing
         )
         let inspector = try TierInspector(parts.tier, namespace: self.namespace)
         return (inspector, TierEditor(inspector, bus: try self.otherBus() ?? parts.bus), parts)

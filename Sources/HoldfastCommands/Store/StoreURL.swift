@@ -33,7 +33,7 @@ package enum StoreURL: Sendable, Hashable {
 
     /// The forms of a URL, for error messages.
     private static let forms =
-        "memory:, sqlite:PATH, redis://HOST:PORT/DATABASE, redis://HOST,HOST,HOST, redis+sentinel://HOST,HOST,HOST/NAME, redis+cluster://HOST,HOST or zookeeper://HOST,HOST,HOST/PATH"
+        "memory:, sqlite:PATH, redis://HOST:PORT/DATABASE, redis://HOST,HOST,HOST, redis+sentinel://HOST,HOST,HOST/NAME, redis+cluster://HOST,HOST or zookeeper://HOST,HOST,HOST/PATH; for caches also file:, memcached://, nats:// or hazelcast://"
 
     /// Reads a URL.
     ///

@@ -41,8 +41,8 @@ final class ContractBench: Sendable {
 
     // MARK: - Making requests
 
-    /// A lease that is longer than any test case takes on a busy machine.
-    var longLease: Duration { min(.seconds(3600), self.a.store.capabilities.maximumLease) }
+    /// A lease that is longer than any test case takes on a busy machine, with room for a lock delay.
+    var longLease: Duration { min(.seconds(3600), self.a.store.capabilities.maximumLease * 0.8) }
 
     func resource(_ name: String = "x") throws -> Resource { try Resource(self.subject.namePrefix + name) }
 

@@ -35,7 +35,7 @@ struct RedisQuorumStoreContractTests {
     )
     func keepsGuarded(_ promise: StoreContract.Case) async throws {
         var configuration = try await QuorumServers.old.value.configuration
-        configuration.restartGuard = .seconds(1200)
+        configuration.restartGuard = .seconds(600)
         configuration.waitsForAll = false
         try await Self.check(promise, configuration)
     }

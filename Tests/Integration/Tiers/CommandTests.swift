@@ -48,6 +48,29 @@ struct CommandTests {
         }
     }
 
+    @Test(arguments: [TierKind.nats, .memcached])
+    func `warm names a line that the server refuses, and loads the others`(_ kind: TierKind) async throws {
+        let url = try await kind.shared.url()
+        let values = ["a", String(repeating: "b", count: 1_100_000), "c"]
+        try self.directory.write(
+            values.map { #"{"key":"\#($0.prefix(1))","value":"\#($0)"}\#n"# }.joined(),
+            to: "lines"
+        )
+        let arguments = ["cache", "warm", self.name, "\(self.directory.path)/lines", "--store", url]
+        let result = try await HoldfastProcess.run(arguments, in: self.directory)
+        #expect(
+            result.status == 65 && result.errors.contains("line 2: ") && result.output.contains("loaded 2 of 3"),
+            "\(result)"
+        )
+        #expect(try await HoldfastProcess.run(["doctor", "--store", url], in: self.directory).status == 0)
+    }
+
+    @Test func `a mistyped directory is named and not created`() async throws {
+        let arguments = ["cache", "invalidate", "a", "--all", "--yes", "--store", "file:\(self.directory.path)/typo"]
+        let result = try await HoldfastProcess.run(arguments, in: self.directory)
+        #expect(result.status == 69 && result.errors.contains("no directory"))
+    }
+
     @Test func `a mistyped bucket is named and not created`() async throws {
         let url = try await TierKind.nats.shared.url() + "&bucket=typo"
         let result = try await HoldfastProcess.run(["cache", "ls", "a", "--store", url], in: self.directory)

@@ -45,10 +45,7 @@ package struct CacheExplainCommand: AsyncParsableCommand {
 
     /// The state of the lock, or the reason why it cannot be read: the entry is explained in both cases.
     private func lock(of resource: Resource, beside tier: any CacheTier) async throws -> CacheExplanation.Lock {
-        if tier.keepsLoadLocks {
-            let status = try await TierLockStore(tier).status(of: resource)
-            return status.isFree ? .unknown("the tier has no lock; a lock service of the services may") : .seen(status)
-        }
+        if tier.keepsLoadLocks { return .seen(try await TierLockStore(tier).status(of: resource)) }
         guard case .redis(let url) = try self.target.storage.url() else {
             return .unknown("the locks are in another store")
         }

@@ -41,7 +41,7 @@ package struct CacheStatsCommand: AsyncParsableCommand {
     /// Counts the entries and prints the statistics.
     package func run() async throws {
         let url = try self.storage.url()
-        let tier = try CacheParts.make(url, timeout: CacheParts.operatorTimeout, createsBucket: false).tier
+        let tier = try CacheParts.make(url, timeout: CacheParts.operatorTimeout, mayCreate: false).tier
         if let namespace = self.namespace { _ = try TierInspector(tier, namespace: namespace) }
         let shards = (tier as? ShardedTier)?.shards.map(\.tier) ?? [tier]
         let redis = shards.compactMap { $0 as? RedisCacheTier }

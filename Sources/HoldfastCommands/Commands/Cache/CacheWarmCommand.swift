@@ -213,7 +213,7 @@ final class CacheWarming: Sendable {
     /// Loads entries in batches.
     private func load(_ next: () async throws -> Item?) async throws {
         var progress = Progress()
-        var batch: [TierEditor.Draft] = []
+        var batch: [Item] = []
         var keys = Set<[UInt8]>()
         var (bytes, number) = (0, Int64(0))
         while let item = try await next() {
@@ -221,16 +221,37 @@ final class CacheWarming: Sendable {
             defer { number = item.line }
             let isRepeated = keys.contains(Array(draft.key.utf8))
             if isRepeated || batch.count == CacheLimits.maximumBatch || bytes + draft.value.count > Self.batchBytes {
-                try await self.write(batch, upTo: number)
+                try await self.store(batch, upTo: number)
                 (batch, keys, bytes) = ([], [], 0)
                 progress.show("line \(item.line) …")
             }
-            batch.append(draft)
+            batch.append(item)
             keys.insert(Array(draft.key.utf8))
             bytes += draft.value.count
         }
-        try await self.write(batch, upTo: number)
+        try await self.store(batch, upTo: number)
         progress.clear()
+    }
+
+    /// Writes a batch; if the server refuses a value as too large, writes them one by one to find its line.
+    private func store(_ batch: [Item], upTo line: Int64) async throws {
+        do {
+            try await self.write(batch.map(\.draft), upTo: line)
+        } catch let error as CacheError where error.code == .invalidArgument {
+            // Only the server knows its limit, so other lines can be loaded already.
+            self.loadsAllOrNothing.store(false, ordering: .relaxed)
+            guard batch.count > 1 else { return self.reject(line: line, because: error.message) }
+            for item in batch { try await self.store([item], upTo: item.line) }
+        }
+    }
+
+    /// Counts a wrong line, and names the first ones.
+    private func reject(line: Int64, because reason: String) {
+        let bad = self.state.withLock { counts in
+            counts.bad += 1
+            return counts.bad
+        }
+        if bad <= Self.mostNamed { Output.note("line \(line): \(reason)") }
     }
 
     /// The entry of a line; `nil` if the line is empty or wrong.
@@ -249,12 +270,8 @@ final class CacheWarming: Sendable {
             }
         case .tooLong: problem = WarmLine.Problem(description: "it is longer than the limit for a value")
         }
-        let bad = self.state.withLock { counts in
-            counts.lines += 1
-            counts.bad += 1
-            return counts.bad
-        }
-        if bad <= Self.mostNamed { Output.note("line \(part.line + Int64(problem.lines)): \(problem)") }
+        self.state.withLock { $0.lines += 1 }
+        self.reject(line: part.line + Int64(problem.lines), because: "\(problem)")
         return nil
     }
 
