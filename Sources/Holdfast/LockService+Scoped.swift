@@ -153,6 +153,8 @@ extension LockService {
     }
 
     /// Runs work in a child task that is cancelled when a lease is lost.
+    ///
+    /// The child task starts on this thread, since waking another one takes longer than acquiring a free lock.
     @concurrent
     func supervise<Result: Sendable>(
         _ leases: [Lease],
@@ -161,22 +163,12 @@ extension LockService {
         let guarded = GuardedWork()
         for lease in leases { lease.core.watch(guarded) }
         defer { for lease in leases { lease.core.unwatch(guarded) } }
-        return try await Self.inChildTask { try await guarded.run(work) }
-    }
-
-    /// Runs work in a child task, which a cancellation of the calling task reaches without further code.
-    ///
-    /// The child task starts on this thread, since waking another one takes longer than acquiring a free lock.
-    @concurrent
-    private static func inChildTask<Result: Sendable>(
-        _ work: @escaping @Sendable () async throws -> Result
-    ) async throws -> Result {
         guard #available(macOS 26.0, *) else {
-            async let result = work()
+            async let result = guarded.run(work)
             return try await result
         }
         return try await withThrowingTaskGroup(of: Result.self) { group in
-            group.addImmediateTask { try await work() }
+            group.addImmediateTask { try await guarded.run(work) }
             guard let result = try await group.next() else { preconditionFailure("the group has one task") }
             return result
         }

@@ -12,7 +12,8 @@ public final class MemoryStore: LockStore {
     let rateLimits = Mutex(RateLimitTable())
     private let handlers = Mutex<Handlers>(Handlers())
     private let clock: any LeaseClock
-    private let origin: ContinuousClock.Instant
+    private let clockReader: ClockReader
+    private let origin: LeaseInstant
 
     private struct Handlers {
         var next = 0
@@ -27,7 +28,8 @@ public final class MemoryStore: LockStore {
     /// - Parameter clock: The clock that measures leases.
     public init(clock: any LeaseClock = ContinuousClock()) {
         self.clock = clock
-        self.origin = clock.now
+        self.clockReader = ClockReader(clock)
+        self.origin = self.clockReader.now
     }
 
     /// The features of the store: all lock modes, within one process.
@@ -187,7 +189,7 @@ public final class MemoryStore: LockStore {
         }
     }
 
-    func now() -> Timestamp { Timestamp.zero.advanced(by: self.origin.duration(to: self.clock.now)) }
+    func now() -> Timestamp { Timestamp(nanoseconds: self.origin.duration(to: self.clockReader.now).nanoseconds) }
 
     /// Runs a command while the mutex is locked, and delivers its signals after it is unlocked.
     @inline(__always)

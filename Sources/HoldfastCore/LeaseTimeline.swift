@@ -33,9 +33,11 @@ public struct LeaseTimeline: Sendable, Hashable {
     package struct Spans: Sendable, Hashable {
         /// The lease.
         package let lease: Duration
-        let margin: Duration
+        /// The safety margin as a negative duration.
+        let stopOffset: Duration
         let cadence: Duration
         let validity: Duration
+        /// ``LeaseTimeline/renewalWindow`` in nanoseconds, at least 1.
         let window: Int64
 
         /// Derives the durations.
@@ -45,10 +47,10 @@ public struct LeaseTimeline: Sendable, Hashable {
         ///   - policy: The fractions for renewals and the safety margin.
         package init(lease: Duration, policy: Policy) {
             self.lease = lease
-            self.margin = lease * policy.marginFraction
+            self.stopOffset = .zero - lease * policy.marginFraction
             self.cadence = lease * policy.renewalFraction
             self.validity = LeaseTimeline.validity(of: lease)
-            self.window = (self.cadence / 8).nanoseconds
+            self.window = max(1, (self.cadence / 8).nanoseconds)
         }
     }
 
@@ -67,11 +69,11 @@ public struct LeaseTimeline: Sendable, Hashable {
     /// The lease, which each renewal restarts.
     public var lease: Duration { self.spans.lease }
     /// The deadline until which the holder can rely on the lock.
-    public private(set) var validUntil: Instant
+    public var validUntil: Instant { self.end.clockInstant }
     /// The time at which the holder must stop its work unless a renewal is confirmed before.
-    public private(set) var stopAt: Instant
+    public var stopAt: Instant { self.stop.clockInstant }
     /// The time of the next renewal.
-    public private(set) var renewAt: Instant
+    public var renewAt: Instant { self.renewal.clockInstant }
     /// Why the lease ended, or `nil` while it is valid.
     public private(set) var loss: LossReason?
     /// The number of renewals with an unknown outcome since the last confirmed one.
@@ -81,11 +83,13 @@ public struct LeaseTimeline: Sendable, Hashable {
     ///
     /// This allows many leases to be renewed together.
     public var renewalWindow: Duration { self.cadence / 8 }
-    /// ``renewalWindow`` in nanoseconds.
-    package var renewalWindowNanoseconds: Int64 { self.spans.window }
 
+    /// ``validUntil`` in the engine's form.
+    package private(set) var end: LeaseInstant
+    /// ``stopAt`` in the engine's form.
+    package var stop: LeaseInstant { self.end.advanced(by: self.spans.stopOffset) }
+    private var renewal: LeaseInstant
     private let spans: Spans
-    private var margin: Duration { self.spans.margin }
     private var cadence: Duration { self.spans.cadence }
     private var isRenewing = false
 
@@ -96,7 +100,7 @@ public struct LeaseTimeline: Sendable, Hashable {
     ///   - requestedAt: The time at which the successful request was sent.
     ///   - policy: The fractions for renewals and the safety margin.
     public init(lease: Duration, requestedAt: Instant, policy: Policy = Policy()) {
-        self.init(Spans(lease: lease, policy: policy), requestedAt: requestedAt)
+        self.init(Spans(lease: lease, policy: policy), requestedAt: LeaseInstant(requestedAt))
     }
 
     /// Starts a lease with durations that were computed before.
@@ -104,11 +108,10 @@ public struct LeaseTimeline: Sendable, Hashable {
     /// - Parameters:
     ///   - spans: The lease and the durations derived from it.
     ///   - requestedAt: The time at which the successful request was sent.
-    package init(_ spans: Spans, requestedAt: Instant) {
+    package init(_ spans: Spans, requestedAt: LeaseInstant) {
         self.spans = spans
-        self.validUntil = requestedAt.advanced(by: spans.validity)
-        self.stopAt = self.validUntil.advanced(by: .zero - spans.margin)
-        self.renewAt = requestedAt.advanced(by: spans.cadence)
+        self.end = requestedAt.advanced(by: spans.validity)
+        self.renewal = requestedAt.advanced(by: spans.cadence)
     }
 
     /// Returns how long a holder can rely on a lease: the lease minus 1 % and 2 ms.
@@ -120,7 +123,22 @@ public struct LeaseTimeline: Sendable, Hashable {
     }
 
     /// Returns whether the holder can rely on the lock at an instant.
-    public func isValid(at now: Instant) -> Bool { self.loss == nil && now < self.validUntil }
+    public func isValid(at now: Instant) -> Bool { self.isValid(at: LeaseInstant(now)) }
+
+    /// Returns whether the holder can rely on the lock at an instant.
+    package func isValid(at now: LeaseInstant) -> Bool { self.loss == nil && now < self.end }
+
+    /// Returns when the lease needs attention next.
+    ///
+    /// Renewals are moved forward to a time grid. Its width is the time by which a renewal can be early. Leases of the
+    /// same length are therefore renewed in a few batches, however many there are.
+    ///
+    /// - Parameter origin: The start of the grid, which is the same for all leases of a service.
+    /// - Returns: The time of the next renewal or of the safety margin.
+    package func nextLook(gridFrom origin: LeaseInstant) -> LeaseInstant {
+        let offset = origin.duration(to: self.renewal).nanoseconds
+        return min(origin.advanced(by: .nanoseconds(offset - offset % self.spans.window)), self.stop)
+    }
 
     /// Returns what to do now, and records that a renewal is being sent or that the lease is lost.
     ///
@@ -159,14 +177,14 @@ public struct LeaseTimeline: Sendable, Hashable {
         switch reply {
         case .renewed:
             self.doubts = 0
-            self.validUntil = max(self.validUntil, sentAt.advanced(by: self.spans.validity))
-            self.stopAt = self.validUntil.advanced(by: .zero - self.margin)
-            self.renewAt = max(self.renewAt, sentAt.advanced(by: self.cadence))
+            let renewed = LeaseTimeline(self.spans, requestedAt: LeaseInstant(sentAt))
+            self.end = max(self.end, renewed.end)
+            self.renewal = max(self.renewal, renewed.renewal)
         case .unknown:
             // Shorter and shorter pauses would overload the store, and longer and longer ones would miss the deadline.
             // A quarter of the normal interval allows several attempts before the margin.
             self.doubts += 1
-            self.renewAt = now.advanced(by: self.cadence / 4)
+            self.renewal = LeaseInstant(now).advanced(by: self.cadence / 4)
         case .lost(let reason):
             self.loss = reason
         }

@@ -300,13 +300,14 @@ public struct StoreCapabilities: Sendable, Hashable, Codable {
         if case .permit(of: let count) = request.mode, count < 1 {
             throw LockError(.invalidArgument, "a semaphore needs at least 1 permit, not \(count)")
         }
-        guard (self.minimumLease...self.maximumLease).contains(request.lease) else {
+        guard self.minimumLease <= request.lease, request.lease <= self.maximumLease else {
             throw LockError(
                 .invalidArgument,
                 "a lease of \(request.lease.brief) is outside \(self.minimumLease.brief) to \(self.maximumLease.brief)"
             )
         }
-        guard (Duration.zero...Limits.maximumLockDelay).contains(request.lockDelay) else {
+        let hasDelay = request.lockDelay != .zero
+        guard !hasDelay || (Duration.zero...Limits.maximumLockDelay).contains(request.lockDelay) else {
             throw LockError(
                 .invalidArgument,
                 "a lock delay of \(request.lockDelay.brief) is outside 0 to \(Limits.maximumLockDelay.brief)"
@@ -315,7 +316,7 @@ public struct StoreCapabilities: Sendable, Hashable, Codable {
         guard Limits.priorities.contains(request.priority) else {
             throw LockError(.invalidArgument, "a priority of \(request.priority) is outside \(Limits.priorities)")
         }
-        guard request.lockDelay == .zero || self.delaysAfterLoss else {
+        guard !hasDelay || self.delaysAfterLoss else {
             throw LockError(.unsupported, "the \(self.name) store has no lock delay")
         }
         guard request.priority == 0 || self.prioritizes else {

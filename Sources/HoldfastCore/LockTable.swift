@@ -78,6 +78,7 @@ public struct LockTable: Sendable {
         var entry = self.settled(request.resource, at: now, signals: &signals)
         defer { self.store(entry, for: request.resource) }
 
+        if entry.isIdle, entry.fits(request.mode) { return .granted(self.grant(request, in: &entry, at: now)) }
         if let hold = entry.holders.renew(request.id, until: now.advanced(by: request.lease)) {
             return .granted(hold.token)
         }

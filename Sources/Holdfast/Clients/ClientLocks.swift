@@ -63,7 +63,7 @@ package struct ClientLocks: Sendable {
         let lease = self.engine.effectiveLease(lease)
         let sentAt = self.engine.now
         let replies = try await self.engine.store.renew(locks.map { Renewal(key: $0, lease: lease) })
-        let end = self.engine.timeline(lease, from: sentAt).validUntil
+        let end = self.engine.timeline(lease, from: sentAt).end
         return (replies, max(.zero, self.engine.now.duration(to: end)))
     }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCore
+package import HoldfastCore
 
 /// A hashed timing wheel, which sets and clears deadlines in constant time.
 ///
@@ -8,7 +8,7 @@ import HoldfastCore
 /// due early, and at most a millisecond late. See Varghese and Lauck, "Hashed and Hierarchical Timing Wheels", SOSP
 /// 1987. The wheel is a dictionary here, because leases differ by six orders of magnitude.
 package struct DeadlineWheel<Key: Hashable & Sendable>: Sendable {
-    package typealias Instant = ContinuousClock.Instant
+    package typealias Instant = LeaseInstant
 
     /// The width of a slot in nanoseconds.
     private static var width: Int64 { 1_000_000 }

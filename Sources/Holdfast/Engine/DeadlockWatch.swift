@@ -4,7 +4,7 @@ import HoldfastCore
 
 /// The schedule of deadlock checks for one waiting request.
 struct DeadlockWatch {
-    typealias Instant = ContinuousClock.Instant
+    typealias Instant = Engine.Instant
 
     /// The time of the next check, or `nil` for none.
     private(set) var next: Instant?
@@ -24,7 +24,7 @@ struct DeadlockWatch {
     init(holding: [String], in engine: Engine) {
         self.pause = engine.configuration.deadlocks.delay ?? .zero
         let isWatched = self.pause > .zero && !holding.isEmpty && engine.capabilities.showsWaits
-        self.next = isWatched ? engine.clock.now.advanced(by: self.pause) : nil
+        self.next = isWatched ? engine.now.advanced(by: self.pause) : nil
     }
 
     /// Returns whether a check is due.
@@ -34,7 +34,7 @@ struct DeadlockWatch {
     mutating func begin(_ suspect: Suspect, of engine: Engine) {
         if self.ticket == nil { self.ticket = WaitRegistry.shared.enter(suspect, of: engine) }
         self.pause = min(self.pause * 2, max(self.pause, DeadlockPolicy.maximumPause))
-        self.next = engine.clock.now.advanced(by: self.pause)
+        self.next = engine.now.advanced(by: self.pause)
     }
 
     /// After this number of checks that find the same cycle, the ages of its requests are ignored.

@@ -64,7 +64,7 @@ extension Engine {
         self.noteAnswer(at: now)
         guard case .granted(let token) = reply, !Task.isCancelled else { return nil }
         let timeline = self.timeline(request.lease, from: answer.sentAt)
-        guard now < timeline.stopAt else { return nil }
+        guard now < timeline.stop else { return nil }
         let lease = LeaseCore(request: request, localID: request.id, token: token, timeline: timeline, acquiredAt: now)
         return self.adopt(lease) ? lease : nil
     }

@@ -5,7 +5,7 @@ import Synchronization
 
 /// The store's reply to an acquire request.
 struct StoreAnswer {
-    let sentAt: ContinuousClock.Instant
+    let sentAt: Engine.Instant
     let reply: Result<AcquireReply, any Error>
     /// Whether the call continues in the background.
     ///

@@ -117,7 +117,7 @@ extension Engine {
             let clock = self.clock
             let reasons = await withTaskGroup(of: Void.self) { group in
                 group.addTask {
-                    try? await clock.sleep(until: end, tolerance: nil)
+                    try? await clock.sleep(until: end.clockInstant, tolerance: nil)
                     event.wake(.timer)
                 }
                 let reasons = await event.wait()
@@ -171,7 +171,7 @@ extension Engine {
             group.addTask {
                 // Clocks limit the length of a sleep. After a day, the deadline is checked again.
                 let end = min(instant, self.now.advanced(by: .seconds(24 * 60 * 60)))
-                try? await self.clock.sleep(until: end, tolerance: nil)
+                try? await self.clock.sleep(until: end.clockInstant, tolerance: nil)
                 if !Task.isCancelled { self.timerEvent.wake(.timer) }
             }
             _ = await self.timerEvent.wait()

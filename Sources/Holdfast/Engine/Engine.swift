@@ -8,7 +8,7 @@ import Synchronization
 /// All decisions are made by the values in ``State``. This class protects them with one mutex, and acts on the
 /// decisions after the mutex is unlocked.
 final class Engine: Sendable {
-    typealias Instant = ContinuousClock.Instant
+    typealias Instant = LeaseInstant
 
     /// The purpose of a deadline.
     enum TimerKey: Hashable, Sendable {
@@ -91,6 +91,7 @@ final class Engine: Sendable {
     let configuration: LockServiceConfiguration
     let capabilities: StoreCapabilities
     let clock: any LeaseClock
+    private let clockReader: ClockReader
     let identifiers: IdentifierSource
     let identity: ProcessIdentity
     let origin: Instant
@@ -107,6 +108,8 @@ final class Engine: Sendable {
     /// Whether the clock is the system clock, so that its instants can be compared with those of a store.
     let isSystemClock: Bool
     private let observer: (any LockObserver)?
+    /// Whether the service has an observer.
+    let isObserved: Bool
     let state: Mutex<State>
     /// The time of the store's last reply to an acquire request, in nanoseconds since ``origin``.
     let answered = Atomic<Int64>(.min)
@@ -123,35 +126,30 @@ final class Engine: Sendable {
         self.configuration = configuration
         self.capabilities = store.capabilities
         self.observer = observer
+        self.isObserved = observer != nil
         self.usualSpans = LeaseTimeline.Spans(lease: configuration.lease, policy: configuration.timeline)
         self.isSystemClock = clock is ContinuousClock
         self.clock = clock
+        self.clockReader = ClockReader(clock)
         self.identifiers = IdentifierSource(generator)
         self.identity = .current(instance: self.identifiers.word(), program: configuration.program)
-        self.origin = clock.now
+        self.origin = self.clockReader.now
         self.world = type(of: clock) is AnyClass ? ObjectIdentifier(clock as AnyObject) : nil
         self.renewalExecutor = clock is ContinuousClock ? RenewalExecutor() : nil
         self.state = Mutex(State(wheel: DeadlineWheel(origin: self.origin)))
     }
 
     /// The current time.
-    ///
-    /// Never inlined: in an asynchronous function, a value whose size is unknown to the compiler is allocated by the
-    /// task.
-    @inline(never)
-    var now: Instant { self.isSystemClock ? ContinuousClock.now : self.clock.now }
+    var now: Instant { self.clockReader.now }
 
     /// Returns the timeline of a lease that was requested at an instant.
     func timeline(_ lease: Duration, from instant: Instant) -> LeaseTimeline {
         guard lease != self.usualSpans.lease else { return LeaseTimeline(self.usualSpans, requestedAt: instant) }
-        return LeaseTimeline(lease: lease, requestedAt: instant, policy: self.configuration.timeline)
+        return LeaseTimeline(.init(lease: lease, policy: self.configuration.timeline), requestedAt: instant)
     }
 
-    /// Whether the service has an observer.
-    var isObserved: Bool { self.observer != nil }
-
     func observe(_ event: @autoclosure () -> LockEvent) {
-        if let observer = self.observer { observer.observe(event()) }
+        if self.isObserved { self.observer?.observe(event()) }
     }
 
     /// Sets a deadline, and wakes the timekeeper if it sleeps until a later one.
@@ -181,7 +179,7 @@ final class Engine: Sendable {
 
     /// Converts an instant to the time scale of the local wait queue.
     func timestamp(_ instant: Instant) -> Timestamp {
-        Timestamp.zero.advanced(by: self.origin.duration(to: instant))
+        Timestamp(nanoseconds: self.origin.duration(to: instant).nanoseconds)
     }
 
     func lossError(of core: LeaseCore) -> LockError {
@@ -224,7 +222,7 @@ final class Engine: Sendable {
         case .granted(let id): self.granted(id, handOver: nil)
         case .handedOver(let id, let token, let since):
             // With another clock, the instant has no meaning here. The request asks the store instead.
-            self.granted(id, handOver: self.isSystemClock ? HandOver(token: token, since: since) : nil)
+            self.granted(id, handOver: self.isSystemClock ? HandOver(token: token, since: Instant(since)) : nil)
         case .check(let id, let after):
             self.checkLater(id, after: after)
         case .lost(let id, let reason):

@@ -92,16 +92,16 @@ package struct LocalWaitQueue: Sendable {
     ///
     /// - Parameters:
     ///   - request: The request.
-    ///   - now: The current time, which orders the queue together with the priority.
+    ///   - now: The current time, which orders the queue together with the priority; not needed for a free lock.
     /// - Returns: The state of the request.
-    package mutating func enter(_ request: LockRequest, at now: Timestamp) -> Entrance {
+    package mutating func enter(_ request: LockRequest, at now: @autoclosure () -> Timestamp) -> Entrance {
         guard var entry = self.entries.removeValue(forKey: request.resource) else {
             let admitted = AdmittedRequests(Admitted(id: request.id, mode: request.mode))
             self.entries[request.resource] = Entry(admitted: admitted)
             return .admitted
         }
         defer { self.entries[request.resource] = entry }
-        let rank = now.nanoseconds - Limits.priorityHeadStart.nanoseconds * Int64(request.priority)
+        let rank = now().nanoseconds - Limits.priorityHeadStart.nanoseconds * Int64(request.priority)
         let position = entry.queue.lastIndex { $0.rank <= rank }.map { $0 + 1 } ?? 0
         if position == 0, request.mode.isCompatible(with: entry.admitted.modes) {
             entry.admitted.append(Admitted(id: request.id, mode: request.mode))

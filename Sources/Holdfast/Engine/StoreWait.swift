@@ -140,7 +140,7 @@ struct StoreWait {
         let now = self.engine.now
         let timeline = self.engine.timeline(self.request.lease, from: sentAt)
         let isCancelled = Task.isCancelled
-        guard !isCancelled, now < timeline.stopAt else {
+        guard !isCancelled, now < timeline.stop else {
             await self.engine.giveUp(self.request)
             if isCancelled { throw CancellationError() }
             if let deadline = self.deadline, now >= deadline {

@@ -48,10 +48,10 @@ final class GuardedWork: LeaseWatcher {
             if let task { self.begin(task) }
             do {
                 let result = try await work()
-                await self.end()
+                if !self.end() { await self.awaitHandlers() }
                 return result
             } catch {
-                await self.end()
+                if !self.end() { await self.awaitHandlers() }
                 throw error
             }
         }
@@ -104,14 +104,19 @@ final class GuardedWork: LeaseWatcher {
         if isCancelled { task.cancel() }
     }
 
-    @concurrent
-    private func end() async {
-        let isBusy = self.state.withLock { state in
-            if case .cancelling = state { return true }
+    /// Lets go of the task.
+    ///
+    /// - Returns: Whether it may end; not while its cancellation handlers run.
+    private func end() -> Bool {
+        self.state.withLock { state in
+            if case .cancelling = state { return false }
             state = .over
-            return false
+            return true
         }
-        guard isBusy else { return }
+    }
+
+    @concurrent
+    private func awaitHandlers() async {
         await withCheckedContinuation { continuation in
             let isOver = self.state.withLock { state in
                 guard case .cancelling = state else { return true }

@@ -37,7 +37,7 @@ public final class Lease: Sendable {
     /// The deadline until which the lock can be relied on.
     ///
     /// Each confirmed renewal moves it forward.
-    public var validUntil: ContinuousClock.Instant { self.core.validUntil }
+    public var validUntil: ContinuousClock.Instant { self.core.validUntil.clockInstant }
     /// The owner that holds the lock.
     public var owner: OwnerID { self.core.owner }
     /// The current grant, which another process can resume.

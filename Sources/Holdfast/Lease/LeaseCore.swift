@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// The engine, the handles and the work under the lock share it.
 final class LeaseCore: Sendable {
-    typealias Instant = ContinuousClock.Instant
+    typealias Instant = LeaseInstant
 
     struct State {
         var timeline: LeaseTimeline
@@ -23,6 +23,13 @@ final class LeaseCore: Sendable {
         var watchers: [any LeaseWatcher] = []
         var listeners: [Int: LeaseListener] = [:]
         var nextListener = 0
+
+        /// Removes and returns all listeners.
+        mutating func takeListeners() -> [LeaseListener] {
+            guard !self.listeners.isEmpty else { return [] }
+            defer { self.listeners = [:] }
+            return Array(self.listeners.values)
+        }
     }
 
     let key: GrantKey
@@ -70,7 +77,7 @@ final class LeaseCore: Sendable {
 
     var mode: LockMode { self.state.withLock { $0.mode } }
     var token: FencingToken { self.state.withLock { $0.token } }
-    var validUntil: Instant { self.state.withLock { $0.timeline.validUntil } }
+    var validUntil: Instant { self.state.withLock { $0.timeline.end } }
     var loss: LossReason? { self.state.withLock { $0.timeline.loss } }
     var isHeld: Bool { self.state.withLock { $0.holds > 0 } }
     /// Whether a single handle holds the lock.
@@ -109,7 +116,7 @@ final class LeaseCore: Sendable {
     /// When the safety margin is reached, the watchers are notified of the loss.
     func action(at now: Instant) -> LeaseTimeline.Action {
         let (action, news) = self.state.withLock { state -> (LeaseTimeline.Action, News) in
-            let action = state.timeline.action(at: now)
+            let action = state.timeline.action(at: now.clockInstant)
             return (action, action == .stop ? Self.lossNews(.deadline, in: &state) : News())
         }
         news.deliver()
@@ -117,21 +124,11 @@ final class LeaseCore: Sendable {
     }
 
     /// The time at which the holder's work must be stopped.
-    var stopAt: Instant { self.state.withLock { $0.timeline.stopAt } }
+    var stopAt: Instant { self.state.withLock { $0.timeline.stop } }
 
-    /// Returns when the lease needs attention next.
-    ///
-    /// Renewals are moved forward to a time grid. Its width is the time by which a renewal can be early. Leases of the
-    /// same length are therefore renewed in a few batches, however many there are.
-    ///
-    /// - Parameter origin: The start of the grid, which is the same for all leases of a service.
-    /// - Returns: The time of the next renewal or of the safety margin.
+    /// Returns when the lease needs attention next; see `LeaseTimeline.nextLook(gridFrom:)`.
     func nextLook(gridFrom origin: Instant) -> Instant {
-        self.state.withLock { state in
-            let width = max(1, state.timeline.renewalWindowNanoseconds)
-            let offset = origin.duration(to: state.timeline.renewAt).nanoseconds
-            return min(origin.advanced(by: .nanoseconds(offset - offset % width)), state.timeline.stopAt)
-        }
+        self.state.withLock { $0.timeline.nextLook(gridFrom: origin) }
     }
 
     /// Handles the reply to a renewal.
@@ -140,7 +137,7 @@ final class LeaseCore: Sendable {
     func renewalEnded(_ reply: RenewReply, sentAt: Instant, at now: Instant) -> LossReason? {
         let (loss, news) = self.state.withLock { state -> (LossReason?, News) in
             guard state.holds > 0, state.timeline.loss == nil else { return (nil, News()) }
-            state.timeline.renewalEnded(reply, sentAt: sentAt, at: now)
+            state.timeline.renewalEnded(reply, sentAt: sentAt.clockInstant, at: now.clockInstant)
             if let reason = state.timeline.loss { return (reason, Self.lossNews(reason, in: &state)) }
             var events: [LeaseEvent] = []
             switch reply {
@@ -225,8 +222,7 @@ final class LeaseCore: Sendable {
     func released(_ reply: ReleaseReply) {
         let listeners = self.state.withLock { state in
             state.reply = reply
-            defer { state.listeners = [:] }
-            return state.listeners.values
+            return state.takeListeners()
         }
         for listener in listeners {
             listener.yield(.released(reply))
@@ -236,11 +232,7 @@ final class LeaseCore: Sendable {
 
     /// Ends all event streams without a final event, for a lock that this process no longer controls.
     func endStreams() {
-        let listeners = self.state.withLock { state in
-            defer { state.listeners = [:] }
-            return Array(state.listeners.values)
-        }
-        for listener in listeners { listener.finish() }
+        for listener in self.state.withLock({ $0.takeListeners() }) { listener.finish() }
     }
 
     // MARK: - Watching

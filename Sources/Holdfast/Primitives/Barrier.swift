@@ -187,7 +187,7 @@ public final class Barrier: Sendable {
                     options: LockOptions(waitLimit: polling.remaining, lease: self.lease, label: round)
                 )
             )
-            guard turn.core.isValid(at: self.locks.engine.clock.now) else {
+            guard turn.core.isValid(at: self.locks.engine.now) else {
                 await hold.release()
                 throw self.locks.engine.lossError(of: turn.core)
             }

@@ -31,7 +31,7 @@ struct MultiAcquisition: Sendable {
         self.owner =
             inherited
             ?? OwnerID(process: engine.identity, serial: engine.identifiers.serial(), label: call.options.label)
-        self.deadline = call.options.waitLimit.map { engine.clock.now.advanced(by: min($0, Limits.maximumWait)) }
+        self.deadline = call.options.waitLimit.map { engine.now.advanced(by: min($0, Limits.maximumWait)) }
         guard self.resources.count <= MultiLease.maximumCount else {
             throw LockError(
                 .invalidArgument,
@@ -172,7 +172,7 @@ struct MultiAcquisition: Sendable {
         call.contention = contention
         call.options.waitLimit = nil
         if contention == .queue, let deadline = self.deadline {
-            call.options.waitLimit = max(.zero, self.engine.clock.now.duration(to: deadline))
+            call.options.waitLimit = max(.zero, self.engine.now.duration(to: deadline))
         }
         let references = held.reversed().map(\.core.key.id.reference)
         call.inherited = InheritedOwner(

@@ -27,11 +27,11 @@ struct Polling: Sendable {
     init(for limit: Duration?, in engine: Engine) throws(LockError) {
         if let limit, limit < .zero { throw LockError(.invalidArgument, "a wait limit cannot be negative") }
         self.engine = engine
-        self.deadline = limit.map { engine.clock.now.advanced(by: min($0, Limits.maximumWait)) }
+        self.deadline = limit.map { engine.now.advanced(by: min($0, Limits.maximumWait)) }
     }
 
     /// The time that is left until the limit.
-    var remaining: Duration? { self.deadline.map { max(.zero, self.engine.clock.now.duration(to: $0)) } }
+    var remaining: Duration? { self.deadline.map { max(.zero, self.engine.now.duration(to: $0)) } }
 
     /// Calls a function until it returns an answer, with growing pauses.
     ///
@@ -45,7 +45,7 @@ struct Polling: Sendable {
         var outageBegan: Engine.Instant?
         while true {
             try Task.checkCancellation()
-            let now = self.engine.clock.now
+            let now = self.engine.now
             do {
                 if let answer = try await look() { return answer }
                 outageBegan = nil
@@ -54,12 +54,12 @@ struct Polling: Sendable {
                 outageBegan = began
                 if began.duration(to: now) >= self.engine.configuration.outageTimeout { throw error }
             }
-            let next = self.engine.clock.now.advanced(by: pause)
+            let next = self.engine.now.advanced(by: pause)
             if let deadline = self.deadline {
-                if self.engine.clock.now >= deadline { return nil }
-                try await self.engine.clock.sleep(until: min(next, deadline), tolerance: nil)
+                if self.engine.now >= deadline { return nil }
+                try await self.engine.clock.sleep(until: min(next, deadline).clockInstant, tolerance: nil)
             } else {
-                try await self.engine.clock.sleep(until: next, tolerance: nil)
+                try await self.engine.clock.sleep(until: next.clockInstant, tolerance: nil)
             }
             pause = min(pause * 2, Self.longestPause)
         }

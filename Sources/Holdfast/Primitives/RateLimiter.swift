@@ -167,10 +167,12 @@ public final class RateLimiter: Sendable {
         if !self.lines.exists(for: request.name), let decision = try await self.attempt(&request) { return decision }
         let place = self.lines.enter(request.name)
         defer { self.lines.leave(request.name, place: place) }
-        guard try await place.awaitTurn(until: deadline, on: self.engine.clock) else { throw self.timeout(of: request) }
+        guard try await place.awaitTurn(until: deadline?.clockInstant, on: self.engine.clock) else {
+            throw self.timeout(of: request)
+        }
         while true {
             if request.nextAttempt > self.engine.now {
-                try await self.engine.clock.sleep(until: request.nextAttempt, tolerance: nil)
+                try await self.engine.clock.sleep(until: request.nextAttempt.clockInstant, tolerance: nil)
             }
             try Task.checkCancellation()
             if let decision = try await self.attempt(&request) { return decision }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Holdfast
+import HoldfastCore
 import HoldfastTesting
 import Testing
 
@@ -10,9 +11,9 @@ struct DeadlineWheelTests {
     func agreesWithList() {
         for seed in 1...200 as ClosedRange<UInt64> {
             var generator = SeededGenerator(seed: seed)
-            let origin = ContinuousClock().now
+            let origin = LeaseInstant.now
             var wheel = DeadlineWheel<Int>(origin: origin)
-            var list: [Int: ContinuousClock.Instant] = [:]
+            var list: [Int: LeaseInstant] = [:]
             var now = origin
             for _ in 0..<200 {
                 switch Int.random(in: 0..<4, using: &generator) {
@@ -42,7 +43,7 @@ struct DeadlineWheelTests {
 
     @Test("Setting a key again moves it")
     func moves() {
-        let origin = ContinuousClock().now
+        let origin = LeaseInstant.now
         var wheel = DeadlineWheel<String>(origin: origin)
         wheel.set("a", at: origin.advanced(by: .milliseconds(5)))
         wheel.set("a", at: origin.advanced(by: .milliseconds(50)))
@@ -53,7 +54,7 @@ struct DeadlineWheelTests {
 
     @Test("Deadlines that are cleared long before their time cost no memory, and what is left is due in time")
     func forgetsStrays() {
-        let origin = ContinuousClock().now
+        let origin = LeaseInstant.now
         var wheel = DeadlineWheel<Int>(origin: origin)
         let late = origin.advanced(by: .seconds(10))
         for key in 0..<100_000 {
