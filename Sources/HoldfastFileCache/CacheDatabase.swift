@@ -128,16 +128,9 @@ private final class CacheConnection: Sendable {
     /// Runs transactions; see `CommandQueue`.
     func run(_ jobs: [Job], on thread: CommandQueue<Job>.Thread) -> Bool {
         if thread == .caller {
-            // Opening the file, and copying the write-ahead log, can wait for the disk.
-            guard self.open.withLock({ $0.map { !$0.database.mayCopyLog } ?? false }), let job = jobs.first else {
-                return false
-            }
-            do {
-                try self.busyTimeout.withoutSleep { try self.complete(job) }
-                return true
-            } catch {
-                return false
-            }
+            // Opening the file can wait for the disk.
+            guard let database = self.open.withLock({ $0?.database }), let job = jobs.first else { return false }
+            return database.runWithoutSleep { try self.complete(job) }
         }
         for job in jobs {
             do { try self.complete(job) } catch { job.fail(FileCacheFailure.error(error, path: self.path.file ?? "")) }

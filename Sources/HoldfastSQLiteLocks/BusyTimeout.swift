@@ -21,7 +21,7 @@ package final class BusyTimeout: Sendable {
     package init(limit: Duration) { self.limit = limit }
 
     /// Runs a function on a thread that must not sleep, so that each wait ends after a few attempts.
-    package func withoutSleep<Result>(_ body: () throws -> Result) rethrows -> Result {
+    func withoutSleep<Result>(_ body: () throws -> Result) rethrows -> Result {
         self.maySleep.store(false, ordering: .relaxed)
         defer { self.maySleep.store(true, ordering: .relaxed) }
         return try body()

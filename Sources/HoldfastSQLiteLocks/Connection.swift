@@ -109,9 +109,8 @@ final class Connection: Sendable {
     /// - Returns: Whether the commands ran. They did not if the file is not open yet, if another process keeps it locked,
     ///   if the write-ahead log is due to be copied, and after an error.
     private func runWithoutSleep(_ jobs: [Job]) -> Bool {
-        let isReady = self.state.withLock { $0.open.map { !$0.isFresh && !$0.database.mayCopyLog } ?? false }
-        guard isReady else { return false }
-        return (try? self.busyTimeout.withoutSleep { try self.complete(jobs) }) != nil
+        let database = self.state.withLock { $0.open?.isFresh == false ? $0.open?.database : nil }
+        return database?.runWithoutSleep { try self.complete(jobs) } ?? false
     }
 
     private func complete(_ jobs: [Job]) throws {

@@ -118,7 +118,10 @@ extension LockTransaction {
     }
 
     func insert(_ grant: GrantRow, for resource: String) throws {
-        try self.database.run(Self.insertGrant, binding: [resource] + grant.values)
+        try self.database.run(Self.insertGrant) { parameters in
+            parameters.append(resource)
+            grant.bind(to: &parameters)
+        }
     }
 
     /// Returns the token for a request that can be granted without a look at the queue or at expired entries.
@@ -141,7 +144,10 @@ extension LockTransaction {
     }
 
     func insert(_ waiter: WaiterRow, for resource: String) throws {
-        try self.database.run(Self.insertWaiter, binding: [resource] + waiter.values)
+        try self.database.run(Self.insertWaiter) { parameters in
+            parameters.append(resource)
+            waiter.bind(to: &parameters)
+        }
     }
 
     func delete(_ grant: GrantRow, of resource: String) throws {

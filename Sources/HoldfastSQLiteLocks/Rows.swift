@@ -13,14 +13,20 @@ struct LockClient: Sendable {
     static let columns =
         "instance, serial, host, ownerpid, ownerstarted, program, label, pid, started, namespace, channel"
 
-    /// The values of ``columns``.
-    var values: [(any SQLiteValue)?] {
+    /// Binds the values of ``columns``.
+    func bind(to parameters: inout Parameters) {
         let process = self.owner.process
-        return [
-            Int64(bitPattern: process.instance), Int64(bitPattern: self.owner.serial), process.host,
-            Int64(process.pid), Int64(bitPattern: process.started), process.program, self.owner.label,
-            self.process.pid, self.process.started, self.process.namespace, self.channel,
-        ]
+        parameters.append(Int64(bitPattern: process.instance))
+        parameters.append(Int64(bitPattern: self.owner.serial))
+        parameters.append(process.host)
+        parameters.append(Int64(process.pid))
+        parameters.append(Int64(bitPattern: process.started))
+        parameters.append(process.program)
+        parameters.append(self.owner.label)
+        parameters.append(self.process.pid)
+        parameters.append(self.process.started)
+        parameters.append(self.process.namespace)
+        parameters.append(self.channel)
     }
 
     init(owner: OwnerID, process: ProcessMark, channel: String) {
@@ -75,13 +81,19 @@ struct GrantRow: Sendable {
     /// The columns that are read.
     static let allColumns = Self.columns + ", upgrade, holding"
 
-    /// The values of ``columns``.
-    var values: [(any SQLiteValue)?] {
-        [
-            self.token, Int64(bitPattern: self.id.high), Int64(bitPattern: self.id.low), self.mode.description,
-            self.since.nanoseconds, self.expires.nanoseconds, self.isAccepted ? 1 : 0,
-            self.revokeRequested ? 1 : 0, self.rest, self.priority,
-        ] + self.client.values
+    /// Binds the values of ``columns``.
+    func bind(to parameters: inout Parameters) {
+        parameters.append(self.token)
+        parameters.append(Int64(bitPattern: self.id.high))
+        parameters.append(Int64(bitPattern: self.id.low))
+        parameters.append(self.mode.description)
+        parameters.append(self.since.nanoseconds)
+        parameters.append(self.expires.nanoseconds)
+        parameters.append(self.isAccepted ? 1 : 0)
+        parameters.append(self.revokeRequested ? 1 : 0)
+        parameters.append(self.rest)
+        parameters.append(self.priority)
+        self.client.bind(to: &parameters)
     }
 
     init(
@@ -197,13 +209,21 @@ struct WaiterRow: Sendable {
         "rank, place, high, low, mode, since, until, acceptance, rest, priority, barging, holding, "
         + LockClient.columns
 
-    /// The values of ``columns``.
-    var values: [(any SQLiteValue)?] {
-        [
-            self.rank, self.place, Int64(bitPattern: self.id.high), Int64(bitPattern: self.id.low),
-            self.mode.description, self.since.nanoseconds, self.until.nanoseconds, self.claimTimeout, self.rest,
-            self.priority, self.isBarging ? 1 : 0, References.text(self.holding),
-        ] + self.client.values
+    /// Binds the values of ``columns``.
+    func bind(to parameters: inout Parameters) {
+        parameters.append(self.rank)
+        parameters.append(self.place)
+        parameters.append(Int64(bitPattern: self.id.high))
+        parameters.append(Int64(bitPattern: self.id.low))
+        parameters.append(self.mode.description)
+        parameters.append(self.since.nanoseconds)
+        parameters.append(self.until.nanoseconds)
+        parameters.append(self.claimTimeout)
+        parameters.append(self.rest)
+        parameters.append(self.priority)
+        parameters.append(self.isBarging ? 1 : 0)
+        parameters.append(References.text(self.holding))
+        self.client.bind(to: &parameters)
     }
 
     /// Returns the rank of a new request: its arrival time minus the head start of its priority.

@@ -18,7 +18,17 @@ package final class SQLiteDatabase: @unchecked Sendable {
     private let connection: OpaquePointer
     private let busyTimeout: BusyTimeout
     private let log: UnsafeMutablePointer<hf_sqlite_log>
-    private var statements: [String: OpaquePointer] = [:]
+    private var statements: [StatementText: OpaquePointer] = [:]
+
+    /// The text of a statement as a key, hashed by its length.
+    ///
+    /// A program has a few dozen statements, all constants, and equal constants are compared by their address. Hashing
+    /// a whole text would take as long as running a short statement.
+    private struct StatementText: Hashable {
+        let sql: String
+
+        func hash(into hasher: inout Hasher) { hasher.combine(self.sql.utf8.count) }
+    }
 
     /// Opens a file, and creates it if it is missing.
     ///
@@ -78,6 +88,11 @@ package final class SQLiteDatabase: @unchecked Sendable {
         return Int(sqlite3_changes(self.connection))
     }
 
+    /// Runs a statement whose parameters a closure binds one after the other, which is faster for many of them.
+    func run(_ sql: String, bind: (inout Parameters) -> Void) throws {
+        try self.forEachRow(of: sql, bind: bind) { _ in true }
+    }
+
     /// Returns all rows of a statement.
     package func rows<Value>(
         _ sql: String,
@@ -125,16 +140,20 @@ package final class SQLiteDatabase: @unchecked Sendable {
     package func forEachRow(of sql: String, binding values: [(any SQLiteValue)?], body: (SQLiteRow) throws -> Bool)
         throws
     {
+        try self.forEachRow(
+            of: sql,
+            bind: { for index in values.indices { $0.append(any: values[index]) } },
+            body: body
+        )
+    }
+
+    private func forEachRow(of sql: String, bind: (inout Parameters) -> Void, body: (SQLiteRow) throws -> Bool) throws {
         let statement = try self.prepared(sql)
         // The result can be ignored: it repeats the error of the last step, which was thrown already.
         defer { sqlite3_reset(statement) }
-        for place in values.indices {
-            let index = Int32(place + 1)
-            let code =
-                values[place]?.bind(to: Parameter(statement: statement, index: index))
-                ?? sqlite3_bind_null(statement, index)
-            guard code == SQLITE_OK else { throw self.failure(of: sql) }
-        }
+        var parameters = Parameters(of: statement)
+        bind(&parameters)
+        guard parameters.areBound else { throw self.failure(of: sql) }
         while true {
             switch sqlite3_step(statement) {
             case SQLITE_ROW: guard try body(SQLiteRow(statement: statement)) else { return }
@@ -145,11 +164,11 @@ package final class SQLiteDatabase: @unchecked Sendable {
     }
 
     private func prepared(_ sql: String) throws -> OpaquePointer {
-        if let statement = self.statements[sql] { return statement }
+        if let statement = self.statements[StatementText(sql: sql)] { return statement }
         var statement: OpaquePointer?
         let code = sqlite3_prepare_v3(self.connection, sql, -1, UInt32(SQLITE_PREPARE_PERSISTENT), &statement, nil)
         guard code == SQLITE_OK, let statement else { throw self.failure(of: sql) }
-        self.statements[sql] = statement
+        self.statements[StatementText(sql: sql)] = statement
         return statement
     }
 
@@ -216,10 +235,21 @@ package final class SQLiteDatabase: @unchecked Sendable {
     /// Sets the size of the write-ahead log, in pages, at which a commit copies it into the file.
     package func copyLog(atPages pages: Int) { self.log.pointee.limit = Int32(pages) }
 
-    /// Whether the next commits may copy the write-ahead log into the file, or begin it anew, and so wait for the disk.
-    package var mayCopyLog: Bool { self.log.pointee.pages > self.log.pointee.limit - Self.copyMargin }
-    /// More pages than a few short transactions write.
-    private static let copyMargin: Int32 = 500
+    /// Runs transactions on a thread that must not wait for the disk or for other processes.
+    ///
+    /// Their commits do not copy the write-ahead log, however long it has become.
+    ///
+    /// - Returns: Whether they ran. They did not if the log is due to be copied or begun anew, and after an error.
+    package func runWithoutSleep(_ transactions: () throws -> Void) -> Bool {
+        let limit = self.log.pointee.limit
+        guard self.log.pointee.pages <= limit - Self.copyMargin else { return false }
+        self.log.pointee.limit = .max
+        defer { self.log.pointee.limit = limit }
+        return (try? self.busyTimeout.withoutSleep(transactions)) != nil
+    }
+
+    /// The pages that other processes write in a few short transactions, after which they may have copied the log.
+    private static let copyMargin: Int32 = 32
 
     /// The version number of the library, such as `3040001`.
     package static var libraryVersion: Int { Int(sqlite3_libversion_number()) }
@@ -261,6 +291,34 @@ package struct SQLiteRow {
 package struct Parameter {
     fileprivate let statement: OpaquePointer
     fileprivate let index: Int32
+}
+
+/// The parameters of a prepared statement, which are bound in their order.
+struct Parameters {
+    fileprivate let statement: OpaquePointer
+    private var count: Int32 = 0
+    /// Whether SQLite has accepted all values.
+    fileprivate private(set) var areBound = true
+
+    fileprivate init(of statement: OpaquePointer) { self.statement = statement }
+
+    /// Binds the next parameter.
+    mutating func append(_ value: (some SQLiteValue)?) {
+        self.bindNext { parameter in value?.bind(to: parameter) }
+    }
+
+    /// Binds the next parameter to a value whose type is not known.
+    fileprivate mutating func append(any value: (any SQLiteValue)?) {
+        self.bindNext { parameter in value?.bind(to: parameter) }
+    }
+
+    private mutating func bindNext(_ bind: (Parameter) -> Int32?) {
+        // Another call would replace SQLite's message.
+        guard self.areBound else { return }
+        self.count += 1
+        let code = bind(Parameter(statement: self.statement, index: self.count))
+        self.areBound = code ?? sqlite3_bind_null(self.statement, self.count) == SQLITE_OK
+    }
 }
 
 /// A type whose values can be bound to a parameter; `nil` stands for null.
