@@ -37,6 +37,9 @@ struct ForeignLockWatchers: Sendable {
         return self.waiting[key] != nil
     }
 
+    /// Whether no request waits.
+    var isEmpty: Bool { self.waiting.isEmpty }
+
     /// Returns whether a request waits for a key.
     func isWatched(_ key: String) -> Bool { self.waiting[key] != nil }
 
@@ -48,7 +51,6 @@ struct ForeignLockWatchers: Sendable {
 
     /// Removes a request.
     mutating func forget(_ id: RequestID, for key: String) {
-        guard !self.waiting.isEmpty else { return }
         self.waiting[key]?[id] = nil
         if self.waiting[key]?.isEmpty == true { self.waiting[key] = nil }
     }

@@ -88,7 +88,7 @@ final class ForeignLocks: Sendable {
 
     /// Removes a request that no longer waits.
     func forget(_ request: GrantKey) {
-        self.watchers.withLock { $0.forget(request.id, for: self.key(of: request)) }
+        self.watchers.withLock { if !$0.isEmpty { $0.forget(request.id, for: self.key(of: request)) } }
     }
 
     /// Removes all requests, which ask again without a report.

@@ -49,8 +49,9 @@ package struct LockCommands: Sendable {
         var attempt = attempt
         attempt.number = attempt.minimum == nil ? nil : attempt.number ?? 1
         let script = attempt.minimum == nil ? LockScripts.acquire : LockScripts.acquireOnNode
-        return self.request(request, as: attempt, script: script) { answer throws(LockError) in
-            try ScriptReplies.acquire(answer.reply, resource: request.resource)
+        return self.request(request, as: attempt, script: script) {
+            [resource = request.resource] answer throws(LockError) in
+            try ScriptReplies.acquire(answer.reply, resource: resource)
         }
     }
 
@@ -68,19 +69,22 @@ package struct LockCommands: Sendable {
         read: @escaping @Sendable (RedisClient.Answer) throws(LockError) -> Reply
     ) -> RedisCommand<Reply> {
         let keys = self.keys(of: request.resource)
-        let owner = self.owners.text(of: request.owner)
-        let options = LockModeText.options(of: request, queues: attempt.queues)
-        let lease = request.lease.millisecondsRoundedUp
-        let call = ScriptCall(script, keys: keys, isCluster: self.layout.isCluster) { encoder in
+        let call = ScriptCall(script, keys: keys, isCluster: self.layout.isCluster) { [owners] encoder in
+            let lease = request.lease.millisecondsRoundedUp
             encoder.part(request.id)
             encoder.part(lease)
-            encoder.part(
-                "|\(lease)|\(request.lockDelay.millisecondsRoundedUp)|",
-                then: attempt.channel,
-                then: "|",
-                then: owner
-            )
-            encoder.part(options)
+            let owner = owners.text(of: request.owner)
+            encoder.part(textBytes: attempt.channel.utf8.count + owner.maximumLength, numbers: 6) { part in
+                part.character("|")
+                part.decimal(lease)
+                part.character("|")
+                part.decimal(request.lockDelay.millisecondsRoundedUp)
+                part.character("|")
+                part.text(attempt.channel)
+                part.character("|")
+                owner.write(to: &part)
+            }
+            LockModeText.write(optionsOf: request, queues: attempt.queues, to: &encoder)
             if let minimum = attempt.minimum {
                 encoder.part(minimum.new)
                 encoder.part(minimum.accepted)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastRedisClient
 
 /// The text form of modes and request options in the scripts, which `acquire.lua` describes.
 enum LockModeText {
@@ -26,16 +27,24 @@ enum LockModeText {
         }
     }
 
-    /// Returns the text of the options of a request.
-    static func options(of request: LockRequest, queues: Bool) -> String {
+    /// Writes the options of a request as a part of a command.
+    static func write(optionsOf request: LockRequest, queues: Bool, to encoder: inout CommandEncoder) {
         let isPlain = request.mode == .exclusive && request.priority == 0
-        let start = isPlain ? (queues ? "q" : "f") : (queues ? "Q" : "F")
-        let limit = request.waitLimit.map { max(1, $0.millisecondsRoundedUp) } ?? 0
-        let claimTimeout = max(1, request.claimTimeout.millisecondsRoundedUp)
-        let headStart = LockScripts.headStart * Int64(request.priority)
-        let fairness = request.fairness == .barging ? "b" : request.acceptsUnasked ? "d" : "f"
-        return "\(start)\(limit)|\(claimTimeout)|\(headStart)|\(fairness)\(Self.text(of: request.mode)):"
-            + Self.text(of: request.holding)
+        let mode = Self.text(of: request.mode)
+        let holding = request.holding.isEmpty ? "" : Self.text(of: request.holding)
+        encoder.part(textBytes: mode.utf8.count + holding.utf8.count, numbers: 9) { part in
+            part.character(isPlain ? (queues ? "q" : "f") : (queues ? "Q" : "F"))
+            part.decimal(request.waitLimit.map { max(1, $0.millisecondsRoundedUp) } ?? 0)
+            part.character("|")
+            part.decimal(max(1, request.claimTimeout.millisecondsRoundedUp))
+            part.character("|")
+            part.decimal(LockScripts.headStart * Int64(request.priority))
+            part.character("|")
+            part.character(request.fairness == .barging ? "b" : request.acceptsUnasked ? "d" : "f")
+            part.text(mode)
+            part.character(":")
+            part.text(holding)
+        }
     }
 
     /// Returns references as one text without separators, and omits invalid ones.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastRedisClient
 import Synchronization
 
 /// The text form of an owner: one line with tabs, `instance-serial host pid started program label`.
@@ -17,10 +18,29 @@ struct OwnerText: Sendable {
         let last = Mutex<Process?>(nil)
     }
 
+    /// The line of one owner.
+    struct Line {
+        fileprivate let owner: OwnerID
+        /// The fields from the host to the program, with the tabs around them.
+        fileprivate let process: String
+
+        /// The longest that the line can be: its id has at most 37 bytes.
+        var maximumLength: Int { 37 + self.process.utf8.count + (self.owner.label?.utf8.count ?? 0) }
+
+        /// Writes the line into a part of a command.
+        func write(to part: inout CommandEncoder.Cursor) {
+            part.hexadecimal(self.owner.process.instance)
+            part.character("-")
+            part.decimal(self.owner.serial)
+            part.text(self.process)
+            part.text(self.owner.label ?? "")
+        }
+    }
+
     private let cache = Cache()
 
     /// Returns the text of an owner.
-    func text(of owner: OwnerID) -> String {
+    func text(of owner: OwnerID) -> Line {
         let process = owner.process
         let shared = self.cache.last.withLock { last in
             if let last, last.instance == process.instance { return last.text }
@@ -29,13 +49,7 @@ struct OwnerText: Sendable {
             last = Process(instance: process.instance, text: text)
             return text
         }
-        var text = Hex.text(of: process.instance)
-        text.reserveCapacity(40 + shared.utf8.count + (owner.label?.utf8.count ?? 0))
-        text += "-"
-        text += String(owner.serial)
-        text += shared
-        if let label = owner.label { text += label }
-        return text
+        return Line(owner: owner, process: shared)
     }
 
     /// Parses an owner; `nil` if the text is invalid.

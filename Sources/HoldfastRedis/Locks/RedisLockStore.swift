@@ -93,7 +93,7 @@ public final class RedisLockStore: LockStore {
         self.connections = try RedisConnections(configuration, loop: loop, channel: self.channel, onEvent: onEvent)
         let other = MultiThreadedEventLoopGroup.singleton.any()
         var plain = configuration
-        plain.offersExecutor = false
+        (plain.offersExecutor, plain.pollsForReplies) = (false, false)
         self.renewals = try executor == nil ? nil : RedisConnections(plain, loop: other, channel: "") { _ in }
     }
 

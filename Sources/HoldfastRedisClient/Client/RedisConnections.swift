@@ -53,7 +53,11 @@ package final class RedisConnections: Sendable {
             let master = RedisMaster(
                 configuration: configuration,
                 // Tracking ends with the connection that enabled it.
-                connection: CommandConnection(self.connector, onLoss: { if tracksKeys { onEvent(.changed(nil)) } }),
+                connection: CommandConnection(
+                    self.connector,
+                    poller: ReplyPoller(for: configuration),
+                    onLoss: { if tracksKeys { onEvent(.changed(nil)) } }
+                ),
                 subscription: Subscription(
                     self.connector,
                     channel: channel,

@@ -56,6 +56,12 @@ public struct RedisConfiguration: Sendable, Hashable {
     ///
     /// See `RedisLockStore.executor`. The store then uses one more connection, for renewals.
     public var offersExecutor = false
+    /// Whether a caller may wait for a quick reply on its own thread, by polling the socket for up to 0.5 ms.
+    ///
+    /// This is for a server on the same machine, which answers in less time than it takes to wake other threads. A
+    /// connection finds out by itself whether it pays. The setting has no effect across a network, with TLS, on a
+    /// cluster, on the servers of a majority, with ``offersExecutor``, and on a machine with one processor.
+    public var pollsForReplies = true
     /// Counts commands, their times and their bytes; `nil` to count nothing.
     public var statistics: RedisCommandStatistics?
     /// Whether the server is a node of a cluster.

@@ -16,8 +16,8 @@ extension RedisConfiguration {
     /// redis-cli, `redis://:password@host` has a password and no user.
     ///
     /// Settings of all forms are `prefix`, `timeout` (in seconds, or with a unit as in `500ms` and `2s`), `name`,
-    /// `eviction=allow`, `executor` (`pool` or `loop`), `db` (the same as the database in the path), `replicas` and
-    /// `replica-timeout`. Others depend on the form:
+    /// `eviction=allow`, `executor` (`pool` or `loop`), `poll` (`auto` or `off`), `db` (the same as the database in the
+    /// path), `replicas` and `replica-timeout`. Others depend on the form:
     ///
     /// - Sentinels and clusters: `lone-master=refuse` (``refusesLoneMaster``).
     /// - Sentinels: `sentinel-user` and `sentinel-password`.
@@ -211,6 +211,9 @@ extension RedisConfiguration {
         case "executor":
             guard value == "loop" || value == "pool" else { throw Self.invalid("executor is either pool or loop") }
             self.offersExecutor = value == "loop"
+        case "poll":
+            guard value == "auto" || value == "off" else { throw Self.invalid("poll is either auto or off") }
+            self.pollsForReplies = value == "auto"
         case "replica-timeout": self.replicaTimeout = try Self.duration(value)
         case "sentinel-user", "sentinel-password":
             guard self.sentinels != nil else { throw Self.invalid("\(name)= is for redis+sentinel://") }
@@ -221,7 +224,7 @@ extension RedisConfiguration {
             self.tls = try Self.changed(tls, setting: name, to: value)
         default:
             throw Self.invalid(
-                "it has an unknown setting; known are prefix, timeout, name, eviction, executor, db, replicas, "
+                "it has an unknown setting; known are prefix, timeout, name, eviction, executor, poll, db, replicas, "
                     + "replica-timeout, with rediss:// ca, cert, key, sni and verify, with redis+sentinel:// "
                     + "sentinel-user and sentinel-password, and with that or redis+cluster:// lone-master"
             )

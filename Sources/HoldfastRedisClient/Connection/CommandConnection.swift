@@ -8,7 +8,7 @@ import Synchronization
 ///
 /// Commands that arrive while the event loop is busy or asleep are sent with one write. The replies of one read are
 /// matched to their commands under one lock. The connection opens at the first command, and reconnects while commands
-/// wait.
+/// wait. With a ``ReplyPoller``, a caller that finds the connection idle does the work of the event loop itself.
 package final class CommandConnection: RedisConnectionDelegate {
     /// The reply to a command, or the error if there is none.
     package typealias Outcome = Result<RedisReply, LockError>
@@ -25,6 +25,7 @@ package final class CommandConnection: RedisConnectionDelegate {
     private let failsFast: Bool
     /// How long to poll for a reply before the thread sleeps; see ``awaitAwake(until:)``.
     private let attention: TimeAmount?
+    private let poller: ReplyPoller?
     /// Whether this server has all keys, and the callers that wait for the answer.
     private let keyspace = Mutex(Keyspace())
     /// The promises of callers that wait for the connection.
@@ -41,18 +42,21 @@ package final class CommandConnection: RedisConnectionDelegate {
     ///   - connector: The address and options of the server.
     ///   - failsFast: Whether commands fail at once while the server is known to be down. The connection then
     ///     reconnects even if no command waits.
+    ///   - poller: Lets callers poll for their replies; `nil` if they must not.
     ///   - onOpen: Called on the event loop when the connection is ready.
     ///   - onLoss: Called on the event loop when a ready connection is lost, and with it all state that the server kept
     ///     for it.
     package init(
         _ connector: Connector,
         failsFast: Bool = false,
+        poller: ReplyPoller? = nil,
         onOpen: @escaping @Sendable () -> Void = {},
         onLoss: @escaping @Sendable () -> Void = {}
     ) {
         self.configuration = connector.configuration
         self.failsFast = failsFast
         self.attention = connector.configuration.offersExecutor && System.coreCount > 1 ? Self.longestAttention : nil
+        self.poller = poller
         self.onOpen = onOpen
         self.onLoss = onLoss
         self.connection = RedisConnection(connector)
@@ -132,7 +136,7 @@ package final class CommandConnection: RedisConnectionDelegate {
         if let outage = self.outage { return .failure(outage) }
         // Each promise is either in the inbox or among the pending commands, and is removed exactly when it is resumed.
         return unsafe await withUnsafeContinuation { continuation in
-            self.submit(request, for: unsafe ReplyPromise(continuation), by: deadline)
+            self.submit(request, for: unsafe ReplyPromise(continuation), by: deadline, mayPoll: true)
         }
     }
 
@@ -145,7 +149,7 @@ package final class CommandConnection: RedisConnectionDelegate {
     @concurrent
     package func send(all commands: [CommandRequest], by deadline: NIODeadline) async -> [Outcome] {
         await withCheckedContinuation { continuation in
-            self.submit(all: commands, by: deadline) { continuation.resume(returning: $0) }
+            self.submit(all: commands, by: deadline, mayPoll: true) { continuation.resume(returning: $0) }
         }
     }
 
@@ -154,10 +158,12 @@ package final class CommandConnection: RedisConnectionDelegate {
     /// - Parameters:
     ///   - commands: The commands, at least one.
     ///   - deadline: The time limit; see ``send(_:by:)``.
+    ///   - mayPoll: Whether this thread may poll for the replies, because its task has nothing else to do.
     ///   - done: Called once with a reply for each command, on any thread; must not block.
     func submit(
         all commands: [CommandRequest],
         by deadline: NIODeadline,
+        mayPoll: Bool = false,
         done: @escaping @Sendable ([Outcome]) -> Void
     ) {
         if let outage = self.outage { return done(commands.map { _ in .failure(outage) }) }
@@ -166,24 +172,29 @@ package final class CommandConnection: RedisConnectionDelegate {
             CommandInbox.QueuedCommand(commands[place], for: ReplyPromise { answers.put($0, at: place) }, by: deadline)
         }
         // Add all commands or none, because the first one can change the meaning of the others.
-        self.settle(queued, as: self.inbox.withLock { $0.put(queued) })
+        self.settle(queued, as: self.inbox.withLock { $0.put(queued) }, mayPoll: mayPoll)
     }
 
     /// Collects the results of several commands, which can arrive in any order if the connection is closed meanwhile.
     private final class Answers: Sendable {
-        private let state: Mutex<[Outcome?]>
+        private struct State {
+            var outcomes: [Outcome]
+            var missing: Int
+        }
+
+        private let state: Mutex<State>
         private let done: @Sendable ([Outcome]) -> Void
 
         init(count: Int, done: @escaping @Sendable ([Outcome]) -> Void) {
-            self.state = Mutex(Array(repeating: nil, count: count))
+            self.state = Mutex(State(outcomes: Array(repeating: .success(.null), count: count), missing: count))
             self.done = done
         }
 
         func put(_ outcome: Outcome, at place: Int) {
-            let all = self.state.withLock { outcomes -> [Outcome]? in
-                outcomes[place] = outcome
-                let there = outcomes.compactMap(\.self)
-                return there.count == outcomes.count ? there : nil
+            let all = self.state.withLock { state -> [Outcome]? in
+                state.outcomes[place] = outcome
+                state.missing -= 1
+                return state.missing == 0 ? state.outcomes : nil
             }
             if let all { self.done(all) }
         }
@@ -202,25 +213,28 @@ package final class CommandConnection: RedisConnectionDelegate {
         done: @escaping @Sendable (Outcome) -> Void
     ) {
         if let outage = self.outage { return done(.failure(outage)) }
-        self.submit(request, for: ReplyPromise(done), by: deadline)
+        self.submit(request, for: ReplyPromise(done), by: deadline, mayPoll: false)
     }
 
     /// The reason why no command can succeed at the moment.
     private var outage: LockError? { self.connection.refusal ?? (self.failsFast ? self.connection.outage : nil) }
 
-    private func submit(_ request: CommandRequest, for promise: ReplyPromise, by deadline: NIODeadline) {
+    private func submit(_ request: CommandRequest, for promise: ReplyPromise, by deadline: NIODeadline, mayPoll: Bool) {
         let command = CollectionOfOne(CommandInbox.QueuedCommand(request, for: promise, by: deadline))
-        self.settle(command, as: self.inbox.withLock { $0.put(command) })
+        self.settle(command, as: self.inbox.withLock { $0.put(command) }, mayPoll: mayPoll)
     }
 
     /// Performs the next step for commands that were added to the inbox.
     private func settle(
         _ queued: some Collection<CommandInbox<ReplyPromise>.QueuedCommand>,
-        as submission: CommandInbox<ReplyPromise>.Submission
+        as submission: CommandInbox<ReplyPromise>.Submission,
+        mayPoll: Bool
     ) {
         switch submission {
         case .queued: break
-        case .scheduleBatch: self.connection.loop.execute { self.flush() }
+        case .scheduleBatch:
+            if mayPoll, self.poller?.exchange(on: self) == true { return }
+            self.connection.loop.execute { self.flush() }
         // Callers on other threads leave the write to the event loop, which is already awake.
         case .batchIsFull: if self.connection.loop.inEventLoop { self.flush() }
         case .full:
@@ -248,34 +262,36 @@ package final class CommandConnection: RedisConnectionDelegate {
     /// Closes the connection permanently; pending commands fail.
     package func close() {
         self.connection.close()
+        self.poller?.cancel()
         let error = LockError(.storeUnavailable, "the Redis store was closed; the outcome is unknown")
         Self.fail(self.inbox.withLock { $0.close() }, with: error)
         Self.fail(self.pending.withLock { $0.close() }, with: error)
         self.endOpenings(with: Self.closed)
     }
 
+    // MARK: - Sending
+
+    /// The commands of one write, and what remains to be done after it.
+    struct Batch {
+        /// The bytes to write; `nil` if there are no commands or there is no connection.
+        var bytes: ByteBuffer?
+        fileprivate var refused: [ReplyPromise] = []
+        fileprivate var expired: [ReplyPromise] = []
+        /// The deadline for a new timer.
+        fileprivate var deadline: NIODeadline?
+        fileprivate var couldJoin = false
+    }
+
+    /// Sends the commands in the inbox; must run on the event loop.
     private func flush() {
+        self.poller?.takeBack()
         let channel = self.connection.channel
-        let now = NIODeadline.now()
-        let queued = self.inbox.withLock { $0.take() }
-        var refused: [ReplyPromise] = []
-        var expired: [ReplyPromise] = []
-        var couldJoin = false
-        let (batch, deadline) = self.pending.withLock { pending -> (ByteBuffer?, NIODeadline?) in
-            for command in queued where !pending.add(command.request, for: command.promise, by: command.deadline) {
-                refused.append(command.promise)
-            }
-            guard channel != nil else { return (nil, pending.deadlineToWatch()) }
-            // These commands would time out after they were sent, and close the connection.
-            expired = pending.expireUnsent(at: now)
-            couldJoin = pending.couldJoin
-            return (pending.takeBatch(at: now), pending.deadlineToWatch())
-        }
+        let batch = self.takeBatch(isConnected: channel != nil)
         // Write the bytes first. A resumed caller can send more commands, and replies arrive in the order of the
         // pending commands.
         if let channel {
-            if let batch {
-                channel.writeAndFlush(batch, promise: nil)
+            if let bytes = batch.bytes {
+                channel.writeAndFlush(bytes, promise: nil)
                 if let attention = self.attention, !self.isAwake.exchange(true, ordering: .relaxed) {
                     self.awaitAwake(until: .now() + attention)
                 }
@@ -285,10 +301,35 @@ package final class CommandConnection: RedisConnectionDelegate {
         } else {
             self.connection.open()
         }
-        if !refused.isEmpty { self.fail(refused, with: Self.closed) }
-        if !expired.isEmpty { self.fail(expired, with: self.connection.unsent) }
-        self.setTimer(deadline)
-        if couldJoin { self.findKeys(by: now + .nanoseconds(self.configuration.timeout.nanoseconds)) { _ in } }
+        self.conclude(batch)
+    }
+
+    /// Moves the commands in the inbox to the pending ones, and marks them as sent if there is a connection.
+    func takeBatch(isConnected: Bool) -> Batch {
+        let now = NIODeadline.now()
+        let queued = self.inbox.withLock { $0.take() }
+        return self.pending.withLock { pending in
+            var batch = Batch()
+            for command in queued where !pending.add(command.request, for: command.promise, by: command.deadline) {
+                batch.refused.append(command.promise)
+            }
+            if isConnected {
+                // These commands would time out after they were sent, and close the connection.
+                batch.expired = pending.expireUnsent(at: now)
+                batch.couldJoin = pending.couldJoin
+                batch.bytes = pending.takeBatch(at: now)
+            }
+            batch.deadline = pending.deadlineToWatch()
+            return batch
+        }
+    }
+
+    /// Fails the commands that could not be sent with a batch, and watches the deadlines of the others.
+    func conclude(_ batch: Batch) {
+        if !batch.refused.isEmpty { self.fail(batch.refused, with: Self.closed) }
+        if !batch.expired.isEmpty { self.fail(batch.expired, with: self.connection.unsent) }
+        self.setTimer(batch.deadline)
+        if batch.couldJoin { self.findKeys(by: .now() + .nanoseconds(self.configuration.timeout.nanoseconds)) { _ in } }
     }
 
     /// Keeps the event loop awake for a moment while replies are expected.
@@ -297,7 +338,7 @@ package final class CommandConnection: RedisConnectionDelegate {
     /// sockets between two tasks, so a task that schedules itself again is sufficient.
     private func awaitAwake(until end: NIODeadline) {
         self.connection.loop.execute {
-            if self.pending.withLock({ $0.awaited }) > 0, NIODeadline.now() < end {
+            if self.awaited > 0, NIODeadline.now() < end {
                 self.awaitAwake(until: end)
             } else {
                 self.isAwake.store(false, ordering: .relaxed)
@@ -328,6 +369,56 @@ package final class CommandConnection: RedisConnectionDelegate {
 
     private static func fail(_ promises: [ReplyPromise], with error: LockError) {
         for promise in promises { promise.resume(.failure(error)) }
+    }
+
+    // MARK: - Receiving
+
+    /// Replies and the callers that they belong to.
+    struct Delivery {
+        fileprivate let replies: [RedisReply]
+        fileprivate let recipients: [PendingCommands<ReplyPromise>.Recipient]
+
+        /// Passes each caller its reply.
+        func resumeCallers() {
+            for index in self.recipients.indices {
+                switch self.recipients[index] {
+                case .one(let promise): promise.resume(.success(self.replies[index]))
+                case .several(let promises): Self.share(self.replies[index], among: promises)
+                }
+            }
+        }
+
+        /// Passes each caller its element of a reply, or all callers the same error.
+        private static func share(_ reply: RedisReply, among promises: [ReplyPromise]) {
+            if let elements = reply.elements, elements.count == promises.count {
+                for index in promises.indices { promises[index].resume(.success(elements[index])) }
+            } else {
+                var all = RedisReply.null
+                if case .error = reply { all = reply }
+                for promise in promises { promise.resume(.success(all)) }
+            }
+        }
+    }
+
+    /// The number of expected replies.
+    var awaited: Int { self.pending.withLock { $0.awaited } }
+
+    /// The channel, if it is ready and no command waits.
+    var idleChannel: (any Channel)? { self.isIdle ? self.connection.channel : nil }
+
+    private var isIdle: Bool {
+        self.pending.withLock { $0.awaited == 0 && !$0.hasUnsent } && !self.inbox.withLock { $0.hasCommands }
+    }
+
+    /// Removes the commands that replies belong to; `nil` if there are more replies than commands.
+    func match(_ replies: [RedisReply]) -> Delivery? {
+        guard let recipients = self.pending.withLock({ $0.answered(replies.count) }) else { return nil }
+        if let statistics = self.configuration.statistics {
+            let commands = self.pending.withLock { $0.takeMeasured(replies.count) }
+            statistics.count(zip(commands, replies).lazy.map { (command: $0, reply: $1) }, at: .now())
+        }
+        self.inbox.withLock { $0.settled(recipients.reduce(0) { $0 + $1.count }) }
+        return Delivery(replies: replies, recipients: recipients)
     }
 
     // MARK: - Several locks in one command
@@ -417,38 +508,24 @@ package final class CommandConnection: RedisConnectionDelegate {
     }
 
     func connectionReceived(_ replies: [RedisReply]) {
-        guard let recipients = self.pending.withLock({ $0.answered(replies.count) }) else {
-            return self.connection.reset(.unasked)
-        }
-        if let statistics = self.configuration.statistics {
-            let commands = self.pending.withLock { $0.takeMeasured(replies.count) }
-            statistics.count(zip(commands, replies).lazy.map { (command: $0, reply: $1) }, at: .now())
-        }
+        // During a loan, the event loop reads only when the server has closed the connection. A caller may have read the
+        // bytes before these.
+        guard self.poller?.cancel() != true else { return self.connection.reset(.closedByServer) }
+        guard let delivery = self.match(replies) else { return self.connection.reset(.unasked) }
         if !self.hasAnswered.load(ordering: .relaxed) {
             self.hasAnswered.store(true, ordering: .relaxed)
             self.connection.worked()
         }
-        self.inbox.withLock { $0.settled(recipients.reduce(0) { $0 + $1.count }) }
-        for index in recipients.indices {
-            switch recipients[index] {
-            case .one(let promise): promise.resume(.success(replies[index]))
-            case .several(let promises): Self.share(replies[index], among: promises)
-            }
-        }
-    }
-
-    /// Passes each caller its element of a reply, or all callers the same error.
-    private static func share(_ reply: RedisReply, among promises: [ReplyPromise]) {
-        if let elements = reply.elements, elements.count == promises.count {
-            for index in promises.indices { promises[index].resume(.success(elements[index])) }
-        } else {
-            var all = RedisReply.null
-            if case .error = reply { all = reply }
-            for promise in promises { promise.resume(.success(all)) }
+        guard let poller = self.poller, self.isIdle, poller.becameIdle() else { return delivery.resumeCallers() }
+        // After this read, because the channel may be about to read again, and before the callers send more commands.
+        self.connection.loop.execute {
+            poller.lend(from: self)
+            delivery.resumeCallers()
         }
     }
 
     func connectionLost(_ error: LockError, isRefusal: Bool) {
+        self.poller?.cancel()
         self.hasAnswered.store(false, ordering: .relaxed)
         // The next connection may lead to another server.
         self.keyspace.withLock { ($0.finding, $0.looksAgain) = (.unknown, .distantPast) }

@@ -56,6 +56,26 @@ package struct CommandEncoder: Sendable {
         }
     }
 
+    /// Writes a part that a closure composes of texts and numbers, without a string in between.
+    ///
+    /// - Parameters:
+    ///   - textBytes: The total length of the texts.
+    ///   - numbers: How many numbers and single characters there are at most.
+    ///   - compose: Writes the content.
+    package mutating func part(textBytes: Int, numbers: Int, compose: (inout Cursor) -> Void) {
+        let capacity = Self.frame + textBytes + numbers * Cursor.longestNumber
+        unsafe self.buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: capacity + Self.frame) { bytes in
+            // The length stands before the content, so the content is moved there once the length is known.
+            var content = unsafe Cursor(UnsafeMutableRawBufferPointer(rebasing: bytes[Self.frame..<capacity]))
+            compose(&content)
+            var cursor = unsafe Cursor(bytes)
+            cursor.length(content.count, type: UInt8(ascii: "$"))
+            unsafe cursor.copy(UnsafeRawBufferPointer(rebasing: bytes[Self.frame..<Self.frame + content.count]))
+            cursor.end()
+            return cursor.count
+        }
+    }
+
     /// Writes a full request id as a part.
     package mutating func part(_ id: RequestID) {
         unsafe self.buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: 32 + Self.frame) { bytes in
@@ -72,10 +92,8 @@ package struct CommandEncoder: Sendable {
     package mutating func part(_ number: Int64) {
         unsafe self.buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: 2 * Self.frame) { bytes in
             var cursor = unsafe Cursor(bytes)
-            let magnitude = number.magnitude
-            cursor.length(Cursor.digits(magnitude) + (number < 0 ? 1 : 0), type: UInt8(ascii: "$"))
-            if number < 0 { cursor.byte(UInt8(ascii: "-")) }
-            cursor.decimal(magnitude)
+            cursor.length(Cursor.digits(number.magnitude) + (number < 0 ? 1 : 0), type: UInt8(ascii: "$"))
+            cursor.decimal(number)
             cursor.end()
             return cursor.count
         }
@@ -83,9 +101,13 @@ package struct CommandEncoder: Sendable {
 
     /// Writes bytes as a part.
     package mutating func part(_ bytes: [UInt8]) {
-        self.buffer.writeString("$\(bytes.count)\r\n")
-        self.buffer.writeBytes(bytes)
-        self.buffer.writeString("\r\n")
+        unsafe self.buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: bytes.count + Self.frame) { target in
+            var cursor = unsafe Cursor(target)
+            cursor.length(bytes.count, type: UInt8(ascii: "$"))
+            unsafe bytes.withUnsafeBytes { unsafe cursor.copy($0) }
+            cursor.end()
+            return cursor.count
+        }
     }
 
     /// Writes bytes that are already encoded.
@@ -104,65 +126,89 @@ package struct CommandEncoder: Sendable {
     }
 }
 
-/// A position in a buffer, which is valid only while the buffer is lent to a closure.
-///
-/// The unchecked writes are safe because each caller reserves enough space for them.
-@safe private struct Cursor {
-    private let bytes: UnsafeMutableRawBufferPointer
-    private(set) var count = 0
+extension CommandEncoder {
+    /// A position in a buffer, which is valid only while the buffer is lent to a closure.
+    ///
+    /// A write beyond the reserved space is an error in the program, and traps.
+    @safe package struct Cursor {
+        /// The length of the longest 64-bit number.
+        fileprivate static let longestNumber = 20
 
-    init(_ bytes: UnsafeMutableRawBufferPointer) { unsafe self.bytes = bytes }
+        private let bytes: UnsafeMutableRawBufferPointer
+        fileprivate private(set) var count = 0
 
-    static func digits(_ number: UInt64) -> Int {
-        var count = 1
-        var rest = number / 10
-        while rest > 0 {
-            count += 1
-            rest /= 10
+        fileprivate init(_ bytes: UnsafeMutableRawBufferPointer) { unsafe self.bytes = bytes }
+
+        /// Writes an ASCII character.
+        package mutating func character(_ character: Unicode.Scalar) { self.byte(UInt8(ascii: character)) }
+
+        /// Writes a text.
+        package mutating func text(_ text: String) {
+            var text = text
+            guard !text.isEmpty else { return }
+            text.withUTF8 { unsafe self.copy(UnsafeRawBufferPointer($0)) }
         }
-        return count
-    }
 
-    mutating func byte(_ byte: UInt8) {
-        unsafe self.bytes[self.count] = byte
-        self.count += 1
-    }
-
-    mutating func end() {
-        self.byte(0x0D)
-        self.byte(0x0A)
-    }
-
-    mutating func length(_ length: Int, type: UInt8) {
-        self.byte(type)
-        self.decimal(UInt64(length))
-        self.end()
-    }
-
-    mutating func decimal(_ number: UInt64) {
-        let digits = Self.digits(number)
-        var rest = number
-        for index in stride(from: digits - 1, through: 0, by: -1) {
-            unsafe self.bytes[self.count + index] = UInt8(ascii: "0") + UInt8(rest % 10)
-            rest /= 10
+        /// Writes a number in decimal digits.
+        package mutating func decimal(_ number: Int64) {
+            if number < 0 { self.character("-") }
+            self.decimal(number.magnitude)
         }
-        self.count += digits
-    }
 
-    mutating func hexadecimal(_ word: UInt64) {
-        for shift in stride(from: 60, through: 0, by: -4) {
-            let nibble = UInt8(truncatingIfNeeded: word >> UInt64(shift)) & 0xF
-            self.byte(nibble < 10 ? UInt8(ascii: "0") + nibble : UInt8(ascii: "a") + nibble - 10)
+        /// Writes a number in decimal digits.
+        package mutating func decimal(_ number: UInt64) {
+            let target = unsafe self.next(Self.digits(number))
+            var rest = number
+            for index in (0..<target.count).reversed() {
+                unsafe target[index] = UInt8(ascii: "0") + UInt8(rest % 10)
+                rest /= 10
+            }
         }
-    }
 
-    mutating func text(_ text: String) {
-        var text = text
-        text.withUTF8 { source in
-            guard !source.isEmpty else { return }
-            let target = unsafe UnsafeMutableRawBufferPointer(rebasing: self.bytes[self.count...])
-            unsafe target.copyMemory(from: UnsafeRawBufferPointer(source))
-            self.count += source.count
+        /// Writes a number in 16 lower-case hexadecimal digits.
+        package mutating func hexadecimal(_ word: UInt64) {
+            let target = unsafe self.next(16)
+            for index in 0..<16 {
+                let nibble = UInt8(truncatingIfNeeded: word >> UInt64(60 - 4 * index)) & 0xF
+                unsafe target[index] = nibble < 10 ? UInt8(ascii: "0") + nibble : UInt8(ascii: "a") + nibble - 10
+            }
+        }
+
+        fileprivate static func digits(_ number: UInt64) -> Int {
+            var count = 1
+            var rest = number / 10
+            while rest > 0 {
+                count += 1
+                rest /= 10
+            }
+            return count
+        }
+
+        fileprivate mutating func end() {
+            self.byte(0x0D)
+            self.byte(0x0A)
+        }
+
+        fileprivate mutating func length(_ length: Int, type: UInt8) {
+            self.byte(type)
+            self.decimal(UInt64(length))
+            self.end()
+        }
+
+        /// Writes bytes, which may overlap with their destination.
+        fileprivate mutating func copy(_ source: UnsafeRawBufferPointer) {
+            unsafe self.next(source.count).copyMemory(from: source)
+        }
+
+        @inline(__always)
+        private mutating func byte(_ byte: UInt8) { unsafe self.next(1)[0] = byte }
+
+        /// Returns the next bytes, and moves behind them.
+        @inline(__always)
+        private mutating func next(_ length: Int) -> UnsafeMutableRawBufferPointer {
+            precondition(unsafe length <= self.bytes.count - self.count, "a part is longer than announced")
+            defer { self.count += length }
+            return unsafe UnsafeMutableRawBufferPointer(rebasing: self.bytes[self.count..<self.count + length])
         }
     }
 }

@@ -3,7 +3,9 @@
 import NIOCore
 
 /// A call of a script, which can be combined with other calls into one command.
-package struct ScriptCall: Sendable {
+///
+/// The type is a class, because a call is passed through a dozen functions and queues: each copies one reference.
+package final class ScriptCall: Sendable {
     let script: RedisScript
     let keys: any ScriptKeys
     /// The number of additional arguments after those of every call.

@@ -213,6 +213,22 @@ struct ClientPartsTests {
         }
     }
 
+    @Test(arguments: [0, 1, 9, 10, 99, 100, 5000])
+    func `a composed part gets the length of its content`(length: Int) {
+        let text = String(repeating: "é", count: length)
+        var encoder = CommandEncoder(ByteBuffer())
+        encoder.part(textBytes: text.utf8.count, numbers: 4) { part in
+            part.decimal(Int64.min)
+            part.character("|")
+            part.text(text)
+            part.decimal(UInt64.max)
+            part.hexadecimal(0xAB)
+        }
+        encoder.part([1, 2])
+        let content = "\(Int64.min)|\(text)\(UInt64.max)00000000000000ab"
+        #expect(String(buffer: encoder.buffer) == "$\(content.utf8.count)\r\n\(content)\r\n$2\r\n\u{1}\u{2}\r\n")
+    }
+
     @Test
     func `findings follow what INFO says`() {
         let bad = "redis_version:5.0.3\r\nrole:slave\r\nmaxmemory_policy:allkeys-lru\r\naof_enabled:0\r\n"

@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import NIOCore
+
+#if canImport(Glibc)
+import Glibc
+#elseif canImport(Musl)
+import Musl
+#elseif canImport(Darwin)
+import Darwin
+#endif
+
+/// The socket of a channel, while the event loop does not use it.
+///
+/// A loan handles only the usual case: commands that fit into the socket, and complete, valid replies. In any other
+/// case it keeps the bytes, and ``giveBack()`` passes them to the channel as if there had been no loan.
+struct SocketLoan: ~Copyable {
+    /// The result of a read.
+    enum Reading {
+        /// More bytes are needed.
+        case incomplete
+        /// All expected replies, and nothing else.
+        case complete([RedisReply])
+        /// Something that the event loop has to handle.
+        case unusual
+    }
+
+    /// The most bytes of replies that a caller parses; longer ones take more time than a change of thread.
+    private static let capacity = 16 * 1024
+
+    let socket: DuplicateSocket
+    private let channel: any Channel
+    private let reader: ReplyReader
+    private var replies: [RedisReply] = []
+    /// The bytes of ``replies``, and of the beginning of the next one.
+    private var received = ByteBufferAllocator().buffer(capacity: Self.capacity)
+    /// The bytes of commands that the socket did not accept.
+    private var unsent: ByteBuffer?
+
+    /// Stops the reads of a channel that expects no replies; must be called on its event loop.
+    ///
+    /// Fails if the channel has no socket or the process has no free file descriptor.
+    init?(from channel: any Channel) {
+        let duplicate = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
+            of: NIOBSDSocket.Handle.self
+        ) { DuplicateSocket(of: $0) }
+        guard let socket = duplicate ?? nil, let reader = try? ReplyReader(),
+            (try? channel.syncOptions?.setOption(.autoRead, value: false)) != nil
+        else { return nil }
+        self.socket = socket
+        self.channel = channel
+        self.reader = reader
+    }
+
+    /// Writes commands.
+    ///
+    /// - Returns: Whether the socket accepted all bytes. If not, the loan must be given back.
+    mutating func send(_ commands: consuming ByteBuffer) -> Bool {
+        self.socket.write(&commands)
+        self.unsent = commands.readableBytes > 0 ? commands : nil
+        return self.unsent == nil
+    }
+
+    /// Reads from the socket once.
+    ///
+    /// - Parameter count: The number of expected replies.
+    /// - Returns: The state of the replies.
+    mutating func receive(expecting count: Int) -> Reading {
+        let start = self.received.writerIndex
+        guard self.socket.read(into: &self.received, upTo: Self.capacity) else { return .unusual }
+        let isValid = unsafe self.received.withUnsafeReadableBytes { [reader] bytes in
+            (try? unsafe reader.read(UnsafeRawBufferPointer(rebasing: bytes[start...]), into: &self.replies)) != nil
+        }
+        guard isValid, self.replies.count <= count else { return .unusual }
+        guard self.replies.count == count else { return .incomplete }
+        // When the server closes the connection, the event loop reads the rest even during a loan. The bytes here may
+        // then be only the end of a reply.
+        guard self.socket.isQuiet else { return .unusual }
+        defer { self.replies = [] }
+        self.received.clear()
+        return .complete(self.replies)
+    }
+
+    /// Lets the channel continue where the loan has stopped; must be called on its event loop.
+    consuming func giveBack() {
+        // Bytes that the server sent unasked must not be mistaken for the reply to a later command.
+        _ = self.socket.read(into: &self.received, upTo: Self.capacity)
+        try? self.channel.syncOptions?.setOption(.autoRead, value: true)
+        if let unsent = self.unsent { self.channel.writeAndFlush(unsent, promise: nil) }
+        if self.received.readableBytes > 0 { self.channel.pipeline.fireChannelRead(self.received) }
+    }
+}
+
+/// A second file descriptor of a non-blocking socket.
+///
+/// SwiftNIO can close its descriptor at any time, and the number can then refer to another file. This one stays valid
+/// for as long as the object exists.
+final class DuplicateSocket: Sendable {
+    private let descriptor: Int32
+
+    init?(of socket: NIOBSDSocket.Handle) {
+        let descriptor = fcntl(socket, F_DUPFD_CLOEXEC, 0)
+        guard descriptor >= 0 else { return nil }
+        self.descriptor = descriptor
+    }
+
+    deinit { close(self.descriptor) }
+
+    /// Whether the socket is open and has nothing to read.
+    var isQuiet: Bool {
+        var request = pollfd(fd: self.descriptor, events: Int16(POLLIN), revents: 0)
+        while unsafe poll(&request, 1, 0) < 0 {
+            guard errno == EINTR else { return false }
+        }
+        return request.revents == 0
+    }
+
+    /// Writes as many bytes as the socket accepts, and removes them from the buffer.
+    func write(_ buffer: inout ByteBuffer) {
+        unsafe buffer.readWithUnsafeReadableBytes { bytes in
+            max(0, unsafe send(self.descriptor, bytes.baseAddress, bytes.count, Int32(MSG_NOSIGNAL)))
+        }
+    }
+
+    /// Appends the available bytes to a buffer, until it contains a number of bytes.
+    ///
+    /// - Returns: Whether any were appended.
+    func read(into buffer: inout ByteBuffer, upTo limit: Int) -> Bool {
+        let room = limit - buffer.readableBytes
+        guard room > 0 else { return false }
+        let count = unsafe buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: room) { bytes in
+            max(0, unsafe recv(self.descriptor, bytes.baseAddress, room, 0))
+        }
+        return count > 0
+    }
+}
