@@ -10,6 +10,7 @@ package struct BenchWorkers: Sendable {
     private let workload: BenchWorkload
     private let run: String
     private let workers: [Int]
+    private let isScoped: Bool
 
     /// The number of cycles between two checks for cancellation, each of which costs as much as reading a clock.
     private static let cyclesPerCheck = 64
@@ -20,10 +21,12 @@ package struct BenchWorkers: Sendable {
     ///   - workload: The workload.
     ///   - run: A unique name of this run.
     ///   - workers: The numbers of the workers.
-    package init(_ workload: BenchWorkload, run: String, workers: [Int]) {
+    ///   - isScoped: Whether the workers call `withLock` instead of `acquire` and `release`.
+    package init(_ workload: BenchWorkload, run: String, workers: [Int], isScoped: Bool) {
         self.workload = workload
         self.run = run
         self.workers = workers
+        self.isScoped = isScoped
     }
 
     /// Runs the workers.
@@ -83,18 +86,18 @@ package struct BenchWorkers: Sendable {
         var cycle = 0
         while asked < end, cycle % Self.cyclesPerCheck != 0 || !Task.isCancelled {
             do {
-                var mode = self.workload.mode(of: worker, cycle: cycle)
+                let mode = self.workload.mode(of: worker, cycle: cycle)
                 cycle += 1
-                let lease = try await service.acquire(resource, mode: mode)
-                if self.workload == .upgrade {
-                    try await lease.upgrade()
-                    mode = lease.mode
+                let hold: Hold
+                if self.isScoped {
+                    hold = try await service.withLock(resource, mode: mode) { try await self.use($0) }
+                } else {
+                    let lease = try await service.acquire(resource, mode: mode)
+                    hold = try await self.use(lease)
+                    await lease.release()
                 }
-                let entered = BootTime.now
-                let left = self.workload.isContended ? BootTime.now : entered
-                _ = await lease.release()
                 let ended = BootTime.now
-                log.add(asked: asked, entered: entered, left: left, ended: ended, mode: mode)
+                log.add(asked: asked, entered: hold.entered, left: hold.left, ended: ended, mode: hold.mode)
                 asked = ended
                 // Workers that never wait for a permit would keep their thread, so each yields it.
                 if self.workload == .sem16 { await Task.yield() }
@@ -105,5 +108,18 @@ package struct BenchWorkers: Sendable {
             }
         }
         return log
+    }
+
+    /// When and in which mode a worker has held a lock.
+    private struct Hold: Sendable {
+        let entered: Int64
+        let left: Int64
+        let mode: LockMode
+    }
+
+    private func use(_ lease: Lease) async throws -> Hold {
+        if self.workload == .upgrade { try await lease.upgrade() }
+        let entered = BootTime.now
+        return Hold(entered: entered, left: self.workload.isContended ? BootTime.now : entered, mode: lease.mode)
     }
 }

@@ -65,6 +65,8 @@ package struct BenchCommand: AsyncParsableCommand {
     var held: Int?
     @Option(name: .long, help: "Run the workers on Swift's thread pool, or on the event loop of the store.")
     var executor = BenchExecutor.pool
+    @Flag(name: .long, help: "Call withLock, which adds a child task to acquire and release; not for crowd and --held.")
+    var scoped = false
     @Option(name: .long, help: ArgumentHelp("read100, r75w25, through: the number of threads.", valueName: "n"))
     var threads = 2
     @Option(
@@ -200,7 +202,7 @@ package struct BenchCommand: AsyncParsableCommand {
         // There are at most as many processes as workers.
         let processes = min(self.processes, workload.workers)
         guard processes > 1 else {
-            let workers = BenchWorkers(workload, run: run, workers: Array(0..<workload.workers))
+            let workers = BenchWorkers(workload, run: run, workers: Array(0..<workload.workers), isScoped: self.scoped)
             let (logs, started, cpu) = try await workers.work(
                 on: try self.executor.store(url),
                 start: 0,
@@ -230,7 +232,7 @@ package struct BenchCommand: AsyncParsableCommand {
                             "bench-worker", workload.rawValue, run, "\(process)",
                             "\(min(self.processes, workload.workers))", "\(start)",
                             "\(self.seconds)", "\(directory)/\(process)", "--executor", self.executor.rawValue,
-                        ],
+                        ] + (self.scoped ? ["--scoped"] : []),
                         store: url.text
                     )
                 )
@@ -263,6 +265,7 @@ package struct BenchWorkerCommand: AsyncParsableCommand {
     @Argument var seconds: Double
     @Argument var log: String
     @Option var executor = BenchExecutor.pool
+    @Flag var scoped = false
     @OptionGroup var storage: StoreOptions
 
     /// Creates the command for the argument parser.
@@ -271,7 +274,7 @@ package struct BenchWorkerCommand: AsyncParsableCommand {
     /// Runs the workers, and writes their logs to a file.
     package func run() async throws {
         let mine = (0..<self.workload.workers).filter { $0 % self.processes == self.process }
-        let workers = BenchWorkers(self.workload, run: self.label, workers: mine)
+        let workers = BenchWorkers(self.workload, run: self.label, workers: mine, isScoped: self.scoped)
         let (logs, _, cpu) = try await workers.work(
             on: try self.executor.store(try self.storage.url()),
             start: self.start,

@@ -150,10 +150,8 @@ struct CommandTests {
 
     @Test
     func `bench prints a line of JSON`() async throws {
-        for processes in ["1", "2"] {
-            let result = try await self.run([
-                "bench", "--workload", "cont16", "--seconds", "0.2", "--processes", processes,
-            ])
+        for options in [["--processes", "1"], ["--processes", "2"], ["--processes", "2", "--scoped"]] {
+            let result = try await self.run(["bench", "--workload", "cont16", "--seconds", "0.2"] + options)
             #expect(result.status == 0, "\(result.errors)")
             #expect(result.output.contains(#""workload":"cont16""#))
             #expect(result.output.contains(#""overlaps":0"#))
