@@ -134,6 +134,9 @@ public final class FallbackTier: CacheTier {
     /// The timeout of the primary.
     public var timeout: Duration? { self.primary.timeout }
 
+    /// The larger uncertainty of the two tiers.
+    public var timeUncertainty: Duration { max(self.primary.timeUncertainty, self.secondary.timeUncertainty) }
+
     /// Whether the secondary is in use.
     public var isOut: Bool { self.state.withLock { $0.isOut } }
 

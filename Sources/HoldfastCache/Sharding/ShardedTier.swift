@@ -116,6 +116,9 @@ public final class ShardedTier: CacheTier {
         return timeouts.count == self.shards.count ? timeouts.max() : nil
     }
 
+    /// The largest uncertainty of a shard.
+    public var timeUncertainty: Duration { self.shards.lazy.map(\.tier.timeUncertainty).max() ?? .zero }
+
     /// How often any shard has switched to another store.
     public var switches: UInt64 { self.shards.reduce(0) { $0 &+ $1.tier.switches } }
 

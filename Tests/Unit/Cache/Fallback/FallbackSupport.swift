@@ -108,8 +108,12 @@ final class PickyTier: CacheTier {
     private let base: MemoryCacheTier
     private let state = Mutex(State())
     var name: String { "picky" }
+    let timeUncertainty: Duration
 
-    init(_ base: MemoryCacheTier) { self.base = base }
+    init(_ base: MemoryCacheTier, timeUncertainty: Duration = .zero) {
+        self.base = base
+        self.timeUncertainty = timeUncertainty
+    }
 
     /// Whether removals and invalidations fail.
     var refusesChanges: Bool {

@@ -48,6 +48,15 @@ private final class Servers: Sendable {
 @Suite("Several servers as one tier", .timeLimit(.minutes(15)))
 struct ShardedTierTests {
     private let servers = Servers()
+
+    @Test
+    func `a tier that combines others counts time as coarsely as the coarsest of them`() throws {
+        let (exact, coarse) = (MemoryCacheTier(), PickyTier(MemoryCacheTier(), timeUncertainty: .seconds(2)))
+        let sharded = try ShardedTier([ShardedTier.Shard("a", tier: exact), ShardedTier.Shard("b", tier: coarse)])
+        #expect(sharded.timeUncertainty == .seconds(2))
+        #expect(FallbackTier(primary: exact, secondary: coarse).timeUncertainty == .seconds(2))
+        #expect(FallbackTier(primary: coarse, secondary: exact).timeUncertainty == .seconds(2))
+    }
     private let keys = (0..<60).map { "k\($0)" }
 
     @Test("keep the contract of tiers", arguments: TierContract.cases)
