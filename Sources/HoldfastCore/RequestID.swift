@@ -26,7 +26,8 @@ public struct RequestID: Sendable, Hashable {
     ///
     /// - Parameter secret: 32 lower-case hexadecimal digits.
     public init?(secret: some StringProtocol) {
-        let digits = secret.utf8
+        // The functions of an unknown kind of string are ten times slower.
+        let digits = String(secret).utf8
         guard digits.count == 32, let high = Hex.word(digits.prefix(16)), let low = Hex.word(digits.suffix(16)) else {
             return nil
         }

@@ -54,7 +54,8 @@ struct OwnerText: Sendable {
 
     /// Parses an owner; `nil` if the text is invalid.
     static func owner(_ text: String) -> OwnerID? {
-        let fields = text.split(separator: "\t", maxSplits: 5, omittingEmptySubsequences: false)
+        let fields = text.utf8.split(separator: UInt8(ascii: "\t"), maxSplits: 5, omittingEmptySubsequences: false)
+            .map(Substring.init)
         guard fields.count == 6 else { return nil }
         guard let (instance, serial) = OwnerID.parse(id: String(fields[0])),
             let pid = Int32(fields[2]), let started = UInt64(fields[3])

@@ -23,6 +23,8 @@ import Synchronization
 /// ``RedisConfiguration/replicas`` another one for commands that wait for replicas. Each is opened at its first use. On
 /// a cluster, the store has these connections to each master that it uses, and all keys of a lock are in one slot.
 ///
+/// With a server on the same machine, callers may poll for their replies; see ``RedisConfiguration/pollsForReplies``.
+///
 /// The Redis user needs only the permissions of ``RedisPermissions/rules(prefix:isCluster:)``, which `holdfast doctor`
 /// shows.
 public final class RedisLockStore: LockStore {

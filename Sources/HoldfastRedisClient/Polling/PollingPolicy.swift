@@ -10,7 +10,9 @@ package struct PollingPolicy: Sendable {
     package static let firstPause = 16
     /// The longest pause between two loans.
     package static let longestPause = 128
-    /// The number of slow replies in a row that end a loan. The first ones after a pause are slow with any server.
+    /// The number of slow replies in a row that end a loan.
+    ///
+    /// The first ones after a pause are slow with any server.
     package static let slowRepliesInARow = 8
 
     /// The length of a pause, counted in the times that the connection becomes idle.

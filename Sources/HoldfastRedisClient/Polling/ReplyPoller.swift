@@ -19,8 +19,8 @@ import Darwin
 /// connection and with the same queues, so commands keep their order. It never sleeps: if the reply is late, or anything
 /// else is unusual, the loop takes the socket back and continues. ``PollingPolicy`` says when it lends it again.
 ///
-/// The socket has one user at a time. A caller touches it and the pending commands only while it holds ``state``, and
-/// the loop ends the loan before it touches either.
+/// The socket has one user at a time. A caller writes commands and matches replies only while it holds ``state``, and
+/// the loop ends the loan before it does either.
 package final class ReplyPoller: Sendable {
     /// The right to poll, which one thread has at a time.
     package final class Permit: Sendable {
@@ -32,8 +32,8 @@ package final class ReplyPoller: Sendable {
         /// Creates a free permit.
         package init() {}
 
-        fileprivate func take() -> Bool { !self.isTaken.exchange(true, ordering: .relaxed) }
-        fileprivate func release() { self.isTaken.store(false, ordering: .relaxed) }
+        fileprivate func take() -> Bool { !self.isTaken.exchange(true, ordering: .acquiring) }
+        fileprivate func release() { self.isTaken.store(false, ordering: .releasing) }
     }
 
     /// The usual limit: enough for a server whose processor has to wake up on a busy virtual machine.
@@ -43,18 +43,18 @@ package final class ReplyPoller: Sendable {
 
     private struct State: ~Copyable {
         var loan: SocketLoan?
-        var phase = Phase.idle
+        /// Whether polling has failed or does not pay, so that the event loop takes the socket back for the next command.
+        var isAbandoned = false
         var policy = PollingPolicy()
         var exchanges = 0
     }
 
-    /// The use of a loan.
-    private enum Phase {
-        case idle
-        /// A caller polls, and sends the commands of others too.
+    /// What other callers know about the one that polls; they need no lock for it, which may be held for a system call.
+    private enum Activity: UInt8, AtomicRepresentable {
+        case none
         case polling
-        /// Polling has failed or does not pay, and the event loop takes the socket back for the next command.
-        case abandoned
+        /// A caller polls, and has to send the commands in the inbox.
+        case mustWrite
     }
 
     /// The next step of a caller.
@@ -70,8 +70,7 @@ package final class ReplyPoller: Sendable {
     private let state = Mutex(State())
     /// Whether there is a loan, so that a busy connection does not need the lock.
     private let isLent = Atomic(false)
-    /// Whether other callers have submitted commands since the last write.
-    private let hasCommands = Atomic(false)
+    private let activity = Atomic(Activity.none)
 
     /// Creates a poller for one connection without TLS.
     ///
@@ -110,7 +109,7 @@ package final class ReplyPoller: Sendable {
             let isLocal = channel.remoteAddress?.ipAddress == channel.localAddress?.ipAddress
             if isLocal { state.loan = SocketLoan(from: channel) }
             if state.loan == nil { state.policy.failed() }
-            state.phase = .idle
+            state.isAbandoned = false
             self.isLent.store(state.loan != nil, ordering: .relaxed)
         }
     }
@@ -142,49 +141,58 @@ package final class ReplyPoller: Sendable {
     /// - Returns: Whether that is done or under way. If not, the caller must have the event loop send the commands.
     func exchange(on connection: CommandConnection) -> Bool {
         guard self.isLent.load(ordering: .relaxed) else { return false }
-        var isJoined = false
+        if self.changeActivity(from: .polling, to: .mustWrite) { return true }
         let socket = self.state.withLock { state -> DuplicateSocket? in
-            guard let socket = state.loan?.socket, state.phase != .abandoned else { return nil }
-            self.hasCommands.store(true, ordering: .relaxed)
-            isJoined = state.phase == .polling
-            guard !isJoined, socket.isQuiet, self.permit.take() else { return nil }
-            state.phase = .polling
+            guard let socket = state.loan?.socket, !state.isAbandoned, socket.isQuiet, self.permit.take() else {
+                return nil
+            }
             return socket
         }
-        guard let socket else { return isJoined }
-        let last = self.poll(socket, of: connection)
+        guard let socket else { return false }
+        self.activity.store(.mustWrite, ordering: .sequentiallyConsistent)
+        if self.poll(socket, of: connection) { return true }
+        self.state.withLock { if $0.loan?.socket === socket { $0.isAbandoned = true } }
+        self.activity.store(.none, ordering: .sequentiallyConsistent)
         self.permit.release()
-        guard case .deliver(let delivery) = last else {
-            self.state.withLock { if $0.loan?.socket === socket { $0.phase = .abandoned } }
-            return false
-        }
-        delivery.resumeCallers()
-        return true
+        return false
+    }
+
+    private func changeActivity(from old: Activity, to new: Activity) -> Bool {
+        self.activity.compareExchange(expected: old, desired: new, ordering: .sequentiallyConsistent).exchanged
     }
 
     /// Writes commands and reads replies until all are answered or the time is over.
     ///
-    /// - Returns: The last step.
-    private func poll(_ socket: DuplicateSocket, of connection: CommandConnection) -> Step {
+    /// - Returns: Whether all are answered.
+    private func poll(_ socket: DuplicateSocket, of connection: CommandConnection) -> Bool {
         var writtenAt = NIODeadline.now()
         var writes = 0
         while true {
             var step = Step.poll
-            if self.hasCommands.load(ordering: .relaxed) {
+            if self.activity.load(ordering: .sequentiallyConsistent) == .mustWrite {
                 writes += 1
-                guard writes <= Self.maximumWrites else { return .abandon }
+                guard writes <= Self.maximumWrites else { return false }
                 step = self.write(to: socket, of: connection)
                 writtenAt = .now()
             } else if .now() >= writtenAt + self.limit {
                 // Even if the reply is there: a thread that lost its processor for so long had better sleep.
-                return .abandon
+                return false
             } else if socket.isQuiet {
                 // The kernel may have woken the server on this processor.
                 sched_yield()
             } else {
                 step = self.read(from: socket, of: connection, after: .now() - writtenAt)
             }
-            guard case .poll = step else { return step }
+            switch step {
+            case .poll: break
+            case .abandon: return false
+            case .deliver(let delivery):
+                let isDone = self.changeActivity(from: .polling, to: .none)
+                // Before the callers are resumed, so that one of them can poll next.
+                if isDone { self.permit.release() }
+                delivery.resumeCallers()
+                if isDone { return true }
+            }
         }
     }
 
@@ -192,7 +200,7 @@ package final class ReplyPoller: Sendable {
         var batch: CommandConnection.Batch?
         let step = self.state.withLock { state -> Step in
             guard state.loan?.socket === socket else { return .abandon }
-            self.hasCommands.store(false, ordering: .relaxed)
+            self.activity.store(.polling, ordering: .sequentiallyConsistent)
             batch = connection.takeBatch(isConnected: true)
             guard let bytes = batch?.bytes else { return .poll }
             return state.loan?.send(bytes) == true ? .poll : .abandon
@@ -204,14 +212,12 @@ package final class ReplyPoller: Sendable {
     private func read(from socket: DuplicateSocket, of connection: CommandConnection, after wait: TimeAmount) -> Step {
         self.state.withLock { state in
             guard state.loan?.socket === socket else { return .abandon }
-            // A caller that has joined relies on this one, so its commands are sent first.
-            guard !self.hasCommands.load(ordering: .relaxed) else { return .poll }
             switch state.loan?.receive(expecting: connection.awaited) {
             case .incomplete: return .poll
             case .unusual, nil: return .abandon
             case .complete(let replies):
                 guard let delivery = connection.match(replies) else { return .abandon }
-                state.phase = state.policy.answered(isQuick: 3 * wait < self.limit) ? .idle : .abandoned
+                state.isAbandoned = !state.policy.answered(isQuick: 3 * wait < self.limit)
                 state.exchanges += 1
                 return .deliver(delivery)
             }
