@@ -20,6 +20,10 @@ package struct DeadlineWheel<Key: Hashable & Sendable>: Sendable {
     /// deadlines are cleared long before they are due, so clearing must be fast.
     private var slots: [Int64: [Key]] = [:]
     private var places: [Key: Int64] = [:]
+    /// The key that was set last, which enters the dictionaries only when another one follows or it may be due.
+    ///
+    /// The deadline of a short lock or call is often cleared before that.
+    private var newest: (key: Key, slot: Int64)?
     /// The number of keys in the slots that were cleared or moved.
     private var strays = 0
     /// A slot that is not later than the first slot in use.
@@ -32,37 +36,48 @@ package struct DeadlineWheel<Key: Hashable & Sendable>: Sendable {
 
     package init(origin: Instant) { self.origin = origin }
 
-    package var isEmpty: Bool { self.places.isEmpty }
-    package var count: Int { self.places.count }
+    package var isEmpty: Bool { self.places.isEmpty && self.newest == nil }
+    package var count: Int { self.places.count + (self.newest == nil ? 0 : 1) }
     /// The number of keys in all slots, including cleared ones.
     package var noted: Int { self.slots.values.reduce(0) { $0 + $1.count } }
 
     /// Sets the deadline of a key, which replaces the previous one.
     package mutating func set(_ key: Key, at instant: Instant) {
         let slot = self.slot(of: instant)
-        if let old = self.places.updateValue(slot, forKey: key) {
-            if old == slot { return }
-            self.stray()
-        }
-        self.slots[slot, default: []].append(key)
+        self.clear(key)
+        self.fileNewest()
+        self.newest = (key, slot)
         if slot < self.earliest { self.earliest = slot }
+    }
+
+    /// Moves the newest key into the dictionaries.
+    private mutating func fileNewest() {
+        guard let (key, slot) = self.newest.take() else { return }
+        self.places[key] = slot
+        self.slots[slot, default: []].append(key)
     }
 
     /// Sets the deadline of a key unless it already has an earlier one.
     package mutating func pull(_ key: Key, to instant: Instant) {
+        self.fileNewest()
         if let old = self.places[key], old <= self.slot(of: instant) { return }
         self.set(key, at: instant)
     }
 
     /// Removes the deadline of a key.
     package mutating func clear(_ key: Key) {
-        if self.places.removeValue(forKey: key) != nil { self.stray() }
+        if self.newest?.key == key {
+            self.newest = nil
+        } else if !self.places.isEmpty, self.places.removeValue(forKey: key) != nil {
+            self.stray()
+        }
     }
 
     /// Removes and returns all keys that are due.
     package mutating func due(at now: Instant) -> [Key] {
         let current = self.origin.duration(to: now).nanoseconds / Self.width
         guard self.earliest <= current else { return [] }
+        self.fileNewest()
         var due: [Key] = []
         for slot in self.slots.keys.filter({ $0 <= current }).sorted() {
             for key in self.slots.removeValue(forKey: slot) ?? [] {

@@ -22,6 +22,7 @@ extension Engine {
     ///
     /// A free lock needs only these steps. If the lock is held in this process, ``waitInProcess(for:after:until:)``
     /// waits for it. If it is held by another process, ``StoreWait`` does.
+    @inline(__always)
     private func acquire(_ call: AcquireCall, from started: Instant) async throws -> AcquireResult {
         // Check the request before anything is sent.
         let context = OwnerContext.current

@@ -50,6 +50,7 @@ extension Engine {
     ///   - now: The current time, or a slightly earlier one.
     ///   - deadline: The end of the caller's wait limit.
     /// - Returns: The reply, which can be an error.
+    @inline(__always)
     func ask(_ request: LockRequest, at now: Instant, until deadline: Instant?) async -> StoreAnswer {
         if let deadline, self.mayOutlast(deadline, callAt: now) {
             return await self.askInBackground(request, at: now, until: deadline)
@@ -57,6 +58,7 @@ extension Engine {
         return await self.send(request, at: now)
     }
 
+    @inline(__always)
     private func send(_ request: LockRequest, at now: Instant) async -> StoreAnswer {
         do {
             return StoreAnswer(sentAt: now, reply: .success(try await self.store.acquire(request)))

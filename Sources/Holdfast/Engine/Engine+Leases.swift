@@ -29,6 +29,7 @@ extension Engine {
         self.observe(.released(core.grant, reply: reply, held: core.acquiredAt.duration(to: self.now)))
     }
 
+    @inline(__always)
     private func releaseInStore(_ core: LeaseCore) async -> ReleaseReply {
         switch core.loss {
         case .expired, .forced:

@@ -117,6 +117,7 @@ package struct BenchWorkers: Sendable {
         let mode: LockMode
     }
 
+    @inline(__always)
     private func use(_ lease: Lease) async throws -> Hold {
         if self.workload == .upgrade { try await lease.upgrade() }
         let entered = BootTime.now
