@@ -16,7 +16,9 @@ public enum MemcachedCommand: Sendable {
     case version
     /// Asks for statistics: all general ones for an empty text, or those of a group such as `settings`.
     case statistics(String)
-    /// Lists the keys of all items, with `lru_crawler metadump all`.
+    /// Lists the keys of all items, with `lru_crawler metadump hash`.
+    ///
+    /// The server walks its hash table. With `all` it would walk its LRU lists, and miss items that move between them.
     ///
     /// The function gets each key, percent-encoded as the server sends it, on the thread of the connection. The server
     /// lists for one client at a time. A long list delays the other commands of the connection.
@@ -192,7 +194,7 @@ extension MemcachedCommand {
         case .noOperation: buffer.writeStaticString("mn\r\n")
         case .version: buffer.writeStaticString("version\r\n")
         case .statistics(let group): buffer.writeString(group.isEmpty ? "stats\r\n" : "stats \(group)\r\n")
-        case .listKeys: buffer.writeStaticString("lru_crawler metadump all\r\n")
+        case .listKeys: buffer.writeStaticString("lru_crawler metadump hash\r\n")
         case .login(let user, let password):
             // A server without users takes this for the write of an item. The time -1 makes it expire at once, so that
             // no password stays in the cache.
