@@ -26,7 +26,7 @@ public struct RequestID: Sendable, Hashable {
     ///
     /// - Parameter secret: 32 lower-case hexadecimal digits.
     public init?(secret: some StringProtocol) {
-        // The functions of an unknown kind of string are ten times slower.
+        // The bytes of an unknown kind of string would be read through a protocol, one by one.
         let digits = String(secret).utf8
         guard digits.count == 32, let high = Hex.word(digits.prefix(16)), let low = Hex.word(digits.suffix(16)) else {
             return nil

@@ -2,7 +2,7 @@
 
 import HoldfastCore
 
-/// Reads a clock; the system's clock directly, which takes half the time of a call through the protocol.
+/// Reads a clock; the system's clock directly, which is faster than a call through the protocol.
 struct ClockReader: Sendable {
     /// Reads any other clock; `nil` for the system's.
     private let readOther: (@Sendable () -> LeaseInstant)?
