@@ -51,6 +51,11 @@ final class MemcachedConnection: Sendable {
         )
     }
 
+    /// Whether a call would fail at once with the error of the last attempt.
+    var isPausing: Bool {
+        self.state.withLock { if case .pausing(let until, _) = $0.phase { until > .now() } else { false } }
+    }
+
     /// Sends commands, with no others in between, and waits for their answers.
     ///
     /// - Parameters:

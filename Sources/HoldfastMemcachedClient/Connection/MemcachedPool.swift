@@ -49,9 +49,18 @@ public final class MemcachedPool: Sendable {
     ) async throws(MemcachedError) -> MemcachedAnswer {
         guard !commands.isEmpty else { throw MemcachedError(.invalidArgument, message: "there are no commands") }
         for command in commands { try command.check() }
-        let index = self.next.wrappingAdd(1, ordering: .relaxed).oldValue
-        let connection = self.connections[Int(UInt(bitPattern: index) % UInt(self.connections.count))]
-        return try await connection.send(commands, only: process)
+        return try await self.nextConnection().send(commands, only: process)
+    }
+
+    /// Returns the next connection that does not pause, or any one if all do.
+    ///
+    /// The connections end their pauses at different times. As soon as one has found that the server is back, no call
+    /// should fail with the old error of another.
+    private func nextConnection() -> MemcachedConnection {
+        let count = self.connections.count
+        let first = Int(UInt(bitPattern: self.next.wrappingAdd(1, ordering: .relaxed).oldValue) % UInt(count))
+        let inTurn = (first..<first + count).lazy.map { self.connections[$0 % count] }
+        return inTurn.first { !$0.isPausing } ?? self.connections[first]
     }
 
     /// Lists the keys of all items, on a connection of its own.
