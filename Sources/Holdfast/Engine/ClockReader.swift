@@ -11,6 +11,9 @@ struct ClockReader: Sendable {
         self.readOther = clock is ContinuousClock ? nil : { @Sendable in LeaseInstant(clock.now) }
     }
 
+    /// Whether the clock is the system's, so that its instants can be compared with those of a store.
+    var isSystemClock: Bool { self.readOther == nil }
+
     /// The current time.
     var now: LeaseInstant { self.readOther?() ?? .now }
 }

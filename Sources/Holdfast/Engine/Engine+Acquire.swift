@@ -145,7 +145,7 @@ extension Engine {
             priority: call.options.priority,
             fairness: call.options.fairness,
             holding: Self.holding(in: context, inherited: inherited),
-            acceptsUnasked: self.isSystemClock
+            acceptsUnasked: self.clockReader.isSystemClock
         )
     }
 

@@ -91,7 +91,7 @@ final class Engine: Sendable {
     let configuration: LockServiceConfiguration
     let capabilities: StoreCapabilities
     let clock: any LeaseClock
-    private let clockReader: ClockReader
+    let clockReader: ClockReader
     let identifiers: IdentifierSource
     let identity: ProcessIdentity
     let origin: Instant
@@ -105,8 +105,6 @@ final class Engine: Sendable {
     let stopRequest = OneShotEvent()
     /// The durations that are derived from the configured lease.
     private let usualSpans: LeaseTimeline.Spans
-    /// Whether the clock is the system clock, so that its instants can be compared with those of a store.
-    let isSystemClock: Bool
     private let observer: (any LockObserver)?
     /// Whether the service has an observer.
     let isObserved: Bool
@@ -128,14 +126,13 @@ final class Engine: Sendable {
         self.observer = observer
         self.isObserved = observer != nil
         self.usualSpans = LeaseTimeline.Spans(lease: configuration.lease, policy: configuration.timeline)
-        self.isSystemClock = clock is ContinuousClock
         self.clock = clock
         self.clockReader = ClockReader(clock)
         self.identifiers = IdentifierSource(generator)
         self.identity = .current(instance: self.identifiers.word(), program: configuration.program)
         self.origin = self.clockReader.now
         self.world = type(of: clock) is AnyClass ? ObjectIdentifier(clock as AnyObject) : nil
-        self.renewalExecutor = clock is ContinuousClock ? RenewalExecutor() : nil
+        self.renewalExecutor = self.clockReader.isSystemClock ? RenewalExecutor() : nil
         self.state = Mutex(State(wheel: DeadlineWheel(origin: self.origin)))
     }
 
@@ -222,7 +219,10 @@ final class Engine: Sendable {
         case .granted(let id): self.granted(id, handOver: nil)
         case .handedOver(let id, let token, let since):
             // With another clock, the instant has no meaning here. The request asks the store instead.
-            self.granted(id, handOver: self.isSystemClock ? HandOver(token: token, since: Instant(since)) : nil)
+            self.granted(
+                id,
+                handOver: self.clockReader.isSystemClock ? HandOver(token: token, since: Instant(since)) : nil
+            )
         case .check(let id, let after):
             self.checkLater(id, after: after)
         case .lost(let id, let reason):
