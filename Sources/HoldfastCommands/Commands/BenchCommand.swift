@@ -90,6 +90,14 @@ package struct BenchCommand: AsyncParsableCommand {
     /// Creates the command for the argument parser.
     package init() {}
 
+    /// Whether workers take and release locks in a loop.
+    private var measuresCycles: Bool {
+        switch self.workload {
+        case nil, .locks: self.held == nil
+        default: false
+        }
+    }
+
     /// Runs the measurement.
     package func run() async throws {
         guard self.seconds > 0, self.seconds <= 3600 else {
@@ -97,6 +105,12 @@ package struct BenchCommand: AsyncParsableCommand {
         }
         guard self.processes >= 1 else {
             throw CommandFailure(ExitStatus.configuration, message: "--processes must be at least 1")
+        }
+        guard !self.scoped || self.measuresCycles else {
+            throw CommandFailure(
+                ExitStatus.configuration,
+                message: "--scoped applies only to the workloads that take and release locks in a loop, such as seq1"
+            )
         }
         if case .cache(let workload) = self.workload { return try await self.measure(workload) }
         let url = try self.storage.url()

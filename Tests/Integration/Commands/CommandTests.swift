@@ -158,6 +158,12 @@ struct CommandTests {
         }
     }
 
+    @Test(arguments: [["--workload", "crowd"], ["--held", "10"], ["--workload", "read100"]])
+    func `bench refuses --scoped where it would have no effect`(_ options: [String]) async throws {
+        let result = try await self.run(["bench", "--scoped"] + options)
+        #expect(result.status == 78 && result.errors.contains("--scoped applies only"), "\(result.errors)")
+    }
+
     @Test
     func `an interrupted demo ends its workers`() async throws {
         let demo = try HoldfastProcess(["demo", "--directory", self.directory.path], in: self.directory)
