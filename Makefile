@@ -15,6 +15,9 @@ COMPILE := GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864
 # Subjects of `make test` and `make faults`, such as redis,zookeeper; all when empty.
 ONLY ?=
 export HOLDFAST_ONLY := $(ONLY)
+# A regular expression for the tests that `make test` runs, such as LockTableTests; all when empty.
+FILTER =
+export HOLDFAST_FILTER := $(FILTER)
 # SwiftPM finds tests by an index, which needs nothing of Swift's own modules; to index those takes a quarter of the time.
 INDEX := -Xswiftc -index-ignore-system-modules -Xswiftc -index-ignore-clang-modules
 # The compiler's checks of its own intermediate code do not change the program; `Packaging/build` leaves them out too.
@@ -46,17 +49,19 @@ demo: ## Show workers, a crash and a late writer on one lock (2 minutes the firs
 	@.ci/bootstrap libsqlite3-dev
 	@.ci/say .build-demo "compiling the demo" "2 minutes"
 	@$(COMPILE) $(SWIFT) build --scratch-path .build-demo --product holdfast-demo
+	@echo "four processes share a cache; when it expires, the one that holds the lock rebuilds it" >&2
+	@echo "one of them will be killed during a rebuild, and one stopped until its lease has ended" >&2
 	@.build-demo/debug/holdfast-demo
 
 examples: ## Build and run the programs in Examples (10 minutes the first time)
 	@.ci/bootstrap $(LIBRARIES) redis-server python3-redis
 	@Examples/run
 
-test: ## Run the unit and integration tests (ONLY=redis,… for some; 12 minutes the first time, then 4)
+test: ## Run the unit and integration tests (ONLY=redis,… or FILTER=name for some; 12 minutes the first time, then 4)
 	@.ci/bootstrap python3 $(LIBRARIES) $(SERVERS)
 	@.ci/say .build "compiling the tests" "7 minutes"
 	@HOLDFAST_TESTS=unit,integration $(COMPILE) $(SWIFT) build $(TRAITS) --build-tests
-	@[ -n "$(ONLY)" ] || Tests/Documentation/check.py .build/debug/Modules
+	@[ -n "$(ONLY)$$HOLDFAST_FILTER" ] || Tests/Documentation/check.py .build/debug/Modules
 	@HOLDFAST_TESTS=unit,integration .ci/test $(SWIFT) test $(TRAITS) --skip-build
 
 check-examples: ## Run the examples that need no further packages, after `make test` (1 minute)
