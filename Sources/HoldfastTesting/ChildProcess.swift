@@ -10,20 +10,24 @@ import Synchronization
 /// watcher kills the server. `PDEATHSIG` is unsuitable, because it is sent when the *thread* that started the child
 /// ends.
 package final class ChildProcess: Sendable {
-    private let isReaped = Mutex(false)
+    /// The wait status of the process, once it has been reaped.
+    private let reaped = Mutex<Int32?>(nil)
+    private let log: String?
     private let watcher: pid_t
     private let lifeline: Int32
     /// The process id.
     package let pid: Int32
 
-    /// Starts a program and discards its output.
+    /// Starts a program.
     ///
     /// - Parameters:
     ///   - program: The path of the program.
     ///   - arguments: The arguments without the program name.
+    ///   - log: The file that its output is appended to; `nil` discards the output.
     /// - Throws: ``LockError`` when the program cannot be started.
-    package init(_ program: String, arguments: [String]) throws {
-        self.pid = try Self.spawn([program] + arguments, input: nil)
+    package init(_ program: String, arguments: [String], log: String? = nil) throws {
+        self.log = log
+        self.pid = try Self.spawn([program] + arguments, input: nil, output: log)
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0, fcntl(ends[0], F_SETFD, FD_CLOEXEC) == 0, fcntl(ends[1], F_SETFD, FD_CLOEXEC) == 0
         else {
@@ -32,7 +36,11 @@ package final class ChildProcess: Sendable {
         }
         self.lifeline = ends[1]
         do {
-            self.watcher = try Self.spawn(["/bin/sh", "-c", "read line; kill -9 \(self.pid)"], input: ends[0])
+            self.watcher = try Self.spawn(
+                ["/bin/sh", "-c", "read line; kill -9 \(self.pid)"],
+                input: ends[0],
+                output: nil
+            )
         } catch {
             _ = Glibc.kill(self.pid, SIGKILL)
             throw error
@@ -50,17 +58,35 @@ package final class ChildProcess: Sendable {
     }
 
     /// Whether the child process has exited.
-    package var hasExited: Bool {
-        self.isReaped.withLock { isReaped in
-            if !isReaped, waitpid(self.pid, nil, WNOHANG) == self.pid { isReaped = true }
-            return isReaped
+    package var hasExited: Bool { self.status != nil }
+
+    /// How the child process has ended, and the end of its log; for an error message.
+    package var report: String {
+        let outcome =
+            switch self.status {
+            case nil: "it is still running"
+            case let status? where status & 0x7F == 0: "it ended with exit code \(status >> 8)"
+            case let status?: "it ended by signal \(status & 0x7F)"
+            }
+        let output = self.log.map(Self.lastLines) ?? ""
+        return output.isEmpty ? outcome : "\(outcome); its output ends with: \(output)"
+    }
+
+    private var status: Int32? {
+        self.reaped.withLock { reaped in
+            var status: Int32 = 0
+            if reaped == nil, waitpid(self.pid, &status, WNOHANG) == self.pid {
+                reaped = status
+                self.stopWatcher()
+            }
+            return reaped
         }
     }
 
     /// Sends a signal to the child process if it is still running.
     package func signal(_ signal: Int32) {
-        self.isReaped.withLock { isReaped in
-            if !isReaped { _ = Glibc.kill(self.pid, signal) }
+        self.reaped.withLock { reaped in
+            if reaped == nil { _ = Glibc.kill(self.pid, signal) }
         }
     }
 
@@ -68,18 +94,37 @@ package final class ChildProcess: Sendable {
     ///
     /// The call can be repeated.
     package func kill() {
-        self.isReaped.withLock { isReaped in
-            guard !isReaped else { return }
-            _ = Glibc.kill(self.pid, SIGKILL)
-            while waitpid(self.pid, nil, 0) == -1, errno == EINTR {}
-            isReaped = true
+        self.reaped.withLock { reaped in
+            guard reaped == nil else { return }
+            reaped = Self.killAndReap(self.pid)
+            self.stopWatcher()
         }
-        // Stop the watcher before closing the pipe. Otherwise it would kill the process that has the pid now.
-        _ = Glibc.kill(self.watcher, SIGKILL)
-        if waitpid(self.watcher, nil, 0) == self.watcher { close(self.lifeline) }
     }
 
-    private static func spawn(_ command: [String], input: Int32?) throws -> pid_t {
+    /// Stops the watcher of a reaped process, which could otherwise kill the next process that gets the same id.
+    private func stopWatcher() {
+        _ = Self.killAndReap(self.watcher)
+        close(self.lifeline)
+    }
+
+    private static func killAndReap(_ pid: pid_t) -> Int32 {
+        var status: Int32 = 0
+        _ = Glibc.kill(pid, SIGKILL)
+        while waitpid(pid, &status, 0) == -1, errno == EINTR {}
+        return status
+    }
+
+    private static func lastLines(of path: String) -> String {
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { return "" }
+        defer { close(descriptor) }
+        var bytes = [UInt8](repeating: 0, count: 2048)
+        let start = max(0, lseek(descriptor, 0, SEEK_END) - off_t(bytes.count))
+        let count = max(0, pread(descriptor, &bytes, bytes.count, start))
+        return String(decoding: bytes.prefix(count), as: UTF8.self).split(separator: "\n").joined(separator: "\n")
+    }
+
+    private static func spawn(_ command: [String], input: Int32?, output: String?) throws -> pid_t {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
@@ -88,8 +133,8 @@ package final class ChildProcess: Sendable {
         } else {
             posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
         }
-        posix_spawn_file_actions_addopen(&actions, 1, "/dev/null", O_WRONLY, 0)
-        posix_spawn_file_actions_addopen(&actions, 2, "/dev/null", O_WRONLY, 0)
+        posix_spawn_file_actions_addopen(&actions, 1, output ?? "/dev/null", O_WRONLY | O_CREAT | O_APPEND, 0o600)
+        posix_spawn_file_actions_adddup2(&actions, 1, 2)
         // Close the connections of the test process in the child. Otherwise they stay open as long as the child runs,
         // and servers continue to send messages to stores that no longer exist.
         for descriptor: Int32 in 3..<1024 { posix_spawn_file_actions_addclose(&actions, descriptor) }

@@ -27,12 +27,24 @@ package struct LoopbackSocket {
 
     /// Returns a socket that listens on a free port.
     static func listen() throws -> (descriptor: Int32, port: UInt16) {
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        guard descriptor >= 0, Self.withLoopback(port: 0, { bind(descriptor, $0, $1) }) == 0,
-            Glibc.listen(descriptor, 64) == 0, let port = Self.port(of: descriptor)
-        else {
-            Glibc.close(descriptor)
+        let bound = try Self.bind(sharingPort: false)
+        guard Glibc.listen(bound.descriptor, 64) == 0 else {
+            defer { Glibc.close(bound.descriptor) }
             throw LockError(.storeUnavailable, "no socket to listen on: error \(errno)")
+        }
+        return bound
+    }
+
+    /// Returns a socket that is bound to a free port; with `sharingPort`, another socket can listen on that port.
+    static func bind(sharingPort: Bool) throws -> (descriptor: Int32, port: UInt16) {
+        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard descriptor >= 0 else { throw LockError(.storeUnavailable, "no socket: error \(errno)") }
+        var isShared: Int32 = sharingPort ? 1 : 0
+        guard setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isShared, socklen_t(MemoryLayout<Int32>.size)) == 0,
+            Self.withLoopback(port: 0, { Glibc.bind(descriptor, $0, $1) }) == 0, let port = Self.port(of: descriptor)
+        else {
+            defer { Glibc.close(descriptor) }
+            throw LockError(.storeUnavailable, "no free port: error \(errno)")
         }
         return (descriptor, port)
     }
@@ -44,19 +56,6 @@ package struct LoopbackSocket {
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { getsockname(descriptor, $0, &length) }
         }
         return result == 0 ? UInt16(bigEndian: address.sin_port) : nil
-    }
-
-    /// Returns a port that is not in use.
-    package static func freePort() throws -> UInt16 {
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        defer { Glibc.close(descriptor) }
-        guard Self.withLoopback(port: 0, { bind(descriptor, $0, $1) }) == 0 else {
-            throw LockError(.storeUnavailable, "no free port: error \(errno)")
-        }
-        guard let port = Self.port(of: descriptor) else {
-            throw LockError(.storeUnavailable, "no free port: error \(errno)")
-        }
-        return port
     }
 
     func close() { Glibc.close(self.descriptor) }

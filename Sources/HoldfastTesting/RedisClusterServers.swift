@@ -14,6 +14,8 @@ public final class RedisClusterServers: Sendable {
     ///
     /// The first three are the initial masters.
     public let servers: [RedisServer]
+    /// The ports of the cluster bus; the default, 10,000 above the client port, can be out of range.
+    private let busPorts: [ReservedPort]
 
     /// Starts the servers and waits until all nodes agree, which takes about five seconds.
     ///
@@ -21,14 +23,13 @@ public final class RedisClusterServers: Sendable {
     /// - Throws: ``LockError`` when a program is missing or the cluster does not start.
     public init(nodeTimeout: Duration = .seconds(1)) async throws {
         self.nodeTimeout = nodeTimeout
+        self.busPorts = try (0..<6).map { _ in try ReservedPort() }
         var servers: [RedisServer] = []
-        for _ in 0..<6 {
+        for bus in self.busPorts {
             servers.append(
                 try await RedisServer(
                     arguments: [
-                        // By default, the port of the cluster bus is 10,000 above the client port, which can be out of
-                        // range.
-                        "--cluster-port", "\(RedisServer.freePort())", "--cluster-enabled", "yes",
+                        "--cluster-port", "\(bus.number)", "--cluster-enabled", "yes",
                         "--cluster-node-timeout", "\(nodeTimeout.components.seconds * 1000)",
                         "--repl-diskless-sync-delay", "0",
                     ]

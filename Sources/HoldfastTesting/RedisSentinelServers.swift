@@ -15,7 +15,7 @@ public final class RedisSentinelServers: Sendable {
     ///
     /// The first one is the initial master.
     public let servers: [RedisServer]
-    private let sentinels: [(child: ChildProcess, port: UInt16)]
+    private let sentinels: [(child: ChildProcess, port: ReservedPort)]
     private let directory: String
 
     /// Starts all processes and waits until they know each other, which takes about three seconds.
@@ -36,14 +36,14 @@ public final class RedisSentinelServers: Sendable {
         }
         // A Sentinel that starts before the replicas are connected discovers them only ten seconds later.
         let program = try RedisServer.program()
-        var sentinels: [(child: ChildProcess, port: UInt16)] = []
+        var sentinels: [(child: ChildProcess, port: ReservedPort)] = []
         for number in 0..<3 {
-            let port = try LoopbackSocket.freePort()
+            let port = try ReservedPort()
             let path = "\(self.directory)/sentinel\(number).conf"
             guard let file = fopen(path, "w") else { throw LockError(.storeUnavailable, "cannot write \(path)") }
             fputs(
                 """
-                port \(port)
+                port \(port.number)
                 bind 127.0.0.1
                 dir \(self.directory)
                 logfile sentinel\(number).log
@@ -59,7 +59,7 @@ public final class RedisSentinelServers: Sendable {
             sentinels.append((try ChildProcess(program, arguments: [path, "--sentinel"]), port))
         }
         self.sentinels = sentinels
-        let ports = sentinels.map(\.port)
+        let ports = sentinels.map(\.port.number)
         try await RedisServer.until("the Sentinels know of each other") {
             try ports.allSatisfy { port in
                 let facts = try Self.ask(at: port, "SENTINEL", "MASTER", Self.name)
@@ -75,7 +75,7 @@ public final class RedisSentinelServers: Sendable {
 
     /// The URL `redis+sentinel://…/main`.
     public var url: String {
-        "redis+sentinel://\(self.sentinels.map { "127.0.0.1:\($0.port)" }.joined(separator: ","))/\(Self.name)"
+        "redis+sentinel://\(self.sentinels.map { "127.0.0.1:\($0.port.number)" }.joined(separator: ","))/\(Self.name)"
     }
 
     /// Returns the server that most Sentinels regard as the master.
@@ -84,7 +84,7 @@ public final class RedisSentinelServers: Sendable {
     ///
     /// - Throws: ``LockError`` when a Sentinel does not answer.
     public func master() throws -> RedisServer? {
-        let facts = try self.sentinels.map { try Self.ask(at: $0.port, "SENTINEL", "MASTER", Self.name) }
+        let facts = try self.sentinels.map { try Self.ask(at: $0.port.number, "SENTINEL", "MASTER", Self.name) }
         return self.servers.first { server in
             facts.count { $0.contains("\nport\n\(server.port)\n") } > facts.count / 2
         }

@@ -6,20 +6,18 @@ import Synchronization
 
 /// A real `redis-server` for tests.
 ///
-/// It uses a free port of the loopback interface and a private directory, without persistence. The server is stopped
+/// It uses a reserved port of the loopback interface and a private directory, without persistence. The server is stopped
 /// when the object is destroyed. If the test process ends earlier, a watcher process kills the server. The environment
 /// variable `HOLDFAST_REDIS_SERVER` selects another program, for example another version. Functions that talk to the
 /// server block their thread for up to ``patience``; use them only in tests.
 public final class RedisServer: Sendable {
-    private struct State {
-        var child: ChildProcess?
-        var port: UInt16
-    }
-
     /// The longest time to wait for a reply of the server.
     public static let patience: Duration = .seconds(5)
+    /// The longest time for the server to start, even on a busy machine.
+    private static let startLimit: Duration = .seconds(60)
 
-    private let state: Mutex<State>
+    private let child = Mutex<ChildProcess?>(nil)
+    private let reservation: ReservedPort
     private let arguments: [String]
     private let hasOwnClock: Bool
     /// The private directory of the server.
@@ -32,21 +30,11 @@ public final class RedisServer: Sendable {
     ///   - hasOwnClock: Whether ``setClock(ahead:)`` can set the server's wall clock. Requires libfaketime.
     /// - Throws: ``LockError`` when a program is missing or the server does not start.
     public init(arguments: [String] = [], hasOwnClock: Bool = false) async throws {
+        self.reservation = try ReservedPort()
         self.directory = try TemporaryDirectory.make(prefix: "holdfast-redis-")
         self.arguments = arguments
         self.hasOwnClock = hasOwnClock
-        self.state = Mutex(State(child: nil, port: 0))
-        // Another process can take the port before the server starts, so there are several attempts.
-        for attempt in 1... {
-            let port = try LoopbackSocket.freePort()
-            self.state.withLock { $0.port = port }
-            do {
-                try await self.start()
-                return
-            } catch {
-                if attempt == 3 { throw error }
-            }
-        }
+        try await self.start()
     }
 
     deinit {
@@ -56,17 +44,19 @@ public final class RedisServer: Sendable {
 
     /// Returns an unused port of the loopback interface, for example for a second port of a server.
     ///
+    /// It is not the port of a test server, even of one that is down, but another program can take it at any time.
+    ///
     /// - Throws: ``LockError`` when there is none.
-    public static func freePort() throws -> UInt16 { try LoopbackSocket.freePort() }
+    public static func freePort() throws -> UInt16 { try ReservedPort().number }
 
     /// The port of the server.
-    public var port: UInt16 { self.state.withLock { $0.port } }
+    public var port: UInt16 { self.reservation.number }
 
     /// The URL of the server's database 0.
     public var url: String { "redis://127.0.0.1:\(self.port)" }
 
     /// The process id, or `nil` while the server is stopped.
-    public var pid: Int32? { self.state.withLock { $0.child?.pid } }
+    public var pid: Int32? { self.child.withLock { $0?.pid } }
 
     /// Starts the server again after ``kill()`` on the same port, without data, and waits until it answers.
     ///
@@ -81,10 +71,11 @@ public final class RedisServer: Sendable {
             arguments: clock + [
                 "--port", "\(port)", "--bind", "127.0.0.1", "--dir", self.directory, "--save", "", "--appendonly",
                 "no", "--logfile", "redis.log", "--daemonize", "no",
-            ] + Self.debugging + self.arguments
+            ] + Self.debugging + self.arguments,
+            log: "\(self.directory)/redis.log"
         )
-        self.state.withLock { $0.child = child }
-        let deadline = ContinuousClock.now.advanced(by: Self.patience)
+        self.child.withLock { $0 = child }
+        let deadline = ContinuousClock.now.advanced(by: Self.startLimit)
         while ContinuousClock.now < deadline {
             // Any reply is sufficient: a server with a password replies NOAUTH, and one that loads its data replies
             // LOADING.
@@ -92,8 +83,8 @@ public final class RedisServer: Sendable {
             if child.hasExited { break }
             try await Task.sleep(for: .milliseconds(5))
         }
-        self.kill()
-        throw LockError(.storeUnavailable, "redis-server did not come up on port \(port); see its log for why")
+        defer { self.kill() }
+        throw LockError(.storeUnavailable, "redis-server did not come up on port \(port): \(child.report)")
     }
 
     /// Returns the path of the program: `redis-server`, or the one that `HOLDFAST_REDIS_SERVER` names.
@@ -125,7 +116,7 @@ public final class RedisServer: Sendable {
     ///
     /// Does nothing when the server is stopped.
     public func kill() {
-        guard let child = self.state.withLock({ $0.child.take() }) else { return }
+        guard let child = self.child.withLock({ $0.take() }) else { return }
         child.kill()
         // Remove the shared memory that libfaketime leaves after a killed process.
         if self.hasOwnClock {
@@ -176,10 +167,10 @@ public final class RedisServer: Sendable {
     /// Pauses the server with SIGSTOP.
     ///
     /// Its connections stay open, but it does not answer.
-    public func pause() { self.state.withLock { $0.child }?.signal(SIGSTOP) }
+    public func pause() { self.child.withLock { $0 }?.signal(SIGSTOP) }
 
     /// Resumes a paused server.
-    public func resume() { self.state.withLock { $0.child }?.signal(SIGCONT) }
+    public func resume() { self.child.withLock { $0 }?.signal(SIGCONT) }
 
     /// Sends a command on a separate connection, like another client, and returns the reply as text.
     ///

@@ -35,12 +35,8 @@ public final class ZooKeeperEnsemble: Sendable {
     ///
     /// If `readsAlone` is set, clients can read from a server that has no majority.
     package init(members: Int = 3, _ network: Network, readsAlone: Bool = false) async throws {
-        let ports = try (0..<members).map { _ in
-            (
-                client: try LoopbackSocket.freePort(), data: try LoopbackSocket.freePort(),
-                election: try LoopbackSocket.freePort()
-            )
-        }
+        let reserved = try (0..<members).map { _ in (data: try ReservedPort(), election: try ReservedPort()) }
+        let ports = reserved.map { (data: $0.data.number, election: $0.election.number) }
         let ways = try (0..<members).flatMap { from in
             try (0..<members).map { to in
                 try Self.way(from: from, to: to, in: network, data: ports[to].data, election: ports[to].election)
@@ -59,9 +55,10 @@ public final class ZooKeeperEnsemble: Sendable {
                 )
                 return "server.\(way.to + 1)=127.0.0.1:\(data):\(election)"
             }
-            var member = ZooKeeperServer.Member(id: number + 1, servers: known, readsAlone: readsAlone)
+            let own = [reserved[number].data, reserved[number].election]
+            var member = ZooKeeperServer.Member(id: number + 1, servers: known, ports: own, readsAlone: readsAlone)
             if case .severable = network { member.patience = 8 }
-            return try ZooKeeperServer(port: ports[number].client, member: member)
+            return try ZooKeeperServer(member: member)
         }
         for server in self.servers { try server.launch() }
         for server in self.servers { try await server.awaitAnswers() }

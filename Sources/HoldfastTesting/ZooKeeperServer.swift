@@ -6,7 +6,7 @@ import Synchronization
 
 /// A real ZooKeeper server for tests.
 ///
-/// It uses a free port of the loopback interface and a private directory. It does not flush data to disk, and has short
+/// It uses a reserved port of the loopback interface and a private directory. It does not flush data to disk, and has short
 /// session timeouts. The server is stopped when the object is destroyed. If the test process ends earlier, a watcher
 /// process kills the server. Functions that talk to the server block their thread for up to ``patience``; use them only
 /// in tests.
@@ -16,6 +16,8 @@ public final class ZooKeeperServer: Sendable {
         let id: Int
         /// The lines `server.N=…` of all members.
         let servers: [String]
+        /// The ports on which it talks to the other members; they stay reserved for as long as the server exists.
+        let ports: [ReservedPort]
         /// Whether clients can read from the server while it has no majority.
         var readsAlone = false
         /// The number of ticks that a new leader and its followers wait for each other.
@@ -38,24 +40,23 @@ public final class ZooKeeperServer: Sendable {
     private static let jars = ["zookeeper.jar", "slf4j-simple.jar"]
 
     private let child = Mutex<ChildProcess?>(nil)
-    private let readsAlone: Bool
+    private let reservation: ReservedPort
+    private let member: Member?
     /// The private directory of the server.
     public let directory: String
-    /// The port of the server.
-    public let port: UInt16
 
     /// Starts a server and waits until it answers.
     ///
     /// - Throws: ``LockError`` when a program is missing or the server does not start.
     public convenience init() async throws {
-        // If another process takes the port before the server starts, the server does not start.
-        try self.init(port: LoopbackSocket.freePort(), member: nil)
+        try self.init(member: nil)
         try await self.start()
     }
 
-    init(port: UInt16, member: Member?) throws {
-        self.port = port
-        self.readsAlone = member?.readsAlone ?? false
+    init(member: Member?) throws {
+        self.reservation = try ReservedPort()
+        let port = self.reservation.number
+        self.member = member
         // Use a directory in memory if there is one, because the server writes a log.
         let base = access("/dev/shm", W_OK) == 0 ? "/dev/shm" : nil
         self.directory = try TemporaryDirectory.make(prefix: "holdfast-zookeeper-", in: base)
@@ -76,6 +77,9 @@ public final class ZooKeeperServer: Sendable {
         self.kill()
         TemporaryDirectory.remove(self.directory)
     }
+
+    /// The port of the server.
+    public var port: UInt16 { self.reservation.number }
 
     /// The address in the format of ZooKeeper client libraries.
     public var hosts: String { "127.0.0.1:\(self.port)" }
@@ -116,11 +120,11 @@ public final class ZooKeeperServer: Sendable {
             java,
             arguments: [
                 "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx192m", "-Dzookeeper.forceSync=no",
-                "-Dreadonlymode.enabled=\(self.readsAlone)", "-Dzookeeper.admin.enableServer=false",
-                "-Dorg.slf4j.simpleLogger.logFile=\(self.directory)/server.log",
+                "-Dreadonlymode.enabled=\(self.member?.readsAlone ?? false)", "-Dzookeeper.admin.enableServer=false",
                 "-cp", jars.joined(separator: ":"), "org.apache.zookeeper.server.quorum.QuorumPeerMain",
                 "\(self.directory)/zoo.cfg",
-            ]
+            ],
+            log: "\(self.directory)/server.log"
         )
         self.child.withLock { $0 = child }
     }
@@ -132,8 +136,9 @@ public final class ZooKeeperServer: Sendable {
             if self.child.withLock({ $0?.hasExited ?? true }) { break }
             try await Task.sleep(for: .milliseconds(20))
         }
-        self.kill()
-        throw LockError(.storeUnavailable, "ZooKeeper did not come up on port \(self.port)")
+        defer { self.kill() }
+        let report = self.child.withLock { $0 }?.report ?? "it was killed"
+        throw LockError(.storeUnavailable, "ZooKeeper did not come up on port \(self.port): \(report)")
     }
 
     /// Kills the server with SIGKILL and waits for its end.

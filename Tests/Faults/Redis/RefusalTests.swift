@@ -111,7 +111,7 @@ struct RefusalTests {
 
     @Test(.row("R14"))
     func `a CROSSSLOT error of a cluster node is explained, and all keys of a lock share one slot`() async throws {
-        let bus = try RedisServer.freePort()
+        let bus = try SparePort.reserve()
         let node = try await RedisServer(arguments: ["--cluster-enabled", "yes", "--cluster-port", "\(bus)"])
         #expect(try node.execute("CLUSTER", "ADDSLOTSRANGE", "0", "16383") == "OK")
         let line = RedisErrorLine(try node.execute("EVAL", "return 1", "2", "a", "b"))

@@ -27,7 +27,7 @@ struct RestartGuardClockTests {
         for _ in 0..<3 { servers.append(try await RedisServer(hasOwnClock: true)) }
         let ports = servers.map(\.port)
         // The holder does not reach the third: it has a bare majority.
-        let a = try self.store(Array(ports.prefix(2)) + [try RedisServer.freePort()])
+        let a = try self.store(Array(ports.prefix(2)) + [try SparePort.reserve()])
         let seen = try self.store(ports)
         try await eventually("the servers never count") {
             let probe = Make.request("probe", lease: Self.lease, contention: .fail)

@@ -30,7 +30,7 @@ struct LockTLSTests {
     @Test
     func `TLS verifies the certificate authority, and the host name or address of the server`() async throws {
         let certificates = try await TestCertificates()
-        let port = try RedisServer.freePort()
+        let port = try SparePort.reserve()
         let server = try await RedisServer(arguments: certificates.redisArguments(port: port))
         let ca = certificates.path("ca.crt")
         for host in ["127.0.0.1", "localhost"] {
@@ -53,7 +53,7 @@ struct LockTLSTests {
     @Test
     func `a certificate for another name is rejected unless that name is configured`() async throws {
         let certificates = try await TestCertificates(names: "DNS:redis.internal")
-        let port = try RedisServer.freePort()
+        let port = try SparePort.reserve()
         let server = try await RedisServer(arguments: certificates.redisArguments(port: port))
         let url = "rediss://127.0.0.1:\(port)?timeout=5s&ca=\(certificates.path("ca.crt"))"
         for settings in ["", "&sni=example.org"] {
@@ -67,7 +67,7 @@ struct LockTLSTests {
     @Test
     func `a server can require a client certificate`() async throws {
         let certificates = try await TestCertificates()
-        let port = try RedisServer.freePort()
+        let port = try SparePort.reserve()
         let arguments = certificates.redisArguments(port: port, asksClients: true)
         let server = try await RedisServer(arguments: arguments)
         let url = "rediss://127.0.0.1:\(port)?timeout=5s&ca=\(certificates.path("ca.crt"))"
@@ -92,7 +92,7 @@ struct LockTLSTests {
     func `the certificate of a master is verified against the name that the Sentinels report`() async throws {
         // Neither has an address in it, only the name.
         let certificates = try await TestCertificates(names: "DNS:localhost")
-        let (port, own) = (try RedisServer.freePort(), try RedisServer.freePort())
+        let (port, own) = (try SparePort.reserve(), try SparePort.reserve())
         let server = try await RedisServer(arguments: certificates.redisArguments(port: port))
         let directory = try TemporaryDirectory.make(prefix: "holdfast-sentinel-")
         defer { TemporaryDirectory.remove(directory) }

@@ -16,7 +16,7 @@ struct CacheTLSTests {
     @Test
     func `a cache connects with TLS, a password, a database number or a Unix socket`() async throws {
         let certificates = try await TestCertificates()
-        let port = try RedisServer.freePort()
+        let port = try SparePort.reserve()
         let arguments = certificates.redisArguments(port: port) + ["--unixsocket", "redis.sock", "--requirepass", "pw"]
         let server = try await RedisServer(arguments: arguments)
         let urls = [

@@ -42,7 +42,7 @@ private final class TLSServer: Sendable {
 
     init() async throws {
         self.certificates = try await TestCertificates()
-        self.port = try RedisServer.freePort()
+        self.port = try SparePort.reserve()
         self.server = try await RedisServer(arguments: self.certificates.redisArguments(port: self.port))
         let rules = RedisPermissions.rules(prefix: "lk:")
         try self.server.execute(["ACL", "SETUSER", "locks", "on", ">secret"] + rules)

@@ -100,7 +100,7 @@ struct ServerFaultTests {
 
     @Test("a bucket with three replicas keeps values and removals when any NATS server is killed", .row("C9"))
     func cluster() async throws {
-        let routes = try (0..<3).map { _ in "nats://127.0.0.1:\(try LoopbackSocket.freePort())" }
+        let routes = try (0..<3).map { _ in "nats://\(try SparePort.address())" }
         var servers: [TestServer] = []
         for (number, route) in routes.enumerated() {
             let arguments = [

@@ -9,7 +9,7 @@ import Testing
 @Suite("Caches on Memcached", .timeLimit(.minutes(5)))
 struct CacheTests {
     @Test func `two processes share values, removals and invalidations`() async throws {
-        let url = try await MemcachedTestServer.shared.server.url
+        let url = try await SharedServers.memcached.url()
         let name = SharedServers.uniqueName("cache")
         // Memcached sends no messages, so another bus tells of changes.
         let bus = MemoryCacheBus()

@@ -14,7 +14,7 @@ struct ClientTests {
     }
 
     @Test func `items are written, read, replaced on conditions and deleted`() async throws {
-        let client = try self.client(try await MemcachedTestServer.shared.server.url)
+        let client = try self.client(try await SharedServers.memcached.url())
         let key = SharedServers.uniqueName("item")
         #expect(try await client.get(key) == nil)
         #expect(try await client.set(key, value: Array(0...255), life: .seconds(60), condition: .absent))
@@ -28,7 +28,7 @@ struct ClientTests {
     }
 
     @Test func `many calls share the connections`() async throws {
-        let client = try self.client(try await MemcachedTestServer.shared.server.url)
+        let client = try self.client(try await SharedServers.memcached.url())
         let start = SharedServers.uniqueName("many")
         try await withThrowingTaskGroup(of: Void.self) { group in
             for number in 0..<500 {
@@ -43,7 +43,7 @@ struct ClientTests {
     }
 
     @Test func `a value that is too large is an error that says so, and the old value is gone`() async throws {
-        let client = try self.client(try await MemcachedTestServer.shared.server.url)
+        let client = try self.client(try await SharedServers.memcached.url())
         let key = SharedServers.uniqueName("large")
         try await client.set(key, value: [1])
         let error = await #expect(throws: MemcachedError.self) {
@@ -54,14 +54,18 @@ struct ClientTests {
     }
 
     @Test func `a server can be reached by a Unix socket`() async throws {
-        let server = try await MemcachedTestServer(hasSocket: true)
-        let client = try self.client("memcached+unix://\(server.directory)/socket")
+        let url: @Sendable (TestServer) -> String = { "memcached+unix://\($0.directory)/socket?timeout=60s" }
+        let answers: TestServer.Probe = { (try? await self.client(url($0)).set("probe", value: [0])) != nil }
+        let server = try await TestServer(scheme: "memcached", isReady: answers) { _, directory in
+            TestServer.memcachedProgram + ["-s", "\(directory)/socket"]
+        }
+        let client = try self.client(url(server))
         try await client.set("a", value: [1])
         #expect(try await client.get("a")?.value == [1])
     }
 
     @Test func `a server with users accepts only them`() async throws {
-        let server = try await MemcachedTestServer(users: ["cache:secret"])
+        let server = try await TestServer.memcached(users: ["cache:secret"])
         let address = "127.0.0.1:\(server.port)"
         let client = try self.client("memcached://cache:secret@\(address)?timeout=60s")
         try await client.set("a", value: [1])
@@ -75,14 +79,14 @@ struct ClientTests {
     }
 
     @Test func `a server without users does not keep a password`() async throws {
-        let server = try await MemcachedTestServer.shared.server
+        let server = try await SharedServers.memcached
         let client = try self.client("memcached://user:secret@127.0.0.1:\(server.port)?timeout=60s")
         #expect(try await client.get("auth") == nil)
     }
 
     @Test func `calls fail while the server is away, and work again after a restart`() async throws {
-        let server = try await MemcachedTestServer()
-        let client = try self.client(server.url)
+        let server = try await TestServer.memcached()
+        let client = try self.client(server.url())
         try await client.set("a", value: [1])
         server.kill()
         try await eventually("calls did not fail") {
@@ -99,8 +103,22 @@ struct ClientTests {
         #expect(try await client.get("a")?.value == [2])
     }
 
+    @Test func `after an outage, the first call that works is followed only by calls that work`() async throws {
+        let server = try await TestServer.memcached()
+        let client = try self.client(server.url() + "&connections=8")
+        server.kill()
+        // Repeated failures give the connections long pauses, which end at different times.
+        for _ in 0..<200 {
+            for _ in 0..<8 { _ = try? await client.get("a") }
+            try await Task.sleep(for: .milliseconds(5))
+        }
+        try await server.start()
+        try await eventually("calls did not work again") { (try? await client.set("a", value: [1])) == true }
+        for _ in 0..<16 { #expect(try await client.get("a")?.value == [1]) }
+    }
+
     @Test func `a server that does not answer fails all calls after their timeout`() async throws {
-        let server = try await MemcachedTestServer()
+        let server = try await TestServer.memcached()
         let client = try self.client("memcached://127.0.0.1:\(server.port)?timeout=200ms")
         try await eventually { (try? await client.set("a", value: [1])) == true }
         server.pause()
@@ -117,9 +135,9 @@ struct ClientTests {
     }
 
     @Test func `a closure can add handlers to each connection`() async throws {
-        let server = try await MemcachedTestServer.shared.server
+        let server = try await SharedServers.memcached
         let hosts = Hosts()
-        var configuration = try MemcachedConfiguration(url: server.url)
+        var configuration = try MemcachedConfiguration(url: server.url())
         configuration.secure = { channel, host in
             hosts.add(host)
             try channel.pipeline.syncOperations.addHandler(Passage())

@@ -2,6 +2,7 @@
 
 import HoldfastCache
 import HoldfastMemcached
+import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 
@@ -12,35 +13,20 @@ struct ContractTests {
 
     @Test(arguments: TierContract.cases)
     func `on one server`(_ promise: TierContract.Case) async throws {
-        let url = try await MemcachedTestServer.shared.server.url
+        let url = try await SharedServers.memcached.url()
         try await promise.check(TierContract.Subject(shortLife: Self.shortLife) { try MemcachedTier(url: url) })
     }
 
     @Test(arguments: TierContract.cases)
     func `on three servers`(_ promise: TierContract.Case) async throws {
-        let url = try await Self.several.url
+        let hosts = try await Self.three.value.map { "127.0.0.1:\(try $0.running().port)" }
+        let url = "memcached://\(hosts.joined(separator: ","))?timeout=60s"
         try await promise.check(TierContract.Subject(shortLife: Self.shortLife) { try MemcachedTier(url: url) })
     }
 
-    private static let several = SeveralServers()
-}
-
-/// Three servers that tests share.
-private actor SeveralServers {
-    private var starting: Task<[MemcachedTestServer], any Error>?
-
-    var url: String {
-        get async throws {
-            let task =
-                self.starting
-                ?? Task {
-                    var servers: [MemcachedTestServer] = []
-                    for _ in 0..<3 { servers.append(try await MemcachedTestServer(arguments: ["-m", "128"])) }
-                    return servers
-                }
-            self.starting = task
-            let ports = try await task.value.map { "127.0.0.1:\($0.port)" }
-            return "memcached://\(ports.joined(separator: ","))?timeout=60s"
-        }
+    private static let three = SharedResource {
+        var servers: [TestServer] = []
+        for _ in 0..<3 { servers.append(try await TestServer.memcached(["-m", "128"])) }
+        return servers
     }
 }

@@ -21,8 +21,8 @@ struct LossTests {
     }
 
     /// Writes items until a server has evicted others.
-    private func fill(_ server: MemcachedTestServer, size: Int) async throws {
-        let client = try MemcachedClient(MemcachedConfiguration(url: server.url))
+    private func fill(_ server: TestServer, size: Int) async throws {
+        let client = try MemcachedClient(MemcachedConfiguration(url: server.url()))
         for round in 0..<40 {
             let commands = (0..<500).map { number in
                 MemcachedCommand.set(
@@ -34,8 +34,8 @@ struct LossTests {
     }
 
     /// Writes items as large as a tombstone until it is gone.
-    private func evict(_ key: String, from server: MemcachedTestServer) async throws {
-        let client = try MemcachedClient(MemcachedConfiguration(url: server.url))
+    private func evict(_ key: String, from server: TestServer) async throws {
+        let client = try MemcachedClient(MemcachedConfiguration(url: server.url()))
         try await eventually("the server kept the item") {
             try await self.fill(server, size: 40)
             return try await client.get(key) == nil
@@ -43,8 +43,8 @@ struct LossTests {
     }
 
     @Test func `a value that was loaded before a removal is refused after the tombstone was evicted`() async throws {
-        let server = try await MemcachedTestServer(arguments: Self.small)
-        let (loader, other) = (try MemcachedTier(url: server.url), try MemcachedTier(url: server.url))
+        let server = try await TestServer.memcached(Self.small)
+        let (loader, other) = (try MemcachedTier(url: server.url()), try MemcachedTier(url: server.url()))
         let seen = try await loader.read(["x"], in: "n").entries[0]
         #expect(seen.version == 0)
         _ = try await other.remove(["x"], in: "n", keepFor: .seconds(600))
@@ -67,8 +67,8 @@ struct LossTests {
     }
 
     @Test func `a refreshed value is refused after its entry was removed and the tombstone evicted`() async throws {
-        let server = try await MemcachedTestServer(arguments: Self.small)
-        let (loader, other) = (try MemcachedTier(url: server.url), try MemcachedTier(url: server.url))
+        let server = try await TestServer.memcached(Self.small)
+        let (loader, other) = (try MemcachedTier(url: server.url()), try MemcachedTier(url: server.url()))
         _ = try await other.write([self.write("x")], in: "n")
         let seen = try await loader.read(["x"], in: "n").entries[0].version
         _ = try await other.remove(["x"], in: "n", keepFor: .seconds(600))
@@ -82,9 +82,9 @@ struct LossTests {
     }
 
     @Test func `the loss of all marks makes all entries of the namespace invalid`() async throws {
-        let server = try await MemcachedTestServer()
+        let server = try await TestServer.memcached()
         let (old, client) = (
-            try MemcachedTier(url: server.url), try MemcachedClient(MemcachedConfiguration(url: server.url))
+            try MemcachedTier(url: server.url()), try MemcachedClient(MemcachedConfiguration(url: server.url()))
         )
         _ = try await old.write([self.write("x")], in: "n")
         let before = try await old.read(["x"], in: "n")
@@ -92,7 +92,7 @@ struct LossTests {
         let mark = try await old.invalidate(.tag("t"), in: "n", keepFor: .seconds(600))
         #expect(try await client.delete("hfc:n%m"))
         // A process that knows of no invalidation makes the next mark table.
-        let new = try MemcachedTier(url: server.url)
+        let new = try MemcachedTier(url: server.url())
         #expect(try await new.read(["x"], in: "n").entries[0].payload == nil)
         // One that knows the old mark table invalidates what is in its memory.
         let after = try await old.read(["x"], in: "n")
@@ -103,8 +103,8 @@ struct LossTests {
     }
 
     @Test func `versions and marks grow over a restart, and loads from before it are refused`() async throws {
-        let server = try await MemcachedTestServer()
-        let tier = try MemcachedTier(url: server.url)
+        let server = try await TestServer.memcached()
+        let tier = try MemcachedTier(url: server.url())
         #expect(try await tier.read(["x", "y"], in: "n").entries == [.absent, .absent])
         guard case .written(let first) = try await tier.write([self.write("x")], in: "n")[0] else { return }
         let mark = try await tier.invalidate(.all, in: "n", keepFor: .seconds(600))
@@ -131,8 +131,8 @@ struct LossTests {
     }
 
     @Test func `a server that is away among several makes only its keys missing`() async throws {
-        var servers: [MemcachedTestServer] = []
-        for _ in 0..<3 { servers.append(try await MemcachedTestServer()) }
+        var servers: [TestServer] = []
+        for _ in 0..<3 { servers.append(try await TestServer.memcached()) }
         let hosts = servers.map { "127.0.0.1:\($0.port)" }.joined(separator: ",")
         let tier = try MemcachedTier(url: "memcached://\(hosts)?timeout=60s&names=a,b,c")
         let keys = (0..<60).map { "key \($0)" }
@@ -163,7 +163,7 @@ struct LossTests {
     }
 
     @Test func `a value that is larger than the server accepts is an error that says so`() async throws {
-        let tier = try MemcachedTier(url: try await MemcachedTestServer.shared.server.url)
+        let tier = try MemcachedTier(url: try await SharedServers.memcached.url())
         let large = TierWrite(key: "x", payload: Array(repeating: 0, count: 2 << 20), timeToLive: .seconds(60))
         let error = await #expect(throws: CacheError.self) {
             _ = try await tier.write([large], in: SharedServers.uniqueName("n"))

@@ -15,11 +15,11 @@ struct PartnerTests {
 
     @Test(.enabled(if: isInstalled, "install the package python3-pymemcache"))
     func `pymemcache finds our values and we find its, and no change of a shared counter is lost`() async throws {
-        var servers: [MemcachedTestServer] = []
-        for _ in 0..<3 { servers.append(try await MemcachedTestServer()) }
+        var servers: [TestServer] = []
+        for _ in 0..<3 { servers.append(try await TestServer.memcached()) }
         let hosts = servers.map { "127.0.0.1:\($0.port)" }.joined(separator: ",")
         let every = try MemcachedClient(MemcachedConfiguration(url: "memcached://\(hosts)?timeout=20s&ring=pymemcache"))
-        let one = try MemcachedClient(MemcachedConfiguration(url: servers[0].url))
+        let one = try MemcachedClient(MemcachedConfiguration(url: servers[0].url()))
         for number in 0..<Self.rounds { try await every.set("swift-\(number)", value: Array("value \(number)".utf8)) }
         try await one.set("counter", value: Array("0".utf8))
         let directory = #filePath.split(separator: "/").dropLast().reduce(into: "") { $0 += "/\($1)" }
@@ -47,9 +47,9 @@ struct PartnerTests {
     }
 
     @Test func `a value or a deletion of another program at the key of an entry makes it missing`() async throws {
-        let server = try await MemcachedTestServer()
+        let server = try await TestServer.memcached()
         let (tier, other) = (
-            try MemcachedTier(url: server.url), try MemcachedClient(MemcachedConfiguration(url: server.url))
+            try MemcachedTier(url: server.url()), try MemcachedClient(MemcachedConfiguration(url: server.url()))
         )
         let write = TierWrite(key: "x", payload: [1], timeToLive: .seconds(600))
         _ = try await tier.write([write], in: "n")

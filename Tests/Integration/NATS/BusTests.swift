@@ -27,7 +27,7 @@ struct BusTests {
 
     @Test(arguments: TierContract.busCases)
     func `keeps the contract of buses`(_ promise: TierContract.BusCase) async throws {
-        let (url, subject) = (try await SharedServers.nats.value.url(), self.subject())
+        let (url, subject) = (try await SharedServers.nats.url(), self.subject())
         try await promise.check { try NATSCacheBus(url: "\(url)&subject=\(subject)") }
     }
 
@@ -49,7 +49,7 @@ struct BusTests {
     @Test
     func `uses another server of the list when one is down`() async throws {
         let server = try await TestServer.nats()
-        let url = server.url().replacingFirst("127.0.0.1", with: "127.0.0.1:\(try LoopbackSocket.freePort()),127.0.0.1")
+        let url = server.url().replacingFirst("127.0.0.1", with: "\(ClosedPort.address),127.0.0.1")
         try await self.run(try NATSCacheBus(url: url)) { _ in }
     }
 

@@ -65,7 +65,7 @@ final class Sleeper: Sendable {
         self.process = process
     }
 
-    deinit { kill(self.process.processIdentifier, SIGKILL) }
+    deinit { self.signal(SIGKILL) }
 
     var pid: Int32 { self.process.processIdentifier }
 
@@ -76,5 +76,8 @@ final class Sleeper: Sendable {
         return fields.count > 19 ? Int64(fields[19]) ?? 0 : 0
     }
 
-    func signal(_ number: Int32) { kill(self.pid, number) }
+    /// Sends a signal, unless the process has ended and its id may belong to another one.
+    func signal(_ number: Int32) {
+        if self.process.isRunning { kill(self.pid, number) }
+    }
 }

@@ -12,7 +12,12 @@ package enum SharedServers {
     /// The ZooKeeper server.
     package static let zooKeeper = SharedResource { try await ZooKeeperServer() }
     /// The NATS server, with JetStream.
-    package static let nats = SharedResource { try await TestServer.nats(["--jetstream"]) }
+    package static var nats: TestServer { get async throws { try await Self.natsServer.value.running() } }
+    /// The Memcached server.
+    package static var memcached: TestServer { get async throws { try await Self.memcachedServer.value.running() } }
+
+    private static let natsServer = SharedResource { try await TestServer.nats(["--jetstream"]) }
+    private static let memcachedServer = SharedResource { try await TestServer.memcached(["-m", "256"]) }
 
     /// A name, key prefix or path element that no other test uses.
     package static func uniqueName(_ start: String = "test") -> String {

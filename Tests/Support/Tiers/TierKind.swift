@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 package import HoldfastCache
 import HoldfastHazelcast
 package import HoldfastKeyValue
@@ -18,16 +17,15 @@ package enum TierKind: String, Sendable, CaseIterable {
     /// The directory of the package.
     package static let root = "/" + #filePath.split(separator: "/").dropLast(4).joined(separator: "/")
 
-    private static let sharedMemcached = SharedResource { try await TierKind.memcached.start() }
     private static let sharedMember = SharedResource { try await TierKind.hazelcast.start() }
 
     /// The server for tests that neither stop nor fill it.
     package var shared: TestServer {
         get async throws {
             switch self {
-            case .memcached: try await Self.sharedMemcached.value
-            case .nats: try await SharedServers.nats.value
-            case .hazelcast: try await Self.sharedMember.value
+            case .memcached: try await SharedServers.memcached
+            case .nats: try await SharedServers.nats
+            case .hazelcast: try await Self.sharedMember.value.running()
             }
         }
     }
@@ -35,10 +33,7 @@ package enum TierKind: String, Sendable, CaseIterable {
     /// Starts a private server with additional arguments.
     package func start(_ arguments: [String] = []) async throws -> TestServer {
         switch self {
-        case .memcached:
-            try await TestServer(scheme: self.rawValue) { port, _ in
-                ["memcached", "-l", "127.0.0.1", "-p", "\(port)"] + (geteuid() == 0 ? ["-u", "root"] : []) + arguments
-            }
+        case .memcached: try await TestServer.memcached(arguments)
         case .nats: try await TestServer.nats(["--jetstream"] + arguments)
         case .hazelcast:
             try await TestServer(scheme: self.rawValue) { port, _ in

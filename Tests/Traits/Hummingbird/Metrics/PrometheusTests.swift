@@ -85,7 +85,7 @@ struct PrometheusTests {
                 scrape_configs: [{job_name: test, static_configs: [{targets: ['\(target)']}]}]
                 """
             try Data(configuration.utf8).write(to: URL(filePath: "\(folder)/prometheus.yml"))
-            let address = "127.0.0.1:\(try LoopbackSocket.freePort())"
+            let address = try SparePort.address()
             let prometheus = Process()
             prometheus.executableURL = URL(filePath: "/usr/bin/env")
             prometheus.arguments = [

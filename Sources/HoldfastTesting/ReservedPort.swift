@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Glibc
+import HoldfastCore
+
+/// A port of the loopback interface that the system gives to nobody else for as long as the object exists.
+///
+/// A port that is merely free now can be given to another test before the server binds it, or while the server is
+/// down. The clients of one test then talk to the server of another. A reservation is a socket that is bound with
+/// `SO_REUSEADDR` and does not listen. Linux skips its port when it chooses one, lets a server with the same option
+/// listen on it, and refuses connections while none does.
+package final class ReservedPort: Sendable {
+    /// The number of the port.
+    package let number: UInt16
+    private let descriptor: Int32
+
+    /// Reserves a port.
+    ///
+    /// - Throws: ``LockError`` when there is none.
+    package init() throws {
+        (self.descriptor, self.number) = try LoopbackSocket.bind(sharingPort: true)
+    }
+
+    deinit { close(self.descriptor) }
+}
