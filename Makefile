@@ -37,7 +37,7 @@ OPTIONAL := $(if $(findstring Zstd,$(WITH)),libzstd-dev) $(if $(findstring LZ4,$
 	$(if $(findstring Snappy,$(WITH)),libsnappy-dev)
 
 LIBRARIES := libhiredis-dev libsqlite3-dev zlib1g-dev liblzma-dev libzookeeper-mt-dev
-SERVERS := less tmux redis-server memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
+SERVERS := less tmux xz-utils redis-server memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
 .PHONY: help demo examples check-examples test traits faults lint api format bench program install install-server package clean
