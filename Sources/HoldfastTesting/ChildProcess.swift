@@ -90,6 +90,18 @@ package final class ChildProcess: Sendable {
         }
     }
 
+    /// Stops the child process with SIGSTOP, and waits until all its threads have stopped.
+    ///
+    /// The signal alone is not enough: on a busy machine, the other threads run on until one of them has received it.
+    package func pause() {
+        self.reaped.withLock { reaped in
+            guard reaped == nil else { return }
+            _ = Glibc.kill(self.pid, SIGSTOP)
+            var change = siginfo_t()
+            while waitid(P_PID, id_t(self.pid), &change, WSTOPPED | WEXITED | WNOWAIT) == -1, errno == EINTR {}
+        }
+    }
+
     /// Kills the child process and waits for its end.
     ///
     /// The call can be repeated.

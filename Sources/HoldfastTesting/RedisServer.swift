@@ -164,10 +164,10 @@ public final class RedisServer: Sendable {
         try await self.start()
     }
 
-    /// Pauses the server with SIGSTOP.
+    /// Pauses the server with SIGSTOP and waits until it has stopped.
     ///
     /// Its connections stay open, but it does not answer.
-    public func pause() { self.child.withLock { $0 }?.signal(SIGSTOP) }
+    public func pause() { self.child.withLock { $0 }?.pause() }
 
     /// Resumes a paused server.
     public func resume() { self.child.withLock { $0 }?.signal(SIGCONT) }

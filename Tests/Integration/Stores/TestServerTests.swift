@@ -2,6 +2,7 @@
 
 import Glibc
 import HoldfastCore
+import HoldfastSQLiteLocks
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing
@@ -25,6 +26,20 @@ struct TestServerTests {
         #expect(throws: LockError.self) { try server.execute("PING") }
         #expect(try (0..<30_000).allSatisfy { _ in try RedisServer.freePort() != server.port })
         try await server.start()
+        #expect(try server.execute("PING") == "PONG")
+    }
+
+    @Test
+    func `a paused server has stopped when the call returns`() async throws {
+        let server = try await RedisServer()
+        let pid = try #require(server.pid)
+        for _ in 0..<200 {
+            server.pause()
+            #expect(SmallFile.text("/proc/\(pid)/stat")?.contains(") T ") == true)
+            // There is nothing more to wait for.
+            server.pause()
+            server.resume()
+        }
         #expect(try server.execute("PING") == "PONG")
     }
 

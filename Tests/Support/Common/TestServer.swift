@@ -86,7 +86,7 @@ package final class TestServer: Sendable {
     package func kill() { self.child.withLock { $0.take() }?.kill() }
 
     /// Pauses the server; its connections stay open, but it does not answer.
-    package func pause() { self.child.withLock { $0 }?.signal(SIGSTOP) }
+    package func pause() { self.child.withLock { $0 }?.pause() }
 
     /// Resumes a paused server.
     package func resume() { self.child.withLock { $0 }?.signal(SIGCONT) }
