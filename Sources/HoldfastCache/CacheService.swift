@@ -338,6 +338,7 @@ extension CacheService {
     public func shutDown() { self.stopRequest.wake(.stopped) }
 
     private func work() async throws {
+        let start = self.clock.now
         let starting = self.state.withLock { state -> [OneShotEvent]? in
             guard state.phase == .idle else { return nil }
             state.phase = .running
@@ -352,7 +353,7 @@ extension CacheService {
             try await withThrowingTaskGroup(of: Void.self) { group in
                 group.addTask { await self.runJobs() }
                 group.addTask { await self.timers.run() }
-                group.addTask { try await self.sweep() }
+                group.addTask { try await self.sweep(from: start) }
                 group.addTask { await self.awaitStop() }
                 group.addTask { try await self.awaitFailure() }
                 if let tier = self.tier { group.addTask { try await self.hold { try await tier.run() } } }
@@ -376,18 +377,25 @@ extension CacheService {
         }
     }
 
-    private func sweep() async throws {
-        var nextReport = self.clock.now.after(self.configuration.reportInterval)
+    /// Removes expired entries and sends reports, until the task is cancelled.
+    ///
+    /// An interval counts from the start of the service or of the last sweep. A clock that a test advances before this
+    /// task sleeps therefore still causes a sweep.
+    private func sweep(from start: Int64) async throws {
+        var nextSweep = start.after(self.configuration.sweepInterval)
+        var nextReport = start.after(self.configuration.reportInterval)
         while true {
-            try await self.clock.sleeper.sleep(for: self.configuration.sweepInterval)
+            try await self.clock.sleeper.sleep(until: self.clock.instant(of: nextSweep), tolerance: nil)
+            let now = self.clock.now
+            nextSweep = now.after(self.configuration.sweepInterval)
             let receivesNoMessages = self.bus.map { !$0.isListening } ?? false
             for cache in self.state.withLock({ Array($0.caches.values) }) {
                 cache.sweep()
                 // Without messages, memory is checked against the tier after each interval.
                 if receivesNoMessages { cache.requireRevalidation() }
             }
-            guard let observer = self.observer, self.clock.now >= nextReport else { continue }
-            nextReport = self.clock.now.after(self.configuration.reportInterval)
+            guard let observer = self.observer, now >= nextReport else { continue }
+            nextReport = now.after(self.configuration.reportInterval)
             observer.report(self.report())
         }
     }

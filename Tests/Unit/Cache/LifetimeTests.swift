@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 
@@ -32,10 +33,23 @@ struct LifetimeTests {
         try await withCache(clock: clock, options: CacheOptions().with { $0.timeToLive = .seconds(10) }) { cache in
             for number in 0..<100 { try cache.set("v", for: "\(number)") }
             #expect(cache.statistics().count == 100)
-            await clock.timers(atLeast: 1)
             clock.advance(by: .seconds(13))
             #expect(await eventually { cache.statistics().count == 0 })
             #expect(cache.statistics().expirations == 100)
+        }
+    }
+
+    @Test("a sweep follows an advance of the clock, whether or not the service sleeps already")
+    func sweepAfterAdvance() throws {
+        for seed: UInt64 in 0..<20 {
+            try simulate(seed: seed) { clock in
+                try await withCache(clock: clock, options: tenSeconds) { cache in
+                    try cache.set("v", for: "k")
+                    clock.advance(by: .seconds(13))
+                    try await clock.settle()
+                    #expect(cache.statistics().count == 0, "seed \(seed)")
+                }
+            }
         }
     }
 

@@ -39,11 +39,7 @@ struct CacheMetricsTests {
         try await withCacheService(service) { _ in
             _ = try await cache.value(for: "a") { "v" }
             _ = cache.cached("a")
-            // The service sweeps once a second.
-            for _ in 0..<12 {
-                self.clock.advance(by: .seconds(1))
-                #expect(await eventually { self.clock.timerCount > 0 })
-            }
+            self.clock.advance(by: .seconds(12))
             #expect(await eventually { reports.all.count >= 1 })
             #expect(try requests("hit") == 1)
             for _ in 0..<5 { _ = cache.cached("a") }
