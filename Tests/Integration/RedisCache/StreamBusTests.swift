@@ -59,7 +59,7 @@ struct StreamBusTests {
     func `delivers many messages of a long disconnection, and listens again`() async throws {
         let bench = try await Bench()
         let proxy = try FaultProxy(to: bench.server.port, isFramed: false)
-        let connection = try RedisCacheConnection(url: "redis://127.0.0.1:\(proxy.port)?timeout=200ms")
+        let connection = try RedisCacheConnection(url: "redis://127.0.0.1:\(proxy.port)?timeout=2s")
         let (bus, other) = (RedisStreamBus(connection, stream: bench.stream), try bench.bus())
         let log = BusLog(bus)
         try await running([bus]) {

@@ -3,19 +3,20 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 
 @Suite("Explanations of a key of a shared cache", .timeLimit(.minutes(15)))
 struct SharedExplainTests {
     @Test("show the entry in the tier, and the origin of the value in memory")
-    func tier() async throws {
-        try await withNodes(2) { shared, nodes in
+    func tier() throws {
+        try simulateNodes(2) { shared, nodes in
             _ = try await nodes[0].cache.value(for: "a") { context in
                 context.tags = ["t"]
                 return "secret"
             }
-            shared.clock.advance(by: .seconds(3))
+            try await shared.clock.sleep(for: .seconds(3))
             var now = await nodes[1].cache.explain("a")
             #expect(now.verdict == .absent && now.entry == nil)
             let tier = try #require(now.tier)
@@ -151,18 +152,14 @@ struct SharedExplainTests {
     }
 
     @Test("show after a gap in the messages that memory needs revalidation")
-    func verdictAfterAGap() async throws {
-        try await withNodes(1) { shared, nodes in
+    func verdictAfterAGap() throws {
+        try simulateNodes(1) { shared, nodes in
             _ = try await nodes[0].value("a", "v")
             #expect(await nodes[0].cache.explain("a").verdict == .hit)
             shared.bus.isInterrupted = true
-            #expect(await eventually { !nodes[0].caches.isListening })
-            var verdict = await nodes[0].cache.explain("a").verdict
-            for _ in 0..<1000 where verdict != .suspect {
-                await Task.yield()
-                verdict = await nodes[0].cache.explain("a").verdict
-            }
-            #expect(verdict == .suspect)
+            try await shared.clock.settle()
+            #expect(!nodes[0].caches.isListening)
+            #expect(await nodes[0].cache.explain("a").verdict == .suspect)
         }
     }
 }

@@ -3,6 +3,7 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 
@@ -106,39 +107,28 @@ struct ScheduledTests {
     }
 
     @Test("an invalidation is retried while the tier is down")
-    func insists() async throws {
-        try await withNodes(2) { shared, nodes in
+    func insists() throws {
+        try simulateNodes(2) { shared, nodes in
             for node in nodes { _ = try await node.value("a", "v") }
             try nodes[0].cache.invalidateAll(after: .seconds(1))
             shared.tier.fault = .fail
             shared.clock.advance(by: .seconds(1))
-            #expect(await eventually { nodes[0].cache.cached("a") == nil })
+            try await shared.clock.settle()
+            #expect(nodes[0].cache.cached("a") == nil)
             #expect(nodes[1].cache.cached("a") == "v")
             shared.tier.fault = .none
-            var steps = 0
-            while nodes[1].cache.cached("a") != nil, steps < 2000 {
-                shared.clock.advance(by: .milliseconds(2))
-                try await Task.sleep(for: .milliseconds(1))
-                steps += 1
-            }
-            #expect(nodes[1].cache.cached("a") == nil)
+            try await shared.clock.wait(atMost: .seconds(4)) { nodes[1].cache.cached("a") == nil }
             #expect(nodes[0].statistics.invalidationFailures == 0)
         }
     }
 
     @Test("after a long outage of the tier, the failure is counted and reported")
-    func givesUp() async throws {
-        try await withNodes(1) { shared, nodes in
+    func givesUp() throws {
+        try simulateNodes(1) { shared, nodes in
             _ = try await nodes[0].value("a", "v")
             try nodes[0].cache.invalidate(tag: "t", after: .seconds(1))
             shared.tier.fault = .fail
-            shared.clock.advance(by: .seconds(1))
-            var steps = 0
-            while nodes[0].statistics.invalidationFailures == 0, steps < 2000 {
-                shared.clock.advance(by: .milliseconds(500))
-                try await Task.sleep(for: .milliseconds(1))
-                steps += 1
-            }
+            try await shared.clock.sleep(for: .seconds(1000))
             #expect(nodes[0].statistics.invalidationFailures == 1)
             #expect(nodes[0].log.all.contains { if case .invalidationFailed = $0 { true } else { false } })
         }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 
@@ -83,31 +84,26 @@ struct BulkLimitTests {
     }
 
     @Test("all keys of a call share one soft timeout")
-    func softTimeout() async throws {
+    func softTimeout() throws {
         let options = tenSeconds.with {
             $0.staleIfError = .seconds(60)
             $0.softTimeout = .milliseconds(100)
         }
-        let clock = ManualClock()
-        try await withCache(clock: clock, options: options) { cache in
-            let keys = (0..<20).map { "k\($0)" }
-            _ = try await cache.values(for: keys) { keys in Dictionary(uniqueKeysWithValues: keys.map { ($0, "v") }) }
-            clock.advance(by: .seconds(11))
-            let gate = Gate()
-            let start = clock.now
-            let bulk = Task {
+        try simulate { clock in
+            try await withCache(clock: clock, options: options) { cache in
+                let keys = (0..<20).map { "k\($0)" }
+                _ = try await cache.values(for: keys) { Dictionary(uniqueKeysWithValues: $0.map { ($0, "v") }) }
+                clock.advance(by: .seconds(11))
+                let gate = Gate()
+                let start = clock.now
                 let values = try await cache.values(for: keys) { _ in
                     await gate.pass()
                     return [:]
                 }
-                return (values.count, start.duration(to: clock.now))
+                #expect(values.count == 20)
+                #expect(start.duration(to: clock.now) == .milliseconds(100))
+                gate.open()
             }
-            await gate.arrived()
-            let (count, time) = try await ticking(clock, by: .milliseconds(10)) { try await bulk.value }
-            gate.open()
-            #expect(count == 20)
-            // Twice the expected time, for ticks between the timer and a look at the clock.
-            #expect(time < .milliseconds(1000), "\(time)")
         }
     }
 
@@ -150,25 +146,25 @@ struct BulkLimitTests {
     }
 
     @Test("a stale value that only the tier has is served after the soft or the hard timeout")
-    func staleInTier() async throws {
+    func staleInTier() throws {
         for softTimeout in [Duration.milliseconds(100), nil] {
             let options = tenSeconds.with {
                 $0.staleIfError = .seconds(60)
                 $0.softTimeout = softTimeout
                 $0.hardTimeout = .seconds(2)
             }
-            try await withNodes(2, options: options) { shared, nodes in
+            try simulateNodes(2, options: options) { shared, nodes in
                 _ = try await nodes[0].value("a", "old")
                 shared.clock.advance(by: .seconds(11))
                 let gate = Gate()
-                let caller = Task {
+                let caller = Task.simulated {
                     try await nodes[1].cache.value(for: "a") {
                         await gate.pass()
                         return "new"
                     }
                 }
                 await gate.arrived()
-                let value = try await ticking(shared.clock) { try await caller.value }
+                let value = try await caller.value
                 #expect(value == "old")
                 gate.open()
             }
@@ -176,17 +172,17 @@ struct BulkLimitTests {
     }
 
     @Test("a value that a tag invalidated in the tier is not served to later callers, however late the load is")
-    func invalidInTier() async throws {
+    func invalidInTier() throws {
         let options = tenSeconds.with {
             $0.staleIfError = .seconds(60)
             $0.softTimeout = .milliseconds(100)
             $0.hardTimeout = .seconds(2)
         }
-        try await withNodes(2, options: options) { shared, nodes in
+        try simulateNodes(2, options: options) { shared, nodes in
             try await nodes[0].cache.set("old", for: "a", options: options.with { $0.tags = ["t"] })
             shared.clock.advance(by: .seconds(11))
             let gate = Gate()
-            let first = Task {
+            let first = Task.simulated {
                 try await nodes[1].cache.value(for: "a") {
                     await gate.pass()
                     return "new"
@@ -194,9 +190,9 @@ struct BulkLimitTests {
             }
             await gate.arrived()
             try await nodes[1].cache.invalidate(tag: "t")
-            let second = Task { try await nodes[1].cache.value(for: "a") { "new" } }
-            _ = try? await ticking(shared.clock) { try await first.value }
-            let value = try? await ticking(shared.clock) { try await second.value }
+            let second = Task.simulated { try await nodes[1].cache.value(for: "a") { "new" } }
+            _ = try? await first.value
+            let value = try? await second.value
             #expect(value != "old")
             gate.open()
         }

@@ -3,6 +3,7 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 import Testing
@@ -11,6 +12,7 @@ import Testing
 struct RetryTests {
     /// A tier whose first calls of each kind fail.
     private final class Flaky: CacheTier {
+        let clock: ManualClock
         let base: MemoryCacheTier
         let calls = Mutex<[String: Int]>([:])
         let failures: Mutex<Int>
@@ -18,6 +20,7 @@ struct RetryTests {
         var name: String { "flaky" }
 
         init(_ clock: ManualClock, failures: Int, onCall: @escaping @Sendable () -> Void = {}) {
+            self.clock = clock
             self.base = MemoryCacheTier(clock: clock)
             self.failures = Mutex(failures)
             self.onCall = onCall
@@ -65,7 +68,7 @@ struct RetryTests {
     ) async throws {
         var configuration = CacheServiceConfiguration()
         configuration.tierRetries = retries
-        let service = try CacheService(configuration: configuration, tier: tier, clock: self.clock)
+        let service = try CacheService(configuration: configuration, tier: tier, clock: tier.clock)
         let cache = try service.sharedCache("test", of: String.self, keyedBy: String.self)
         try await withCacheService(service) { _ in try await body(cache) }
     }
@@ -97,27 +100,19 @@ struct RetryTests {
     }
 
     @Test("further retries come after pauses, and their number is limited")
-    func pauses() async throws {
-        var policy = RetryPolicy()
-        policy.reads = 3
-        policy.within = .seconds(60)
-        let tier = Flaky(self.clock, failures: 100)
-        try await self.withTier(tier, policy) { cache in
-            let reader = Task { try await cache.get("a") }
-            #expect(await eventually { tier.calls.withLock { $0["read"] } == 2 })
-            for count in 3...4 {
-                // Nothing happens before the end of the shortest pause.
-                self.clock.advance(by: .milliseconds(9))
-                #expect(tier.calls.withLock { $0["read"] } == count - 1)
-                var steps = 0
-                while tier.calls.withLock({ $0["read"] }) != count, steps < 1000 {
-                    self.clock.advance(by: .milliseconds(10))
-                    try await Task.sleep(for: .milliseconds(1))
-                    steps += 1
-                }
+    func pauses() throws {
+        try simulate { clock in
+            var policy = RetryPolicy()
+            policy.reads = 3
+            policy.within = .seconds(60)
+            let times = Kept<Duration>()
+            let tier = Flaky(clock, failures: 100) { times.add(clock.elapsed) }
+            try await self.withTier(tier, policy) { cache in
+                await #expect(throws: CacheError.self) { try await cache.get("a") }
             }
-            await #expect(throws: CacheError.self) { try await reader.value }
-            #expect(tier.calls.withLock { $0["read"] } == 4)
+            let pauses = zip(times.all.dropFirst(), times.all).map { $0 - $1 }
+            #expect(pauses.count == 3 && pauses.first == .zero)
+            #expect(pauses.dropFirst().allSatisfy { $0 >= .milliseconds(10) })
         }
     }
 

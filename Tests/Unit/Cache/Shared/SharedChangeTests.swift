@@ -2,6 +2,7 @@
 
 import HoldfastCache
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 import Testing
@@ -52,8 +53,12 @@ struct SharedChangeTests {
             }
             #expect(read == change.result)
             if hasBus {
-                #expect(await eventuallyAsync { try await nodes[0].value("k/1", "third") == change.result })
-                #expect(await eventually { nodes[0].cache.cached("k/1") == change.result })
+                // A read during which the message arrives does not store its value, but the next one does.
+                let isStored = await eventuallyAsync {
+                    try await nodes[0].value("k/1", "third") == change.result
+                        && nodes[0].cache.cached("k/1") == change.result
+                }
+                #expect(isStored)
             }
         }
     }
@@ -215,26 +220,22 @@ struct SharedChangeTests {
     }
 
     @Test("concurrent updates of one key by several processes are all applied")
-    func update() async throws {
+    func update() throws {
         // The entry never expires during the test, however long its updates take.
-        try await withNodes(3, options: CacheOptions()) { (shared, nodes) async throws in
-            // Time for the pauses between attempts.
-            try await ticking(shared.clock, by: .milliseconds(5)) {
-                try await withThrowingTaskGroup(of: Void.self) { group in
-                    for node in nodes {
-                        for _ in 0..<20 {
-                            group.addTask {
-                                try await node.cache.update("k") { String((Int($0 ?? "0") ?? 0) + 1) }
-                            }
+        try simulateNodes(3, options: CacheOptions()) { shared, nodes in
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                for node in nodes {
+                    for _ in 0..<20 {
+                        group.addTask {
+                            try await node.cache.update("k") { String((Int($0 ?? "0") ?? 0) + 1) }
                         }
                     }
-                    try await group.waitForAll()
                 }
+                try await group.waitForAll()
             }
-            for node in nodes {
-                // The memory of a process learns from the bus of updates by others.
-                #expect(await eventuallyAsync { try await node.cache.get("k") == "60" })
-            }
+            // The memory of a process learns from the bus of updates by others.
+            try await shared.clock.settle()
+            for node in nodes { #expect(try await node.cache.get("k") == "60") }
         }
     }
 
@@ -287,35 +288,30 @@ struct SharedChangeTests {
     }
 
     @Test("removals by updates never remove a value that was set meanwhile")
-    func updatesThatRemove() async throws {
-        try await withNodes(2, options: CacheOptions()) { (shared, nodes) async throws in
+    func updatesThatRemove() throws {
+        try simulateNodes(2, options: CacheOptions()) { shared, nodes in
             let (taken, count) = (Kept<String>(), 30)
-            // In small steps, so that calls of the tier do not time out on a busy machine.
-            try await ticking(shared.clock, by: .milliseconds(10)) {
-                try await withThrowingTaskGroup(of: Void.self) { group in
-                    group.addTask {
-                        for number in 0..<count {
-                            // Sets the value only if there is none, and repeats that until it succeeds.
-                            while try await nodes[0].cache.update("k", { $0 ?? "\(number)" }) != "\(number)" {
-                                await Task.yield()
-                            }
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                group.addTask {
+                    for number in 0..<count {
+                        // Sets the value only if there is none, and repeats that until it succeeds.
+                        while try await nodes[0].cache.update("k", { $0 ?? "\(number)" }) != "\(number)" {
+                            try await shared.clock.sleep(for: .milliseconds(1))
                         }
                     }
-                    group.addTask {
-                        while taken.all.count < count {
-                            try Task.checkCancellation()
-                            var seen: String?
-                            try await nodes[1].cache.update("k") { old in
-                                seen = old
-                                return nil
-                            }
-                            if let seen { taken.add(seen) }
-                            // Leaves the thread to the clock.
-                            await Task.yield()
-                        }
-                    }
-                    try await group.waitForAll()
                 }
+                group.addTask {
+                    while taken.all.count < count {
+                        var seen: String?
+                        try await nodes[1].cache.update("k") { old in
+                            seen = old
+                            return nil
+                        }
+                        if let seen { taken.add(seen) }
+                        try await shared.clock.sleep(for: .milliseconds(1))
+                    }
+                }
+                try await group.waitForAll()
             }
             #expect(taken.all == (0..<count).map(String.init))
         }

@@ -3,6 +3,7 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 
@@ -17,98 +18,70 @@ struct SharedLeakTests {
         shared.tier.fault = .delay(.milliseconds(2 + Int64(seed % 2)))
     }
 
-    /// Advances the clock in steps of a millisecond.
-    private static func pass(_ milliseconds: Int, _ clock: ManualClock) async {
-        for _ in 0..<milliseconds {
-            clock.advance(by: .milliseconds(1))
-            for _ in 0..<50 { await Task.yield() }
-        }
-    }
-
-    /// Advances the clock until a condition holds.
-    private static func pass(until holds: () -> Bool, _ clock: ManualClock) async -> Bool {
-        for _ in 0..<2000 {
-            if holds() { return true }
-            clock.advance(by: .milliseconds(1))
-            try? await Task.sleep(for: .microseconds(200))
-        }
-        return holds()
-    }
-
     @Test(
         "a caller that is cancelled at any step of a load leaves no lock and no load (FusionCache 218)",
         arguments: [CacheOptions.Abandonment.cancel, .finish]
     )
-    func cancelledAnywhere(abandonment: CacheOptions.Abandonment) async throws {
+    func cancelledAnywhere(abandonment: CacheOptions.Abandonment) throws {
         let options = tenSeconds.with { $0.abandonment = abandonment }
-        var cutShort = 0
+        let cutShort = Counter()
         for seed: UInt64 in 0..<30 {
-            try await withNodes(2, options: options) { (shared, nodes) async throws in
+            try simulateNodes(2, seed: seed, options: options) { shared, nodes in
                 Self.slowNetwork(shared, nodes, seed: seed)
-                let caller = Task {
+                let caller = Task.simulated {
                     try await nodes[0].cache.value(for: "k") {
                         try await shared.clock.sleep(until: shared.clock.now + .milliseconds(3), tolerance: nil)
                         return "v"
                     }
                 }
                 // A read, the lock, a read, the loader, the write and the release take about thirty milliseconds.
-                await Self.pass(Int(seed) + 1, shared.clock)
+                try await shared.clock.sleep(for: .milliseconds(seed + 1))
                 caller.cancel()
-                let isOver = await Self.pass(until: { nodes[0].caches.report().loads == 0 }, shared.clock)
-                #expect(isOver, "a load goes on, seed \(seed)")
+                try await shared.clock.wait("a load goes on, seed \(seed)") { nodes[0].caches.report().loads == 0 }
                 let result = await caller.result
-                if case .failure = result { cutShort += 1 }
-                let isFree = await Self.pass(until: { shared.server.residue().isEmpty }, shared.clock)
-                #expect(isFree, "a lock is held, seed \(seed)")
+                if case .failure = result { cutShort.next() }
+                try await shared.clock.wait("a lock is held, seed \(seed)") { shared.server.residue().isEmpty }
                 #expect(shared.clock.elapsed < .seconds(2), "it was given back, and did not just end")
                 // The next load works in this process and in another one.
-                try await nodes[0].cache.remove("k", ticking: shared.clock)
+                try await nodes[0].cache.remove("k")
                 for node in nodes {
-                    let next = try await ticking(shared.clock) { try await node.value("k", "next") }
+                    let next = try await node.value("k", "next")
                     #expect(next == "next", "seed \(seed)")
                 }
             }
         }
         // Makes sure that callers were cancelled before the end of the load.
-        #expect(cutShort > 10)
+        #expect(cutShort.value > 10)
     }
 
     @Test("three callers that release and acquire the lock at the same time all get a value (aiocache 979)")
-    func threeCallers() async throws {
+    func threeCallers() throws {
         for seed: UInt64 in 0..<12 {
             let options = tenSeconds.with { $0.coordination = .distributed }
-            try await withNodes(3, options: options) { (shared, nodes) async throws in
+            try simulateNodes(3, seed: seed, options: options) { shared, nodes in
                 Self.slowNetwork(shared, nodes, seed: seed)
                 let values = Kept<String>()
-                try await ticking(shared.clock) {
-                    try await withThrowingTaskGroup(of: Void.self) { group in
-                        for (number, node) in nodes.enumerated() {
-                            group.addTask {
-                                var generator = SeededGenerator(seed: seed * 3 + UInt64(number))
-                                for round in 0..<8 {
-                                    let pause = generator.duration(in: .zero ... .milliseconds(12))
-                                    try await shared.clock.sleep(until: shared.clock.now + pause, tolerance: nil)
-                                    values.add(try await node.value("k", "\(number) \(round)"))
-                                    // Makes the next round compete for the lock again.
-                                    if generator.chance(0.5) { try await node.cache.remove("k") }
-                                }
+                try await withThrowingTaskGroup(of: Void.self) { group in
+                    for (number, node) in nodes.enumerated() {
+                        group.addTask {
+                            var generator = SeededGenerator(seed: seed * 3 + UInt64(number))
+                            for round in 0..<8 {
+                                let pause = generator.duration(in: .zero ... .milliseconds(12))
+                                try await shared.clock.sleep(until: shared.clock.now + pause, tolerance: nil)
+                                values.add(try await node.value("k", "\(number) \(round)"))
+                                // Makes the next round compete for the lock again.
+                                if generator.chance(0.5) { try await node.cache.remove("k") }
                             }
                         }
-                        try await group.waitForAll()
                     }
+                    try await group.waitForAll()
                 }
                 #expect(values.all.count == 24)
-                let isFree = await Self.pass(until: { shared.server.residue().isEmpty }, shared.clock)
-                #expect(isFree, "a lock is held, seed \(seed)")
+                try await shared.clock.wait("a lock is held, seed \(seed)", atMost: .seconds(2)) {
+                    shared.server.residue().isEmpty
+                }
                 #expect(nodes.allSatisfy { $0.statistics.loadFailures == 0 && $0.statistics.unlockedFills == 0 })
             }
         }
-    }
-}
-
-extension SharedCache<String, String> {
-    /// Removes a key while the clock advances.
-    fileprivate func remove(_ key: String, ticking clock: ManualClock) async throws {
-        try await CacheUnitTests.ticking(clock) { try await self.remove(key) }
     }
 }

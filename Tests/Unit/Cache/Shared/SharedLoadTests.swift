@@ -3,6 +3,7 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 import Testing
@@ -58,11 +59,11 @@ struct SharedLoadTests {
     }
 
     @Test("when the loading process dies, another one loads after the lease, and the late write is rejected")
-    func takeover() async throws {
-        try await withNodes(3, loadLease: .seconds(2)) { (shared, nodes) async throws in
+    func takeover() throws {
+        try simulateNodes(3, configure: { $0.loadLease = .seconds(2) }) { shared, nodes in
             let (first, second) = (Gate(), Gate())
             let tokens = Kept<FencingToken?>()
-            let dead = Task {
+            let dead = Task.simulated {
                 try await nodes[0].cache.value(for: "k") { context in
                     tokens.add(context.fencingToken)
                     await first.pass()
@@ -70,27 +71,24 @@ struct SharedLoadTests {
                 }
             }
             await first.arrived()
-            let next = Task {
+            let next = Task.simulated {
                 try await nodes[1].cache.value(for: "k") { context in
                     tokens.add(context.fencingToken)
                     await second.pass()
                     return "new"
                 }
             }
-            #expect(await eventually { nodes[1].statistics.misses == 1 && nodes[1].store.calls > 0 })
+            try await shared.clock.settle()
             nodes[0].store.setCutOff(true)
             #expect(second.arrivals == 0)
             // The lease, and the tolerance for clocks.
-            for _ in 0..<24 {
-                shared.clock.advance(by: .milliseconds(100))
-                try await Task.sleep(for: .milliseconds(2))
-            }
-            await second.arrived()
+            try await shared.clock.sleep(for: .milliseconds(2400))
+            #expect(second.arrivals == 1)
             // The first process comes back and releases its lock. If it released that of the second, a third one would
             // load.
             nodes[0].store.setCutOff(false)
-            let third = Task { try await nodes[2].value("k", "third") }
-            #expect(await eventually { nodes[2].statistics.misses == 1 })
+            let third = Task.simulated { try await nodes[2].value("k", "third") }
+            try await shared.clock.settle()
             second.open()
             #expect(try await next.value == "new")
             #expect(try await third.value == "new")
@@ -127,10 +125,10 @@ struct SharedLoadTests {
     }
 
     @Test("a load releases its lock at once when the key is removed, in any process", arguments: [0, 1])
-    func supersededLock(remover: Int) async throws {
-        try await withNodes(2) { (shared, nodes) async throws in
+    func supersededLock(remover: Int) throws {
+        try simulateNodes(2) { shared, nodes in
             let gate = Gate()
-            let old = Task {
+            let old = Task.simulated {
                 try await nodes[0].cache.value(for: "k") {
                     await gate.pass()
                     return "old"
@@ -139,7 +137,7 @@ struct SharedLoadTests {
             await gate.arrived()
             try await nodes[remover].cache.remove("k")
             let start = shared.clock.now
-            let fresh = try await ticking(shared.clock) { try await nodes[remover].value("k", "new") }
+            let fresh = try await nodes[remover].value("k", "new")
             #expect(fresh == "new")
             #expect(start.duration(to: shared.clock.now) < .seconds(2))
             gate.open()
@@ -359,10 +357,10 @@ struct SharedLoadTests {
     }
 
     @Test("processes that wait for the lock of a removed key load it once, because each reads the tier first")
-    func removedInLine() async throws {
-        try await withNodes(4) { shared, nodes in
+    func removedInLine() throws {
+        try simulateNodes(4) { shared, nodes in
             let (gate, runs) = (Gate(), Counter())
-            let leader = Task { () async throws -> String in
+            let leader = Task.simulated { () async throws -> String in
                 try await nodes[0].cache.value(for: "a") {
                     await gate.pass()
                     return "old"
@@ -370,16 +368,14 @@ struct SharedLoadTests {
             }
             await gate.arrived()
             let others = nodes.dropFirst().map { node in
-                Task { try await node.cache.value(for: "a") { "new \(runs.next())" } }
+                Task.simulated { try await node.cache.value(for: "a") { "new \(runs.next())" } }
             }
             let resource = TierInspector.resource("a", in: "test")
-            #expect(await eventuallyAsync { try await nodes[0].locks.status(of: resource).waiters.count == 3 })
+            try await shared.clock.settle()
+            #expect(try await nodes[0].locks.status(of: resource).waiters.count == 3)
             try await nodes[0].cache.remove("a")
-            let values = try await ticking(shared.clock) {
-                var values: Set<String> = []
-                for other in others { values.insert(try await other.value) }
-                return values
-            }
+            var values: Set<String> = []
+            for other in others { values.insert(try await other.value) }
             #expect(values == ["new 1"] && runs.value == 1)
             gate.open()
             let old = try await leader.value

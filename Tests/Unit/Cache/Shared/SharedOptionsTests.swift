@@ -48,16 +48,16 @@ struct SharedOptionsTests {
         }
     }
 
-    private func check(_ options: CacheOptions, _ trouble: Trouble) async throws {
-        try await withNodes(2, options: options) { (shared, nodes) async throws in
+    private func check(_ options: CacheOptions, _ trouble: Trouble) throws {
+        try simulateNodes(2, options: options) { shared, nodes in
             let first = try await nodes[0].cache.value(for: "k", options: options) { "old" }
             #expect(first == "old")
             // Halfway through its time to live the entry is fresh, although it may be due for a refresh.
             shared.clock.advance(by: .milliseconds(4500))
             let half = await self.outcome(nodes[0], options)
             #expect(half == .old)
-            let isDone = await eventually { nodes[0].caches.report().loads == 0 }
-            #expect(isDone)
+            try await shared.clock.settle()
+            #expect(nodes[0].caches.report().loads == 0)
             shared.clock.advance(by: .seconds(11))
             var held: Lease?
             if trouble == .isHeld {
@@ -65,19 +65,16 @@ struct SharedOptionsTests {
             } else {
                 nodes[0].store.setCutOff(true)
             }
-            let calls = nodes[0].store.calls
-            let caller = Task { await self.outcome(nodes[0], options) }
-            if options.coordination == .distributed {
-                // After the lock is requested, only the soft timeout of the caller passes.
-                let isAsking = await eventually { nodes[0].store.calls > calls }
-                #expect(isAsking)
-                if let soft = options.softTimeout { shared.clock.advance(by: soft) }
+            let (calls, start) = (nodes[0].store.calls, shared.clock.now)
+            let got = await self.outcome(nodes[0], options)
+            if let soft = options.softTimeout, options.staleIfError > .zero {
+                #expect(start.duration(to: shared.clock.now) <= soft, "\(options)")
             }
-            let isFirst = options.softTimeout == nil || options.staleIfError == .zero
-            let got = isFirst ? await ticking(shared.clock) { await caller.value } : await caller.value
+            try await shared.clock.settle()
+            if options.coordination == .distributed { #expect(nodes[0].store.calls > calls) }
             #expect(got == self.expected(options, trouble), "\(options)")
             nodes[0].store.setCutOff(false)
-            if let held { _ = await ticking(shared.clock) { await held.release() } }
+            if let held { _ = await held.release() }
         }
     }
 
@@ -86,7 +83,7 @@ struct SharedOptionsTests {
         arguments: Trouble.allCases,
         [CacheOptions.LockOutage.proceedLocally, .serveStale, .fail]
     )
-    func staleBeforeLocks(trouble: Trouble, outage: CacheOptions.LockOutage) async throws {
+    func staleBeforeLocks(trouble: Trouble, outage: CacheOptions.LockOutage) throws {
         var number = 0
         for (whileRevalidate, ifError) in [(0, 0), (0, 60), (60, 0), (60, 60)] {
             for refresh in [CacheOptions.RefreshAhead.never, .after(fraction: 0.5), .probabilistic(beta: 1)] {
@@ -106,7 +103,7 @@ struct SharedOptionsTests {
                             // Covers all pairs of options, but not all combinations.
                             $0.abandonment = number.nonzeroBitCount % 2 == 0 ? .cancel : .finish
                         }
-                        try await self.check(options, trouble)
+                        try self.check(options, trouble)
                     }
                 }
             }

@@ -2,6 +2,7 @@
 
 import HoldfastCache
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 
@@ -92,35 +93,31 @@ struct SharedOutageTests {
     /// Its calls fail when the clock advances.
     private func cutOff(_ node: Node) { node.store.setCutOff(true) }
 
-    private func value(_ node: Node, _ shared: Shared, options: CacheOptions, loads text: String) async throws -> String
-    {
-        try await ticking(shared.clock) { try await node.cache.value(for: "k", options: options) { text } }
-    }
-
     @Test("without a lock service each process loads and reports it, and does not wait for locks each time")
-    func locksDown() async throws {
-        try await withNodes(1) { (shared, nodes) async throws in
+    func locksDown() throws {
+        try simulateNodes(1) { shared, nodes in
             self.cutOff(nodes[0])
             for _ in 0..<3 {
-                #expect(try await self.value(nodes[0], shared, options: tenSeconds, loads: "v") == "v")
+                #expect(try await nodes[0].value("k", "v") == "v")
                 try await nodes[0].cache.remove("k")
             }
-            // The clock stands still from here on, so a process that called the lock service would wait for ever.
+            let start = shared.clock.now
             for _ in 0..<7 {
                 #expect(try await nodes[0].value("k", "v") == "v")
                 try await nodes[0].cache.remove("k")
             }
+            #expect(shared.clock.now == start, "a load waited for the lock service")
             #expect(nodes[0].statistics.unlockedFills == 10)
         }
     }
 
     @Test("without a lock service, `lockOutage` decides")
-    func lockOutage() async throws {
-        try await withNodes(1) { (shared, nodes) async throws in
+    func lockOutage() throws {
+        try simulateNodes(1) { shared, nodes in
             self.cutOff(nodes[0])
             let fail = tenSeconds.with { $0.lockOutage = .fail }
             do {
-                _ = try await self.value(nodes[0], shared, options: fail, loads: "v")
+                _ = try await nodes[0].cache.value(for: "k", options: fail) { "v" }
                 Issue.record("it must not load")
             } catch let error as CacheError {
                 #expect(error.code == .lockUnavailable)
@@ -128,7 +125,7 @@ struct SharedOutageTests {
             // The failure is remembered for a moment.
             shared.clock.advance(by: .seconds(1))
             let stale = tenSeconds.with { $0.lockOutage = .serveStale }
-            #expect(try await self.value(nodes[0], shared, options: stale, loads: "v") == "v")
+            #expect(try await nodes[0].cache.value(for: "k", options: stale) { "v" } == "v")
         }
     }
 
@@ -136,16 +133,16 @@ struct SharedOutageTests {
         "a stale value that is served because of a lock outage is counted as such, and not as a failed load",
         arguments: [CacheOptions.LockOutage.serveStale, .fail]
     )
-    func staleForWantOfALock(outage: CacheOptions.LockOutage) async throws {
+    func staleForWantOfALock(outage: CacheOptions.LockOutage) throws {
         let options = tenSeconds.with {
             $0.staleIfError = .seconds(60)
             $0.lockOutage = outage
         }
-        try await withNodes(1, options: options) { (shared, nodes) async throws in
+        try simulateNodes(1, options: options) { (shared, nodes) async throws in
             #expect(try await nodes[0].value("k", "old") == "old")
             shared.clock.advance(by: .seconds(11))
             self.cutOff(nodes[0])
-            #expect(try await self.value(nodes[0], shared, options: options, loads: "new") == "old")
+            #expect(try await nodes[0].cache.value(for: "k", options: options) { "new" } == "old")
             let reasons = nodes[0].log.all.compactMap { event in
                 if case .staleServed(_, let reason) = event { reason } else { nil }
             }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 import Testing
@@ -60,27 +61,31 @@ struct SharedRaceTests {
     /// Runs two processes.
     ///
     /// The test decides when the first one gets responses of the tier.
-    private func withLate(
-        _ body: (LateTier, SharedCache<String, String>, SharedCache<String, String>) async throws -> Void
-    ) async throws {
-        let clock = ManualClock()
-        let inner = MemoryCacheTier(clock: clock)
-        let late = LateTier(inner, clock)
-        let bus = MemoryCacheBus(clock: clock)
-        let services = [
-            try CacheService(tier: late, bus: bus, clock: clock), try CacheService(tier: inner, bus: bus, clock: clock),
-        ]
-        let caches = try services.map { service in
-            try service.sharedCache("test", of: String.self, keyedBy: String.self) {
-                $0.options = tenSeconds.with { $0.staleIfError = .seconds(60) }
+    private func simulateLate(
+        _ body:
+            @escaping @Sendable (LateTier, SharedCache<String, String>, SharedCache<String, String>) async throws ->
+            Void
+    ) throws {
+        try simulate { clock in
+            let inner = MemoryCacheTier(clock: clock)
+            let late = LateTier(inner, clock)
+            let bus = MemoryCacheBus(clock: clock)
+            let services = [
+                try CacheService(tier: late, bus: bus, clock: clock),
+                try CacheService(tier: inner, bus: bus, clock: clock),
+            ]
+            let caches = try services.map { service in
+                try service.sharedCache("test", of: String.self, keyedBy: String.self) {
+                    $0.options = tenSeconds.with { $0.staleIfError = .seconds(60) }
+                }
             }
-        }
-        try await withThrowingTaskGroup(of: Void.self) { group in
-            for service in services { group.addTask { try await service.run() } }
-            #expect(await eventually { services.allSatisfy(\.isListening) })
-            try await body(late, caches[0], caches[1])
-            group.cancelAll()
-            try await ticking(clock) { try await group.waitForAll() }
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                for service in services { group.addTask { try await service.run() } }
+                try await clock.settle()
+                try await body(late, caches[0], caches[1])
+                group.cancelAll()
+                try await group.waitForAll()
+            }
         }
     }
 
@@ -99,8 +104,8 @@ struct SharedRaceTests {
     }
 
     @Test("a read that has found the old value does not store it in memory", arguments: Change.allCases)
-    func lateRead(change: Change) async throws {
-        try await self.withLate { tier, a, b in
+    func lateRead(change: Change) throws {
+        try self.simulateLate { tier, a, b in
             try await b.set("old", for: "k")
             let gate = Gate()
             tier.readGate.withLock { $0 = gate }
@@ -115,8 +120,8 @@ struct SharedRaceTests {
     }
 
     @Test("a set with a late response does not store its value after a removal")
-    func lateSet() async throws {
-        try await self.withLate { tier, a, b in
+    func lateSet() throws {
+        try self.simulateLate { tier, a, b in
             let gate = Gate()
             tier.writeGate.withLock { $0 = gate }
             async let set: Void = a.set("old", for: "k")
@@ -131,26 +136,24 @@ struct SharedRaceTests {
     }
 
     @Test("an expiry by another process affects a read that has found the value while it was fresh")
-    func expiredElsewhere() async throws {
-        try await self.withLate { tier, a, b in
+    func expiredElsewhere() throws {
+        try self.simulateLate { tier, a, b in
             try await b.set("old", for: "k")
             let gate = Gate()
             tier.readGate.withLock { $0 = gate }
             async let read = a.value(for: "k") { "never" }
             await gate.arrived()
             try await b.expire("k")
-            // A message that is sent after the first one.
-            try await b.set("other", for: "other")
-            #expect(await eventuallyAsync { try await a.get("other") == "other" })
+            try await tier.clock.settle()
             gate.open()
             _ = try await read
-            #expect(await eventuallyAsync { try await a.value(for: "k") { "new" } == "new" })
+            #expect(try await a.value(for: "k") { "new" } == "new")
         }
     }
 
     @Test("an expiry affects a load of another process, although the key has no entry yet")
-    func expiredWhileLoaded() async throws {
-        try await withNodes(2) { shared, nodes in
+    func expiredWhileLoaded() throws {
+        try simulateNodes(2) { _, nodes in
             let gate = Gate()
             async let load = nodes[1].cache.value(for: "a") {
                 await gate.pass()
@@ -161,25 +164,25 @@ struct SharedRaceTests {
             gate.open()
             _ = try await load
             for node in nodes {
-                let value = try await ticking(shared.clock) { try await node.value("a", "new") }
+                let value = try await node.value("a", "new")
                 #expect(value == "new")
             }
         }
     }
 
     @Test("an update does not use a value that was invalidated or has expired meanwhile")
-    func updateOfInvalid() async throws {
-        try await self.withLate { tier, a, b in
+    func updateOfInvalid() throws {
+        try self.simulateLate { tier, a, b in
             try await b.set("old", for: "a", options: tenSeconds.with { $0.tags = ["t"] })
             let gate = Gate()
             tier.writeBarrier.withLock { $0 = gate }
-            let made = Task { try await a.update("a") { ($0 ?? "none") + "+1" } }
+            let made = Task.simulated { try await a.update("a") { ($0 ?? "none") + "+1" } }
             await gate.arrived()
             // Between the read and the write.
             try await b.invalidate(tag: "t")
             gate.open()
             // The update starts again after a pause.
-            let value = try await ticking(tier.clock) { try await made.value }
+            let value = try await made.value
             #expect(value == "none+1")
             let other = try await b.get("a")
             #expect(other == "none+1")

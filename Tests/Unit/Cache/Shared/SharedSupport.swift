@@ -3,18 +3,20 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 import Testing
 
 /// The services that several processes share, with a clock that the test advances.
 final class Shared: Sendable {
-    let clock = ManualClock()
+    let clock: ManualClock
     let tier: MemoryCacheTier
     let bus: MemoryCacheBus
     let server: SimulatedServer
 
-    init() {
+    init(clock: ManualClock = ManualClock()) {
+        self.clock = clock
         self.tier = MemoryCacheTier(clock: self.clock)
         self.bus = MemoryCacheBus(clock: self.clock)
         self.server = SimulatedServer(clock: self.clock)
@@ -84,7 +86,7 @@ var tenSeconds: CacheOptions {
     }
 }
 
-/// Runs processes that share a tier, a bus and locks.
+/// Runs processes that share a tier, a bus and locks, on a clock that stands still until the test advances it.
 func withNodes(
     _ count: Int,
     options: CacheOptions = tenSeconds,
@@ -114,26 +116,45 @@ func withNodes(
         try await body(shared, nodes)
         group.cancelAll()
         // Calls without a response end when the clock advances.
-        try await ticking(shared.clock) { try await group.waitForAll() }
+        let ticks = Task {
+            while true {
+                shared.clock.advance(by: .milliseconds(20))
+                try await Task.sleep(for: .milliseconds(1))
+            }
+        }
+        defer { ticks.cancel() }
+        try await group.waitForAll()
     }
 }
 
-/// Runs a closure while the clock advances.
+/// Runs processes that share a tier, a bus and locks, on a clock that advances whenever all tasks wait.
 ///
-/// Between two steps all other tasks can run several times. The clock therefore does not run ahead of the work when the
-/// machine is busy.
-func ticking<Result>(
-    _ clock: ManualClock,
-    by step: Duration = .milliseconds(20),
-    _ body: () async throws -> Result
-) async rethrows -> Result {
-    let ticks = Task {
-        while !Task.isCancelled {
-            clock.advance(by: step)
-            try await Task.sleep(for: .milliseconds(1))
-            for _ in 0..<20 { await Task.yield() }
+/// The rules of `simulate(seed:_:)` apply to the body.
+func simulateNodes(
+    _ count: Int,
+    seed: UInt64 = 0,
+    options: CacheOptions = tenSeconds,
+    configure: @escaping @Sendable (inout CacheConfiguration<String, String>) -> Void = { _ in },
+    _ body: @escaping @Sendable (Shared, [Node]) async throws -> Void
+) throws {
+    try simulate(seed: seed) { clock in
+        let shared = Shared(clock: clock)
+        let nodes = try (0..<count).map { _ in
+            try Node(shared, hasBus: true, hasLocks: true) {
+                $0.options = options
+                $0.loadLease = .seconds(5)
+                configure(&$0)
+            }
+        }
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for node in nodes {
+                group.addTask { try await node.locks.run() }
+                group.addTask { try await node.caches.run() }
+            }
+            try await clock.settle()
+            try await body(shared, nodes)
+            group.cancelAll()
+            try await group.waitForAll()
         }
     }
-    defer { ticks.cancel() }
-    return try await body()
 }

@@ -2,6 +2,7 @@
 
 import Holdfast
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 import Testing
@@ -181,31 +182,28 @@ struct WriteThroughTests {
     }
 
     @Test("when a caller is cancelled after its write, the cache removes the key")
-    func cancelledAfterwards() async throws {
+    func cancelledAfterwards() throws {
         let source = Source()
         let writing = { @Sendable (configuration: inout CacheConfiguration<String, String>) in
             configuration.writing = .through(source)
         }
-        try await withNodes(2, configure: writing) { shared, nodes in
+        try simulateNodes(2, configure: writing) { shared, nodes in
             try await nodes[0].cache.writeToSource("old", for: "a")
             _ = try await nodes[1].value("a", "never")
             let door = Gate()
             source.wait(at: door)
-            let write = Task { try await nodes[0].cache.writeToSource("new", for: "a") }
+            let write = Task.simulated { try await nodes[0].cache.writeToSource("new", for: "a") }
             await door.arrived()
             shared.tier.fault = .hang
             door.open()
-            #expect(await eventually { source.rows["a"] == "new" })
+            try await shared.clock.settle()
+            #expect(source.rows["a"] == "new")
             write.cancel()
             _ = try? await write.value
             shared.tier.fault = .none
-            for node in nodes {
-                #expect(
-                    await eventuallyAsync {
-                        try await ticking(shared.clock) { try await node.value("a", "new") } == "new"
-                    }
-                )
-            }
+            // Shorter than the time to live of the old value.
+            try await shared.clock.sleep(for: .seconds(5))
+            for node in nodes { #expect(try await node.value("a", "new") == "new") }
         }
     }
 

@@ -173,17 +173,6 @@ struct Written: Sendable {
         } catch is Killed {}
     }
 
-    /// Advances the clock until a condition holds.
-    func soon(_ condition: () -> Bool) async -> Bool {
-        for _ in 0..<5000 {
-            if condition() { return true }
-            // Gives woken tasks time to finish.
-            try? await Task.sleep(for: .milliseconds(1))
-            self.clock.advance(by: .milliseconds(100))
-        }
-        return condition()
-    }
-
     /// Reads a key through the cache.
     func read(_ key: String) async throws -> String {
         try await self.cache.value(for: key) {
