@@ -60,7 +60,7 @@ struct SharedLoadTests {
 
     @Test("when the loading process dies, another one loads after the lease, and the late write is rejected")
     func takeover() throws {
-        try simulateNodes(3, configure: { $0.loadLease = .seconds(2) }) { shared, nodes in
+        try simulateNodes(3, loadLease: .seconds(2)) { shared, nodes in
             let (first, second) = (Gate(), Gate())
             let tokens = Kept<FencingToken?>()
             let dead = Task.simulated {

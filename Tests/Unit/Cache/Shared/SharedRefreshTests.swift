@@ -19,6 +19,11 @@ struct SharedRefreshTests {
         return got
     }
 
+    /// Waits until the first load has released its lock, because a refresh that finds it taken ends at once.
+    private func awaitRelease(in shared: Shared) async {
+        #expect(await eventually { shared.server.residue().isEmpty })
+    }
+
     @Test(
         "an entry that is due is refreshed once in the background, although the tier has a fresh one",
         arguments: [true, false]
@@ -27,8 +32,7 @@ struct SharedRefreshTests {
         try await withNodes(1, options: Self.halfway, hasLocks: hasLocks) { (shared, nodes) async throws in
             let runs = Counter()
             _ = try await nodes[0].value("k", "old", runs: runs)
-            // A process that finds the lock taken leaves the load to its holder.
-            #expect(await eventually { shared.server.residue().isEmpty })
+            await self.awaitRelease(in: shared)
             shared.clock.advance(by: .seconds(6))
             let reads = shared.tier.counts.reads
             let first = try await nodes[0].value("k", "new", runs: runs)
@@ -52,6 +56,7 @@ struct SharedRefreshTests {
                 shared.clock.advance(by: .milliseconds(500))
                 return "old"
             }
+            await self.awaitRelease(in: shared)
             // Reads refresh the entry unless a random number is below 0.012, in this process and in others.
             shared.clock.advance(by: .milliseconds(9400))
             _ = try await self.read(nodes[0], "new", runs: runs)
@@ -65,6 +70,7 @@ struct SharedRefreshTests {
             let (gate, runs) = (Gate(), Counter())
             for node in nodes { _ = try await node.value("k", "old", runs: runs) }
             #expect(runs.value == 1)
+            await self.awaitRelease(in: shared)
             shared.clock.advance(by: .seconds(6))
             let first = try await nodes[0].cache.value(for: "k") {
                 runs.next()

@@ -134,6 +134,7 @@ func simulateNodes(
     _ count: Int,
     seed: UInt64 = 0,
     options: CacheOptions = tenSeconds,
+    loadLease: Duration = .seconds(5),
     configure: @escaping @Sendable (inout CacheConfiguration<String, String>) -> Void = { _ in },
     _ body: @escaping @Sendable (Shared, [Node]) async throws -> Void
 ) throws {
@@ -142,7 +143,7 @@ func simulateNodes(
         let nodes = try (0..<count).map { _ in
             try Node(shared, hasBus: true, hasLocks: true) {
                 $0.options = options
-                $0.loadLease = .seconds(5)
+                $0.loadLease = loadLease
                 configure(&$0)
             }
         }

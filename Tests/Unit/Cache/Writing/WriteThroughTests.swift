@@ -91,22 +91,25 @@ struct WriteThroughTests {
     }
 
     @Test("a caller that is cancelled during its wait changes nothing and blocks no other")
-    func cancelled() async throws {
-        let written = try Written { .through($0) }
-        try await written.run {
-            let door = Gate()
-            written.source.wait(at: door)
-            let first = Task { try await written.cache.writeToSource("1", for: "a") }
-            await door.arrived()
-            let second = Task { try await written.cache.writeToSource("2", for: "a") }
-            second.cancel()
-            door.open()
-            await #expect(throws: CancellationError.self) { try await second.value }
-            let third = Task { try await written.cache.writeToSource("3", for: "a") }
-            try await first.value
-            try await third.value
-            #expect(written.source.rows == ["a": "3"])
-            #expect(written.source.calls.count == 2)
+    func cancelled() throws {
+        try simulate { clock in
+            let written = try Written(clock: clock) { .through($0) }
+            try await written.run {
+                let door = Gate()
+                written.source.wait(at: door)
+                let first = Task.simulated { try await written.cache.writeToSource("1", for: "a") }
+                await door.arrived()
+                let second = Task.simulated { try await written.cache.writeToSource("2", for: "a") }
+                try await clock.settle()
+                second.cancel()
+                door.open()
+                await #expect(throws: CancellationError.self) { try await second.value }
+                let third = Task.simulated { try await written.cache.writeToSource("3", for: "a") }
+                try await first.value
+                try await third.value
+                #expect(written.source.rows == ["a": "3"])
+                #expect(written.source.calls.count == 2)
+            }
         }
     }
 
