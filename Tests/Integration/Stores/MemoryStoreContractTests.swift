@@ -9,12 +9,20 @@ import Testing
 @Suite("MemoryStore keeps the contract", .timeLimit(.minutes(15)))
 struct MemoryStoreContractTests {
     @Test(arguments: StoreContract.cases)
-    func keeps(_ promise: StoreContract.Case) async throws {
-        let clock = ManualClock()
-        let store = MemoryStore(clock: clock)
-        try await promise.check(
-            StoreContract.Subject(namePrefix: "contract/", pass: clock.pass) { store }
-        )
+    func keeps(_ promise: StoreContract.Case) throws {
+        try simulate { clock in
+            let store = MemoryStore(clock: clock)
+            try await promise.check(
+                StoreContract.Subject(namePrefix: "contract/", pass: clock.elapse) { store }
+            )
+        }
+    }
+
+    @Test("Clients on several threads hold the lock one at a time")
+    func threads() async throws {
+        let promise = try #require(StoreContract.cases.first { $0.description.hasPrefix("A hundred clients") })
+        let store = MemoryStore()
+        try await promise.check(StoreContract.Subject(namePrefix: "threads/") { store })
     }
 
     /// Of each block.
@@ -32,6 +40,9 @@ struct MemoryStoreContractTests {
 }
 
 extension ManualClock {
+    /// Lets time pass in a simulation, where tasks that wait at the same time do not add up their waits.
+    @Sendable func elapse(_ duration: Duration) async throws { try await self.sleep(for: duration) }
+
     /// Lets time pass, and everybody who was woken by it or by something else run before.
     @Sendable func pass(_ duration: Duration) async {
         await Task.yield()

@@ -8,41 +8,44 @@ import Testing
 @Suite("SimulatedStore keeps the contract", .timeLimit(.minutes(15)))
 struct SimulatedStoreContractTests {
     @Test(arguments: StoreContract.cases)
-    func keeps(_ promise: StoreContract.Case) async throws {
-        let clock = ManualClock()
-        let server = SimulatedServer(clock: clock)
-        try await promise.check(
-            StoreContract.Subject(namePrefix: "contract/", pass: clock.pass) {
-                server.connect(deadline: .seconds(3600))
-            }
-        )
+    func keeps(_ promise: StoreContract.Case) throws {
+        try simulate { clock in
+            let server = SimulatedServer(clock: clock)
+            try await promise.check(
+                StoreContract.Subject(namePrefix: "contract/", pass: clock.elapse) {
+                    server.connect(deadline: .seconds(3600))
+                }
+            )
+        }
     }
 
     @Test("A store that grants only exclusive locks keeps the contract too", arguments: StoreContract.cases)
-    func exclusiveOnly(_ promise: StoreContract.Case) async throws {
-        let clock = ManualClock()
-        let server = SimulatedServer(clock: clock, modes: [.exclusive])
-        try await promise.check(
-            StoreContract.Subject(namePrefix: "contract/", pass: clock.pass) {
-                server.connect(deadline: .seconds(3600))
-            }
-        )
+    func exclusiveOnly(_ promise: StoreContract.Case) throws {
+        try simulate { clock in
+            let server = SimulatedServer(clock: clock, modes: [.exclusive])
+            try await promise.check(
+                StoreContract.Subject(namePrefix: "contract/", pass: clock.elapse) {
+                    server.connect(deadline: .seconds(3600))
+                }
+            )
+        }
     }
 
     @Test("A faulty store without faults keeps the contract", arguments: StoreContract.cases)
-    func withoutFaults(_ promise: StoreContract.Case) async throws {
-        let clock = ManualClock()
-        let server = SimulatedServer(clock: clock)
-        try await promise.check(
-            StoreContract.Subject(namePrefix: "contract/", pass: clock.pass) {
-                FaultyStore(
-                    server.connect(deadline: .seconds(3600)),
-                    plan: .none,
-                    seed: 1,
-                    clock: clock,
-                    deadline: .seconds(3600)
-                )
-            }
-        )
+    func withoutFaults(_ promise: StoreContract.Case) throws {
+        try simulate { clock in
+            let server = SimulatedServer(clock: clock)
+            try await promise.check(
+                StoreContract.Subject(namePrefix: "contract/", pass: clock.elapse) {
+                    FaultyStore(
+                        server.connect(deadline: .seconds(3600)),
+                        plan: .none,
+                        seed: 1,
+                        clock: clock,
+                        deadline: .seconds(3600)
+                    )
+                }
+            )
+        }
     }
 }

@@ -44,7 +44,7 @@ extension ManualClock {
     ///   - condition: The condition.
     package func wait(
         _ what: Comment = "the condition did not come true",
-        atMost limit: Duration = .seconds(3600),
+        atMost limit: Duration = .seconds(600),
         sourceLocation: SourceLocation = #_sourceLocation,
         until condition: () -> Bool
     ) async throws {

@@ -243,7 +243,7 @@ struct WriteBehindTests {
                 try await written.cache.writeToSource("1", for: "a")
                 await gate.arrived()
                 try await clock.wait { written.source.wasCancelled }
-                clock.advance(by: .seconds(100))
+                try await clock.sleep(for: .seconds(100))
                 #expect(written.source.calls.count == 1)
                 gate.open()
                 try await clock.wait { written.source.rows == ["a": "1"] }
