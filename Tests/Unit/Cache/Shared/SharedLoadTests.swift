@@ -79,6 +79,7 @@ struct SharedLoadTests {
                 }
             }
             try await shared.clock.settle()
+            #expect(nodes[1].statistics.misses == 1 && nodes[1].store.calls > 0)
             nodes[0].store.setCutOff(true)
             #expect(second.arrivals == 0)
             // The lease, and the tolerance for clocks.
@@ -89,6 +90,7 @@ struct SharedLoadTests {
             nodes[0].store.setCutOff(false)
             let third = Task.simulated { try await nodes[2].value("k", "third") }
             try await shared.clock.settle()
+            #expect(nodes[2].statistics.misses == 1)
             second.open()
             #expect(try await next.value == "new")
             #expect(try await third.value == "new")
