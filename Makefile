@@ -28,7 +28,7 @@ TRAITS := $(INDEX) $(UNCHECKED) --traits Logging,Metrics,Tracing,ServiceLifecycl
 
 # What `make traits` tests, each with packages that nothing else needs.
 EXTRAS := --scratch-path .build-traits $(INDEX) $(UNCHECKED) \
-	--traits Logging,Metrics,Tracing,ServiceLifecycle,Macros,Hummingbird,HTTPClient,LZ4,Snappy,Zstd,Encryption,Protobuf,YAML
+	--traits Logging,Metrics,Tracing,ServiceLifecycle,Macros,Hummingbird,HTTPClient,LZ4,Snappy,Zstd,Encryption,Protobuf,YAML,RedisTLS,ServerTLS
 
 # What `program`, `install` and `package` add: traits such as Encryption, Zstd, LZ4, Snappy, which `holdfast cache` reads values with.
 WITH ?=
@@ -89,8 +89,8 @@ lint: ## Check format, documentation and house rules
 	@.ci/lint-scripts
 	@.ci/house-rules
 
-api: ## Compare the public API with the released one, after `make test`
-	@.ci/api.py .build/debug
+api: ## Compare the public API with the released one, after `make traits`
+	@.ci/api.py .build-traits/debug
 
 format: ## Format the sources in place
 	@$(SWIFT) format --in-place --parallel --recursive Sources Tests Package.swift Examples/Sources Examples/Package.swift

@@ -4,9 +4,10 @@
 
     api.py BUILD [--new | --write]
 
-BUILD is a finished debug build, such as .build/debug. Tests/API has a page for each library, a line for each declaration that
-programs can use. A line that is gone is a break: keep the declaration, deprecated if need be, and add the better one. With
---write the pages are written anew, for a release; --new lists what they do not have yet.
+BUILD is a finished debug build with all traits, as `make traits` leaves it. Tests/API has a page for each library of
+Package.swift, with a line for each declaration that programs can use. A line that is gone is a break: keep the declaration,
+deprecated if need be, and add the better one. With --write the pages are written anew, for a release; --new lists what they do
+not have yet.
 """
 
 import json
@@ -20,17 +21,14 @@ import tempfile
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 PAGES = ROOT / "Tests" / "API"
 # What a library brings: its own declarations, and those of modules that it exports again.
-LIBRARIES = {
-    "HoldfastCore": [],
-    "Holdfast": [],
-    "HoldfastCache": [],
-    "HoldfastSQLite": ["HoldfastSQLiteLocks"],
+EXPORTED = {
+    "HoldfastHTTPClient": ["HoldfastHTTP"],
+    "HoldfastHummingbird": ["HoldfastHTTP"],
+    "HoldfastMemcached": ["HoldfastMemcachedClient"],
     "HoldfastRedis": ["HoldfastRedisClient"],
-    "HoldfastRedisCache": [],
-    "HoldfastZooKeeper": [],
-    "HoldfastTesting": [],
-    "HoldfastCommands": [],
+    "HoldfastSQLite": ["HoldfastSQLiteLocks"],
 }
+LIBRARIES = re.findall(r'\.library\(name: "(\w+)"', (ROOT / "Package.swift").read_text(encoding="utf-8"))
 
 
 # Conformances that the compiler adds by itself.
@@ -81,16 +79,18 @@ def declarations(module: str, build: pathlib.Path) -> list[str]:
     maps = [
         *build.glob("*.build/module.modulemap"),
         *ROOT.glob("Sources/*/module.modulemap"),
-        *ROOT.glob(".build/checkouts/*/Sources/*/include/module.modulemap"),
-        *ROOT.glob(".build/checkouts/*/Sources/*/module.modulemap"),
+        *build.parent.glob("checkouts/*/Sources/*/include/module.modulemap"),
+        *build.parent.glob("checkouts/*/Sources/*/module.modulemap"),
     ]
-    shims = [flag for file in maps for flag in ("-Xcc", f"-fmodule-map-file={file}")]
+    # A module that is built for tools too, or whose sources have a map, is named once.
+    named = {re.search(r"module (\w+)", file.read_text(encoding="utf-8"))[1]: file for file in reversed(maps)}
+    shims = [flag for file in named.values() for flag in ("-Xcc", f"-fmodule-map-file={file}")]
     with tempfile.TemporaryDirectory() as folder:
         page = pathlib.Path(folder, "api.json")
         command = [digester(), "-dump-sdk", "-module", module, "-I", str(build / "Modules"), "-sdk", "/"]
         options = ["-target", "x86_64-unknown-linux-gnu", "-avoid-location", "-avoid-tool-args", "-o", str(page)]
         result = subprocess.run([*command, *options, *shims], capture_output=True, text=True, check=False)
-        if not page.exists():
+        if not page.exists() or "error:" in result.stderr:
             sys.exit(f"api.py: {module} cannot be read:\n{result.stderr}")
         found = lines(json.loads(page.read_text(encoding="utf-8"))["ABIRoot"], "", module)
         # A type may move to a module that is exported again.
@@ -100,14 +100,15 @@ def declarations(module: str, build: pathlib.Path) -> list[str]:
 def main() -> int:
     build = pathlib.Path(sys.argv[1])
     breaks = 0
-    for library, others in LIBRARIES.items():
-        present = {line for module in [library, *others] for line in declarations(module, build)}
+    for library in LIBRARIES:
+        present = {line for module in [library, *EXPORTED.get(library, [])] for line in declarations(module, build)}
         page = PAGES / f"{library}.txt"
         if "--write" in sys.argv:
             PAGES.mkdir(exist_ok=True)
             page.write_text("".join(f"{line}\n" for line in sorted(present)), encoding="utf-8")
             continue
-        released = set(page.read_text(encoding="utf-8").splitlines())
+        # A library that is not released yet has no page.
+        released = set(page.read_text(encoding="utf-8").splitlines()) if page.exists() else set()
         for line in sorted(released - present):
             print(f"{library}: gone or changed: {line}")
             breaks += 1
