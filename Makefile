@@ -6,6 +6,9 @@ SWIFT ?= swift
 PREFIX ?= /usr/local
 # Where `make package` puts the package.
 OUTPUT ?= .build
+# Where `make test` and `make traits` compile.
+BUILD ?= .build
+TRAITS_BUILD ?= .build-traits
 # SwiftPM passes the definitions of several traits in random order; without this nearly every build compiles all anew.
 export SWIFT_DETERMINISTIC_HASHING := 1
 
@@ -26,8 +29,12 @@ UNCHECKED := $(foreach option,-sil-verify-none -disable-sil-ownership-verifier -
 # What tests are compiled with. RedisTLS brings BoringSSL, a quarter of the whole build: `make faults ONLY=tls`.
 TRAITS := $(INDEX) $(UNCHECKED) --traits Logging,Metrics,Tracing,ServiceLifecycle
 
-# What `make traits` tests, each with packages that nothing else needs.
-EXTRAS := --scratch-path .build-traits $(INDEX) $(UNCHECKED) \
+TESTS := $(TRAITS) --scratch-path "$(BUILD)"
+
+# Further kinds of tests that `make traits` compiles, such as fault.
+ALSO ?=
+# What `make traits` tests: all traits, most of them with packages that nothing else needs.
+EXTRAS := --scratch-path "$(TRAITS_BUILD)" $(INDEX) $(UNCHECKED) \
 	--traits Logging,Metrics,Tracing,ServiceLifecycle,Macros,Hummingbird,HTTPClient,LZ4,Snappy,Zstd,Encryption,Protobuf,YAML,RedisTLS,ServerTLS
 
 # What `program`, `install` and `package` add: traits such as Encryption, Zstd, LZ4, Snappy, which `holdfast cache` reads values with.
@@ -40,7 +47,7 @@ LIBRARIES := libhiredis-dev libsqlite3-dev zlib1g-dev liblzma-dev libzookeeper-m
 SERVERS := less tmux xz-utils redis-server memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples test traits faults lint api format bench program install install-server package clean
+.PHONY: help demo examples check-examples test traits conformance faults lint api format bench program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -59,25 +66,30 @@ examples: ## Build and run the programs in Examples (10 minutes the first time)
 
 test: ## Run the unit and integration tests (ONLY=redis,… or FILTER=name for some; 12 minutes the first time, then 4)
 	@.ci/bootstrap python3 $(LIBRARIES) $(SERVERS)
-	@.ci/say .build "compiling the tests" "7 minutes"
-	@HOLDFAST_TESTS=unit,integration $(COMPILE) $(SWIFT) build $(TRAITS) --build-tests
-	@[ -n "$(ONLY)$$HOLDFAST_FILTER" ] || Tests/Documentation/check.py .build/debug/Modules
-	@HOLDFAST_TESTS=unit,integration .ci/test $(SWIFT) test $(TRAITS) --skip-build
+	@.ci/say "$(BUILD)" "compiling the tests" "7 minutes"
+	@HOLDFAST_TESTS=unit,integration $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) --build-tests
+	@[ -n "$(ONLY)$$HOLDFAST_FILTER" ] || Tests/Documentation/check.py "$(BUILD)/debug/Modules"
+	@HOLDFAST_TESTS=unit,integration .ci/test $(SWIFT) test $(TESTS) --skip-build
 
 check-examples: ## Run the examples that need no further packages, after `make test` (1 minute)
 	@.ci/bootstrap redis-server python3-redis
-	@HOLDFAST_TESTS=unit,integration,example $(COMPILE) $(SWIFT) build $(TRAITS) --build-tests
-	@PROGRAMS="$(CURDIR)/.build/debug" Examples/run
+	@HOLDFAST_TESTS=unit,integration,example $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) --build-tests
+	@PROGRAMS="$(abspath $(BUILD))/debug" Examples/run
 
 traits: ## Test what needs further packages: macros, Hummingbird, encryption, … (ONLY=macros,…; 15 minutes the first time)
-	@.ci/bootstrap $(LIBRARIES) liblz4-dev libsnappy-dev libzstd-dev redis-server nats-server openssl libfaketime prometheus chromium python3-venv
-	@.ci/say .build-traits "compiling with swift-syntax, hummingbird, swift-crypto and others" "15 minutes"
+	@.ci/bootstrap $(LIBRARIES) liblz4-dev libsnappy-dev libzstd-dev redis-server nats-server openssl libfaketime prometheus python3-venv
+	@.ci/say "$(TRAITS_BUILD)" "compiling with swift-syntax, hummingbird, swift-crypto and others" "15 minutes"
 	@Tests/Traits/Python/Partners/install
-	@HOLDFAST_TESTS=trait $(COMPILE) $(SWIFT) build $(EXTRAS) --build-tests
-	@[ -n "$(ONLY)" ] || Tests/Documentation/check.py .build-traits/debug/Modules Docs/HTTP.md Docs/Python.md Docs/Services.md Docs/Values.md
-	@HOLDFAST_TESTS=trait $(SWIFT) test $(EXTRAS) --skip-build --disable-xctest
-	@[ -n "$(ONLY)" ] || PROGRAMS="$(CURDIR)/.build-traits/debug" Examples/run CacheGuard
-	@[ -n "$(ONLY)" ] || Tests/Traits/Hummingbird/Conformance/run
+	@HOLDFAST_TESTS=trait,$(ALSO) $(COMPILE) .ci/quietly $(SWIFT) build $(EXTRAS) --build-tests
+	@[ -n "$(ONLY)" ] || Tests/Documentation/check.py "$(TRAITS_BUILD)/debug/Modules" Docs/HTTP.md Docs/Python.md Docs/Services.md Docs/Values.md
+	@HOLDFAST_TESTS=trait,$(ALSO) .ci/quietly $(SWIFT) test $(EXTRAS) --skip-build --disable-xctest --filter 'TraitTests\.' \
+		--skip BrowserTests --experimental-maximum-parallelization-width 4
+	@[ -n "$(ONLY)" ] || PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Examples/run CacheGuard
+
+conformance: ## Test the page in Chromium, and the server against openapi.yaml, after `make traits`
+	@.ci/bootstrap chromium python3-venv
+	@HOLDFAST_TESTS=trait $(COMPILE) .ci/quietly $(SWIFT) test $(EXTRAS) --disable-xctest --filter BrowserTests
+	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Tests/Traits/Hummingbird/Conformance/run
 
 faults: ## Kill, stop and cut off servers, and measure (ONLY=redis,zookeeper,…; WRITE=yes updates Docs/Reliability.md)
 	@.ci/bootstrap $(LIBRARIES) $(SERVERS) $(FAULTS)
@@ -90,7 +102,7 @@ lint: ## Check format, documentation and house rules
 	@.ci/house-rules
 
 api: ## Compare the public API with the released one, after `make traits`
-	@.ci/api.py .build-traits/debug
+	@.ci/api.py "$(TRAITS_BUILD)/debug"
 
 format: ## Format the sources in place
 	@$(SWIFT) format --in-place --parallel --recursive Sources Tests Package.swift Examples/Sources Examples/Package.swift
