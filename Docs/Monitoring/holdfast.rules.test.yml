@@ -128,6 +128,22 @@ tests:
         exp_samples:
           - labels: 'ALERTS{alertname="HoldfastCacheBusSilent",alertstate="firing",job="shop",instance="a",severity="warning"}'
             value: 1
+  # HoldfastCachePartFailing.
+  - interval: 1m
+    input_series:
+      - series: 'holdfast_cache_part_failing{job="shop",instance="a",part="bus"}'
+        values: '0x3 1x30'
+      - series: 'holdfast_cache_part_failing{job="shop",instance="a",part="tier"}'
+        values: '0x33'
+    promql_expr_test:
+      - expr: ALERTS{alertname="HoldfastCachePartFailing",alertstate="firing"}
+        eval_time: 2m
+        exp_samples: []
+      - expr: ALERTS{alertname="HoldfastCachePartFailing",alertstate="firing"}
+        eval_time: 8m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastCachePartFailing",alertstate="firing",job="shop",instance="a",part="bus",severity="warning"}'
+            value: 1
   # HoldfastDeadLetters.
   - interval: 1m
     input_series:

@@ -92,6 +92,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not learn of changes by other processes."
           description: "Its caches check their memory against the shared tier instead, which is slower. Check the connection to the bus."
+      - alert: HoldfastCachePartFailing
+        expr: |-
+          holdfast_cache_part_failing == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The cache service of {{ $labels.instance }} cannot use its {{ $labels.part }}."
+          description: "It keeps trying, and its log has the reason. Meanwhile processes may serve values that were removed, or the source may lack changes."
       - alert: HoldfastDeadLetters
         expr: |-
           holdfast_cache_dead_letters > 0

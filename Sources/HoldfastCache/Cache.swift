@@ -212,8 +212,8 @@ extension Cache {
     /// of the service. When a caller's task is cancelled, the caller leaves; the load is cancelled when its last caller
     /// has left (``CacheOptions/Abandonment``).
     ///
-    /// A caller does not join a load that began before an invalidation of one of its tags: a tag in the options of the
-    /// caller or of the load, or one that the loader has set so far. The caller gets the value of a new load instead.
+    /// A caller does not get the value of a load that began before an invalidation that concerns it, but that of a new
+    /// load. If the loader sets the tag only later, the caller waits for both loads.
     ///
     /// - Parameters:
     ///   - key: The key.
@@ -294,8 +294,9 @@ extension Cache {
         }
         do {
             for key in Set(keys) {
-                let read = KeyRead(cache: self, key: key, hash: Self.hash(key), options: options, loader: load)
-                if !AccessContext.isAhead { self.observe(key, hash: read.hash) }
+                var read = KeyRead(cache: self, key: key, hash: Self.hash(key), options: options, loader: load)
+                read.isAhead = AccessContext.isAhead
+                if !read.isAhead { self.observe(key, hash: read.hash) }
                 // One task loads all keys; the first key reserves its place among the loads of the service.
                 let (step, request) = try await read.lookUp(isFirst: true, as: id, hasRoom: !requests.isEmpty)
                 if let request { requests.append(request) }
@@ -346,7 +347,7 @@ extension Cache {
 
     private func leave(_ waits: ArraySlice<(read: KeyRead<Key, Value>, step: KeyRead<Key, Value>.Step)>) {
         for (read, step) in waits {
-            if case .wait(let load, let caller, _) = step { read.leave(load, as: caller) }
+            if case .wait(let load, let caller, _, _) = step { read.leave(load, as: caller) }
         }
     }
 }

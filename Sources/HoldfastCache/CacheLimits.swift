@@ -26,6 +26,12 @@ public enum CacheLimits {
     public static let otherGroup = "other"
     /// The maximum number of scheduled invalidations of a cache.
     public static let maximumScheduled = 1024
+    /// The maximum number of keys of a cache whose removal has failed and is repeated.
+    ///
+    /// Further ones count as an invalidation of everything.
+    public static let maximumPendingKeys = 10_000
+    /// The same for tags and prefixes.
+    public static let maximumPendingScopes = 1024
     /// The maximum length of a message on a bus, in bytes.
     public static let maximumMessage = 32 * 1024
     /// The maximum number of prefixes whose invalidations are remembered one by one.
@@ -58,6 +64,10 @@ public enum CacheLimits {
     package static let highestVersion: UInt64 = 1 << 62
     /// The pauses between attempts to change one entry of a tier.
     package static let pausesBetweenAttempts = RetrySchedule(base: .milliseconds(1), cap: .milliseconds(20))
+    /// The pauses between attempts to send a message or to repeat a removal.
+    static let pausesOfRecovery = RetrySchedule(base: .milliseconds(50), cap: .seconds(1))
+    /// The tag of entries whose tags are not known, which the invalidation of any tag makes invalid.
+    package static let anyTag = "holdfast:any"
     /// How long a load waits for a response of the lock service, unless the tier has a timeout of its own.
     static let longestWait: Duration = .seconds(1)
     /// The longest ``CacheOptions/hardTimeout``.

@@ -37,6 +37,8 @@ public final class CacheService: Sendable {
         var drained: OneShotEvent?
         /// The error that ends the service.
         var failure: (any Error)?
+        /// The parts that the observer knows not to work.
+        var failing: Set<CachePart> = []
     }
 
     typealias Job = @Sendable () async -> Void
@@ -107,14 +109,14 @@ public final class CacheService: Sendable {
                 observer?.observe(.tierOutage(tier: tier.name, error: $0))
             }
         }
-        self.bus = bus.map { BusPort($0, origin: origin, about: tier, clock: time) }
+        self.bus = bus.map { BusPort($0, origin: origin, about: tier, host: host) }
         tier?.fallback?.watch { [weak self] in self?.tierSwitched($0, named: tier?.name ?? "") }
     }
 
     /// Handles a switch of a fallback tier, whose versions cannot be compared with those from before.
     private func tierSwitched(_ change: FallbackTier.Switch, named name: String) {
         if case .failed(let error) = change { return self.observe(.tierReturnFailed(tier: name, error: error)) }
-        for cache in self.state.withLock({ Array($0.caches.values) }) { cache.forgetVersions() }
+        for cache in self.caches { cache.forgetVersions() }
         switch change {
         case .toSecondary(let error): self.observe(.tierFellBack(tier: name, error: error))
         case .toPrimary: self.observe(.tierReturned(tier: name))
@@ -164,6 +166,7 @@ public final class CacheService: Sendable {
             return false
         }
         guard !isTaken else { throw CacheError(.invalidArgument, "the service already has a cache named \(name)") }
+        if let recovery = cache.recovery { self.perform { await recovery.run() } }
         if let behind = cache.source?.behind {
             self.jobs.input.yield {
                 do {
@@ -209,6 +212,9 @@ public final class CacheService: Sendable {
     public var isListening: Bool { self.bus?.isListening ?? false }
 
     // MARK: - For caches
+
+    /// All caches.
+    var caches: [any ServedCache] { self.state.withLock { Array($0.caches.values) } }
 
     func nextLoad() -> LoadID { LoadID(number: self.lastLoad.add(1, ordering: .relaxed).newValue) }
 
@@ -291,6 +297,11 @@ public final class CacheService: Sendable {
 
 /// A cache as the service sees it, whatever the types of its keys and values.
 protocol ServedCache: AnyObject, Sendable {
+    var name: String { get }
+    /// Repeats removals that failed; `nil` for a cache of this process only.
+    var recovery: InvalidationRecovery? { get }
+    /// The parts of the cache that do not work now.
+    var failures: [CachePart: any Error] { get }
     /// Makes the next read of each entry check the tier, because messages from other processes may be missing.
     func requireRevalidation()
     /// Treats every entry of the tier as newer than memory, because the tier switched to another store.
@@ -307,6 +318,8 @@ protocol ServedCache: AnyObject, Sendable {
     func beginDrain()
     /// Waits until all changes are written, or until a time.
     func drained(by time: Int64) async
+    /// Records that keys could not be removed from the cache of all processes.
+    func invalidationFailed(_ error: any Error, count: Int)
     /// Ends all loads, because the service stops.
     func stop()
 }
@@ -319,7 +332,9 @@ extension CacheService {
     /// graceful shutdown (trait `ServiceLifecycle`) and after ``shutDown()`` the service drains first: it accepts no
     /// new loads and queued changes, and gives those in progress ``CacheServiceConfiguration/drainTimeout`` to end.
     ///
-    /// - Throws: ``CacheError`` when it is called twice, or when a tier or a journal cannot be used.
+    /// No error of a tier or a bus ends the service: they are tried again, and ``failures`` has the reason meanwhile.
+    ///
+    /// - Throws: ``CacheError`` when it is called twice, or when a journal cannot be opened.
     public func run() async throws {
         #if ServiceLifecycle
         try await withGracefulShutdownHandler {
@@ -356,9 +371,12 @@ extension CacheService {
                 group.addTask { try await self.sweep(from: start) }
                 group.addTask { await self.awaitStop() }
                 group.addTask { try await self.awaitFailure() }
-                if let tier = self.tier { group.addTask { try await self.hold { try await tier.run() } } }
+                if let tier = self.tier {
+                    group.addTask { try await self.hold { await tier.run() } }
+                    group.addTask { await tier.watch { self.caches.first { $0.recovery != nil }?.name } }
+                }
                 if let locks = self.tierLocks { group.addTask { try await self.hold { try await locks.run() } } }
-                if let bus = self.bus { group.addTask { try await self.hold { try await self.listen(bus) } } }
+                if let bus = self.bus { group.addTask { await self.listen(bus) } }
                 defer {
                     self.stop()
                     group.cancelAll()
@@ -384,16 +402,20 @@ extension CacheService {
     private func sweep(from start: Int64) async throws {
         var nextSweep = start.after(self.configuration.sweepInterval)
         var nextReport = start.after(self.configuration.reportInterval)
+        var lastRevalidation = start
         while true {
             try await self.clock.sleeper.sleep(until: self.clock.instant(of: nextSweep), tolerance: nil)
             let now = self.clock.now
             nextSweep = now.after(self.configuration.sweepInterval)
-            let receivesNoMessages = self.bus.map { !$0.isListening } ?? false
-            for cache in self.state.withLock({ Array($0.caches.values) }) {
+            let isDue = self.configuration.revalidationInterval.map { now >= lastRevalidation.after($0) } ?? false
+            // Without messages, memory is checked against the tier after each sweep.
+            let revalidates = self.bus.map { isDue || !$0.isListening } ?? false
+            if revalidates { lastRevalidation = now }
+            for cache in self.caches {
                 cache.sweep()
-                // Without messages, memory is checked against the tier after each interval.
-                if receivesNoMessages { cache.requireRevalidation() }
+                if revalidates { cache.requireRevalidation() }
             }
+            self.reportHealth()
             guard let observer = self.observer, now >= nextReport else { continue }
             nextReport = now.after(self.configuration.reportInterval)
             observer.report(self.report())
@@ -406,21 +428,26 @@ extension CacheService {
         _ = await OneShotEvent().wait()
     }
 
-    private func listen(_ bus: BusPort) async throws {
-        try await bus.run { update in
+    private func listen(_ bus: BusPort) async {
+        await bus.run { update in
             switch update {
             case .messagesLost:
-                for cache in self.state.withLock({ Array($0.caches.values) }) { cache.requireRevalidation() }
+                for cache in self.caches { cache.requireRevalidation() }
             case .changes(let changes, let namespace):
                 self.state.withLock { $0.caches[namespace] }?.receive(changes)
             }
         }
     }
 
-    /// Waits for a request to stop, then for writes, and after ``shutDown()`` also for loads.
+    /// Waits for a request to stop, then for writes, removals and messages, and after ``shutDown()`` also for loads.
     private func awaitStop() async {
         let reasons = await self.stopRequest.wait()
-        guard !reasons.isDisjoint(with: [.stopped, .finished]) else { return }
+        guard !reasons.isDisjoint(with: [.stopped, .finished]) else {
+            // The work has failed. What it removed before must not be served by others.
+            guard reasons == .lost else { return }
+            let end = self.clock.now.after(self.configuration.drainTimeout)
+            return await self.deliverChanges(by: end, isLastAttempt: true)
+        }
         let drained = self.state.withLock { state -> OneShotEvent? in
             state.phase = .draining
             guard state.loads > 0, reasons.contains(.stopped) else { return nil }
@@ -428,7 +455,7 @@ extension CacheService {
             state.drained = slot
             return slot
         }
-        let caches = self.state.withLock { Array($0.caches.values) }
+        let caches = self.caches
         for cache in caches { cache.beginDrain() }
         let end = self.clock.now.after(self.configuration.drainTimeout)
         if let drained {
@@ -437,7 +464,17 @@ extension CacheService {
             self.timers.cancel(alarm)
         }
         for cache in caches { await cache.drained(by: end) }
-        await self.bus?.flush()
+        await self.deliverChanges(by: end, isLastAttempt: !reasons.contains(.stopped))
+    }
+
+    /// Waits until the tier has the removals that failed, and the bus all messages.
+    private func deliverChanges(by end: Int64, isLastAttempt: Bool) async {
+        await withDiscardingTaskGroup { group in
+            for recovery in self.caches.compactMap(\.recovery) {
+                group.addTask { await recovery.drained(by: end, isLastAttempt: isLastAttempt) }
+            }
+        }
+        await self.bus?.drained(by: end)
     }
 
     /// Waits for an error that ends the service, and throws it.
@@ -455,14 +492,29 @@ extension CacheService {
         }
         for cache in caches { cache.stop() }
         self.jobs.input.finish()
+        self.reportUndelivered()
         if let observer = self.observer { observer.report(self.report()) }
+    }
+
+    /// Reports removals and messages that are lost, because the service ends.
+    private func reportUndelivered() {
+        for cache in self.caches {
+            guard let recovery = cache.recovery, recovery.pending.count > 0 else { continue }
+            let message = "the service has stopped before \(recovery.pending.count) removals reached the tier"
+            cache.invalidationFailed(CacheError(.notRunning, message, underlying: recovery.error), count: 1)
+        }
+        guard let bus = self.bus, bus.owesChanges else { return }
+        let message = "the service has stopped before other processes were told of its last changes"
+        let error = CacheError(.notRunning, message, underlying: bus.error)
+        self.observer?.observe(CacheHealthChange(part: .bus, error: error))
     }
 }
 
 /// Runs a cache service during a closure.
 ///
-/// When the closure returns, queued changes are written, for up to ``CacheServiceConfiguration/drainTimeout``, and
-/// loads in progress are cancelled. When it throws or its task is cancelled, the service ends at once.
+/// When the closure returns, queued changes are written and other processes are told of all changes, for up to
+/// ``CacheServiceConfiguration/drainTimeout``; loads in progress are cancelled. When it throws, the service only tells
+/// the other processes. When its task is cancelled, the service ends at once.
 ///
 /// - Parameters:
 ///   - service: The service.
@@ -477,7 +529,14 @@ public func withCacheService<Result: Sendable>(
         group.addTask { try await service.run() }
         defer { group.cancelAll() }
         try await service.awaitStart()
-        let result = try await body(service)
+        let result: Result
+        do {
+            result = try await body(service)
+        } catch {
+            service.stopRequest.wake(.lost)
+            try? await group.next()
+            throw error
+        }
         service.stopRequest.wake(.finished)
         try await group.next()
         return result

@@ -28,7 +28,7 @@ public struct CacheServiceConfiguration: Sendable {
     ///
     /// After this time the caller gets ``CacheError/Code/notRunning``.
     public var startupTimeout: Duration = .seconds(10)
-    /// How long a graceful shutdown waits for loads and writes in progress.
+    /// How long a graceful shutdown waits for loads, writes, removals and messages in progress.
     ///
     /// 10 s by default.
     public var drainTimeout: Duration = .seconds(10)
@@ -38,6 +38,15 @@ public struct CacheServiceConfiguration: Sendable {
     ///
     /// 1 s by default.
     public var sweepInterval: Duration = .seconds(1)
+
+    /// How long shared caches with a bus serve an entry from memory before they check it against the tier; `nil` for no
+    /// limit.
+    ///
+    /// 60 s by default, rounded up to ``sweepInterval``.
+    ///
+    /// It limits the effect of a lost message that nobody can notice, such as that of a process that was killed. A check
+    /// costs one read of the tier, or a load if the tier does not have the entry.
+    public var revalidationInterval: Duration? = .seconds(60)
     /// How often an observer gets a report, rounded up to ``sweepInterval``.
     ///
     /// 10 s by default.
@@ -77,6 +86,9 @@ public struct CacheServiceConfiguration: Sendable {
             throw CacheError(.invalidArgument, "sweepInterval must be from 10 ms to an hour")
         }
         try self.tierRetries.validate()
+        guard self.revalidationInterval.map({ $0 > .zero }) ?? true else {
+            throw CacheError(.invalidArgument, "revalidationInterval must be above zero, or nil")
+        }
         guard self.reportInterval > .zero, self.reportInterval <= .seconds(24 * 60 * 60) else {
             throw CacheError(.invalidArgument, "reportInterval must be above zero and at most a day")
         }

@@ -107,6 +107,14 @@ package struct BusMessage: Sendable, Hashable {
 }
 
 extension BusMessage.Change {
+    /// Whether a caller was told that the change has taken effect.
+    ///
+    /// The highest number stands for a change that failed, and may have taken effect all the same.
+    var isPromised: Bool {
+        if case .refreshed = self { return false }
+        return self.parts?.number != .max
+    }
+
     /// The size in an encoded message.
     var encodedSize: Int { self.parts.map { 11 + $0.text.utf8.count } ?? 0 }
 

@@ -18,14 +18,27 @@ final class BusPort: Sendable {
     ///
     /// Further ones are dropped and count as lost.
     private static let maximumEvents = 10_000
-    /// The pauses between attempts to send a message.
-    private static let (shortestPause, longestPause) = (Duration.milliseconds(50), Duration.seconds(5))
+
+    private struct State {
+        var outbox: BusOutbox
+        /// Whether a message is being sent.
+        var isSending = false
+        /// Whether a change that is not sent yet was promised to a caller.
+        var owesChanges = false
+        /// Why the last attempt to send failed.
+        var sendError: (any Error)?
+        /// Why the bus has ended since it last listened.
+        var runError: (any Error)?
+    }
 
     private let bus: any CacheBus
     private let clock: CacheClock
     private let origin: UInt64
     private let keyspace: String
-    private let outbox: Mutex<BusOutbox>
+    private let timers: CacheTimers
+    private let state: Mutex<State>
+    /// Woken when all messages are sent, and after each failure.
+    private let progress = OneShotEvent()
     private let wake = OneShotEvent()
     private let listening = Atomic<Bool>(false)
     private let hasDropped = Atomic<Bool>(false)
@@ -36,68 +49,107 @@ final class BusPort: Sendable {
     ///   - bus: The bus.
     ///   - origin: The number of this process on the bus.
     ///   - tier: The tier whose changes are sent and received; `nil` for those of all tiers.
-    ///   - clock: The clock of pauses.
-    init(_ bus: any CacheBus, origin: UInt64, about tier: (any CacheTier)?, clock: CacheClock) {
+    ///   - host: Clock and timers of the cache service.
+    init(_ bus: any CacheBus, origin: UInt64, about tier: (any CacheTier)?, host: GuardedService.Host) {
         self.bus = bus
-        self.clock = clock
+        self.clock = host.clock
+        self.timers = host.timers
         self.origin = origin
         self.keyspace = tier?.keyspace ?? ""
         var outbox = BusOutbox(origin: origin, hasSides: tier?.fallback != nil)
         outbox.keyspace = self.keyspace
-        self.outbox = Mutex(outbox)
+        self.state = Mutex(State(outbox: outbox))
     }
 
     /// Whether messages of other processes arrive.
     var isListening: Bool { self.listening.load(ordering: .relaxed) }
 
+    /// Why messages cannot be sent or do not arrive; `nil` if the bus works.
+    var error: (any Error)? {
+        let (sendError, runError) = self.state.withLock { ($0.sendError, $0.runError) }
+        guard !self.isListening else { return sendError }
+        return runError ?? sendError ?? CacheError(.tierUnavailable, "the bus is not connected")
+    }
+
+    /// Whether other processes have not been told of a change that a caller was told of.
+    var owesChanges: Bool { self.state.withLock { $0.owesChanges } }
+
     /// Queues a change for the other processes.
     func publish(_ change: BusMessage.Change, in namespace: String) {
-        self.outbox.withLock { $0.add(change, in: namespace) }
+        self.state.withLock { state in
+            state.outbox.add(change, in: namespace)
+            if change.isPromised { state.owesChanges = true }
+        }
         self.wake.wake(.signal)
     }
 
     /// Sends and receives until the task is cancelled.
     ///
     /// - Parameter onUpdate: Called for each update, one after the other.
-    /// - Throws: The error of a bus that cannot be used.
-    func run(_ onUpdate: @escaping @Sendable (Update) -> Void) async throws {
+    func run(_ onUpdate: @escaping @Sendable (Update) -> Void) async {
         let (events, input) = AsyncStream<CacheBusEvent>.makeStream(
             bufferingPolicy: .bufferingOldest(Self.maximumEvents)
         )
-        let subscription = self.bus.subscribe { event in
+        let receive: @Sendable (CacheBusEvent) -> Void = { event in
             if case .interrupted = event { self.listening.store(false, ordering: .relaxed) }
             if case .dropped = input.yield(event) { self.hasDropped.store(true, ordering: .relaxed) }
         }
+        let subscription = self.bus.subscribe(receive)
         defer {
             subscription.cancel()
             input.finish()
             self.listening.store(false, ordering: .relaxed)
         }
-        try await withThrowingTaskGroup(of: Void.self) { group in
-            group.addTask { try await self.bus.run() }
+        await withDiscardingTaskGroup { group in
             group.addTask { await self.send() }
             group.addTask { await self.listen(events, onUpdate: onUpdate) }
-            try await group.waitForAll()
+            await self.clock.keepRunning(self.bus.run) { error in
+                receive(.interrupted)
+                self.state.withLock { $0.runError = error }
+            }
         }
     }
 
-    /// Sends the queued changes once, without retries.
-    func flush() async {
-        while let message = self.outbox.withLock({ $0.next() }) {
-            guard (try? await self.bus.publish(message.encoded)) != nil else { return }
+    /// Waits until all messages are sent, or until a time.
+    ///
+    /// A bus that fails is waited for only if a change was promised to a caller.
+    func drained(by time: Int64) async {
+        let alarm = self.timers.schedule(at: time) { self.progress.wake(.timer) }
+        defer { self.timers.cancel(alarm) }
+        while self.state.withLock({ $0.owesChanges || $0.sendError == nil && ($0.isSending || !$0.outbox.isEmpty) }) {
+            guard await self.progress.wait() == .signal else { return }
         }
     }
 
     private func send() async {
-        var generator = SystemRandomNumberGenerator()
         while !Task.isCancelled {
-            guard let message = self.outbox.withLock({ $0.next() }) else {
-                _ = await self.wake.wait()
-                continue
+            let message = self.state.withLock { state in
+                let message = state.outbox.next()
+                state.isSending = message != nil
+                if message == nil { state.owesChanges = false }
+                return message
             }
-            var pauses = RetrySchedule(base: Self.shortestPause, cap: Self.longestPause)
-            // Receivers ignore a message that they have already.
-            while !Task.isCancelled, (try? await self.bus.publish(message.encoded)) == nil {
+            if let message {
+                await self.send(message.encoded)
+            } else {
+                self.progress.wake(.signal)
+                _ = await self.wake.wait()
+            }
+        }
+    }
+
+    /// Sends a message until the bus has it; receivers ignore a message that they have already.
+    private func send(_ message: [UInt8]) async {
+        var pauses = CacheLimits.pausesOfRecovery
+        var generator = SystemRandomNumberGenerator()
+        while true {
+            do {
+                try await self.bus.publish(message)
+                return self.state.withLock { $0.sendError = nil }
+            } catch {
+                guard !Task.isCancelled else { return }
+                self.state.withLock { $0.sendError = error }
+                self.progress.wake(.signal)
                 try? await self.clock.sleeper.sleep(for: pauses.next(using: &generator))
             }
         }
@@ -110,6 +162,7 @@ final class BusPort: Sendable {
             switch event {
             case .listening:
                 onUpdate(.messagesLost)
+                self.state.withLock { $0.runError = nil }
                 // From now on entries in memory are served without a check.
                 self.listening.store(true, ordering: .relaxed)
             case .interrupted:

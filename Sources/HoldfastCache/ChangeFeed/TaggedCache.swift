@@ -36,13 +36,16 @@ extension Cache: TaggedCache {
 }
 
 extension SharedCache: TaggedCache {
-    /// Invalidates a tag in all processes, in a task of the cache service.
+    /// Invalidates a tag in this process before it returns, and in all others in a task of the cache service.
     ///
     /// - Parameter tag: The tag.
-    /// - Returns: The invalidation.
-    /// - Throws: `CacheError` when too many invalidations are waiting.
+    /// - Returns: `nil`, because the invalidation cannot be cancelled.
+    /// - Throws: `CacheError` when the tag is too long.
     public func beginInvalidation(of tag: String) throws(CacheError) -> ScheduledInvalidation? {
-        try self.invalidate(tag: tag, after: .zero)
+        try CacheLimits.check(.tag(tag), in: self.name)
+        self.tierClient.recovery.add(.tag(tag))
+        self.memory.invalidate(tag: tag)
+        return nil
     }
 
     /// Invalidates a tag in all processes.

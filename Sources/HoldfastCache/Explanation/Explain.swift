@@ -103,7 +103,7 @@ extension MemoryShard {
             content: entry.content,
             freshness: entry.generation < revalidateBelow ? .needsRevalidation : freshness,
             record: record,
-            tags: record.tags
+            generation: entry.generation
         )
         result.found = found
         switch found.freshness {
@@ -132,7 +132,7 @@ extension CacheExplanation.Entry {
             keptFor: left(deadline),
             restsFor: .nanoseconds(max(0, record.lifetime.retryAt - now)),
             weight: weight,
-            tags: found.tags?.names ?? [],
+            tags: found.record.tags?.names ?? [],
             entityTag: record.entityTag
         )
     }

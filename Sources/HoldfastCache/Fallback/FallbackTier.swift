@@ -157,12 +157,12 @@ public final class FallbackTier: CacheTier {
 
     // MARK: - CacheTier
 
-    /// Runs both tiers.
+    /// Runs both tiers, each of them again after an error.
     public func run() async throws {
-        try await withThrowingTaskGroup(of: Void.self) { group in
-            group.addTask { try await self.primary.run() }
-            group.addTask { try await self.secondary.run() }
-            try await group.waitForAll()
+        await withDiscardingTaskGroup { group in
+            for tier in [self.primary, self.secondary] {
+                group.addTask { await self.clock.keepRunning(tier.run) { self.notify(.failed($0)) } }
+            }
         }
     }
 

@@ -54,9 +54,11 @@ final class Generations: Sendable {
     func invalidate(tag: String, at now: Int64) {
         self.state.withLock { state in
             let generation = self.next()
-            let record = Self.record(tag, state: &state)
-            record.time.store(now, ordering: .relaxed)
-            record.generation.store(generation, ordering: .releasing)
+            for tag in [tag, CacheLimits.anyTag] {
+                let record = Self.record(tag, state: &state)
+                record.time.store(now, ordering: .relaxed)
+                record.generation.store(generation, ordering: .releasing)
+            }
         }
     }
 

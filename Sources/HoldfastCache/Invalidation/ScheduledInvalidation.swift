@@ -220,16 +220,11 @@ extension Cache where Key: CacheKey {
 
 // Scheduled invalidations of a shared cache, for all processes.
 extension SharedCache {
-    /// The pauses between attempts to reach the tier.
-    private static var pauses: RetrySchedule { RetrySchedule(base: .milliseconds(100), cap: .seconds(5)) }
-    /// How long an invalidation is retried.
-    private static var longestAttempt: Duration { .seconds(60) }
-
     /// Removes a key from the shared cache after a delay.
     ///
     /// The earliest of several removals of a key that this process has scheduled replaces the others. When the tier is
-    /// down at that time, this process removes the key at once and retries the tier for a minute. After that,
-    /// ``CacheStatistics/invalidationFailures`` and an event report the failure.
+    /// down at that time, ``CacheStatistics/invalidationFailures`` and an event report that, and the service repeats
+    /// the removal until the tier has it.
     ///
     /// - Parameters:
     ///   - key: The key.
@@ -281,22 +276,8 @@ extension SharedCache {
         after delay: Duration,
         action: @escaping @Sendable (SharedCache) async throws -> Void
     ) throws(CacheError) -> ScheduledInvalidation {
-        try self.memory.plans.plan(scope, after: delay, in: self.memory.service) { await self.insist(action) }
-    }
-
-    private func insist(_ action: (SharedCache) async throws -> Void) async {
-        let service = self.memory.service
-        let end = service.clock.now.after(Self.longestAttempt)
-        var pauses = Self.pauses
-        var generator = SystemRandomNumberGenerator()
-        while !Task.isCancelled {
-            do {
-                return try await action(self)
-            } catch let error where service.clock.now >= end {
-                return self.memory.invalidationFailed(error)
-            } catch {
-                try? await service.clock.sleeper.sleep(for: pauses.next(using: &generator))
-            }
+        try self.memory.plans.plan(scope, after: delay, in: self.memory.service) {
+            do { try await action(self) } catch { self.memory.invalidationFailed(error) }
         }
     }
 }

@@ -56,6 +56,8 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     let generation: UInt64
     /// When the load began.
     let startedAt: Int64
+    /// Whether the load began for keys that nobody has asked for yet.
+    let isAhead: Bool
     /// Woken when the load has ended, was abandoned, or must not be stored any more.
     let stop = OneShotEvent()
     private let state: Mutex<State>
@@ -66,13 +68,14 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     ///   - id: The id.
     ///   - generation: The invalidation generation.
     ///   - startedAt: The current time.
-    ///   - isDetached: Whether the load continues without callers.
+    ///   - isAhead: Whether nobody has asked for the key yet.
     ///   - tags: The tags of the value, as far as they are known.
-    init(id: LoadID, generation: UInt64, startedAt: Int64, isDetached: Bool, tags: TagSet?) {
+    init(id: LoadID, generation: UInt64, startedAt: Int64, isAhead: Bool, tags: TagSet?) {
         self.id = id
         self.generation = generation
         self.startedAt = startedAt
-        self.state = Mutex(State(tags: tags, isDetached: isDetached))
+        self.state = Mutex(State(tags: tags))
+        self.isAhead = isAhead
     }
 
     /// The number of callers that wait.

@@ -14,7 +14,24 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         /// Return a value that is in memory.
         case serve(Content<Value>)
         /// Wait for a load.
-        case wait(Load, caller: Int, stale: Stale?)
+        case wait(Load, caller: Int, stale: Stale?, Doubt? = nil)
+    }
+
+    /// Why the result of a load that began earlier may not be right for a caller that joins it.
+    enum Doubt: Sendable {
+        /// Messages may have been lost since, so the tier has to confirm the value.
+        case lostMessages
+        /// Something was invalidated since, which may turn out to be a tag of the value.
+        case invalidation
+        /// Nobody had asked for the key, so only a value counts.
+        case ahead
+
+        /// Whether the caller has to read again.
+        func rejects(_ outcome: Load.Outcome, of load: Load) -> Bool {
+            guard case .content(let content) = outcome else { return load.isAhead }
+            return self == .lostMessages || self == .invalidation && !load.isCurrent
+                || load.isAhead && content.isNegative
+        }
     }
 
     private enum Decision: Sendable {
@@ -36,6 +53,8 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let options: CacheOptions
     /// Loads this key alone.
     let loader: LoadOperation<Key, Value>.Loader
+    /// Whether the key is read before anybody has asked for it.
+    var isAhead = false
 
     /// Returns the value of the key.
     func value() async throws -> Value {
@@ -55,7 +74,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Reads memory, and registers a new load if the key needs one.
     ///
     /// - Parameters:
-    ///   - isFirst: Whether to count the read in the statistics.
+    ///   - isFirst: Whether the caller reads for the first time, which counts in the statistics.
     ///   - id: The id of a load that begins. Keys that are loaded together share it.
     ///   - hasRoom: Whether the load is part of an operation that has reserved its place among the loads of the
     ///     service.
@@ -69,7 +88,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         let (cache, service) = (self.cache, self.cache.service)
         var counts = isFirst
         while true {
-            let decision = self.decide(counts: counts, as: id, hasRoom: hasRoom)
+            let decision = self.decide(counts: counts, isFirst: isFirst, as: id, hasRoom: hasRoom)
             if counts { cache.groups?.count(self.key) { Self.count(decision, in: &$0) } }
             switch decision {
             case .step(let step, let reason):
@@ -119,16 +138,19 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// Chooses the next step, under the lock of the part of the memory that holds the key.
-    private func decide(counts: Bool, as id: LoadID, hasRoom: Bool) -> Decision {
+    private func decide(counts: Bool, isFirst: Bool, as id: LoadID, hasRoom: Bool) -> Decision {
         let cache = self.cache
         let now = cache.now
         // Read before memory and before the load begins, so that no invalidation in between is missed.
         let generation = cache.generations.current
-        let revalidateBelow = cache.generations.revalidateBelow
+        let threshold = cache.generations.revalidateBelow
+        // While the tier is down, memory keeps the load off the source. Its entries are checked when the tier is back.
+        let revalidateBelow = cache.tierClient?.tier.isDown ?? false ? 0 : threshold
         let isRunning = cache.service.isRunning
         func begin(isDetached: Bool, in shard: inout Cache<Key, Value>.Shard) -> Load {
             let tags = cache.generations.tags(self.options.tags)
-            let load = Load(id: id, generation: generation, startedAt: now, isDetached: isDetached, tags: tags)
+            let load = Load(id: id, generation: generation, startedAt: now, isAhead: self.isAhead, tags: tags)
+            if isDetached { load.detach() }
             shard.begin(self.key, load: load)
             return load
         }
@@ -142,6 +164,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 removed: &removed
             ) {
                 switch found.freshness {
+                case .fresh where found.generation < threshold: return .step(.serve(found.content), .tierOutage)
                 case .fresh:
                     if counts { shard.counts.countHit(isNegative: found.content.isNegative) }
                     return .step(.serve(found.content), nil)
@@ -154,6 +177,8 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                     }
                     let load = begin(isDetached: true, in: &shard)
                     return .begin(load, .serve(found.content), stale: found.asStale(at: now), reason)
+                // The entry may have been removed. The load offers it as a stale value if the tier does not say so.
+                case .needsRevalidation where found.generation < revalidateBelow: break
                 case .stale, .needsRevalidation: stale = found.asStale(at: now)
                 }
             }
@@ -161,7 +186,12 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             if let failure = shard.failures[self.key], now < failure.until { return .fail(failure.error) }
             if let load = self.loadToJoin(&shard) {
                 if counts { shard.counts.joins &+= 1 }
-                return .step(.wait(load, caller: load.join(), stale: stale), nil)
+                let doubt: Doubt? =
+                    load.generation < revalidateBelow
+                    ? .lostMessages : load.generation < generation ? .invalidation : load.isAhead ? .ahead : nil
+                // A load that the caller finds when it reads again began after its call.
+                let matters = isFirst && !self.isAhead
+                return .step(.wait(load, caller: load.join(), stale: stale, matters ? doubt : nil), nil)
             }
             guard isRunning else { return .notRunning }
             guard self.mayLoad(shard, hasRoom: hasRoom) else {
@@ -207,13 +237,13 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     ///
     /// For a load that the caller began, this is the timeout of the load.
     func deadline(of step: Step, as id: LoadID) -> Int64 {
-        guard case .wait(let load, _, _) = step else { return .max }
+        guard case .wait(let load, _, _, _) = step else { return .max }
         return (load.id == id ? load.startedAt : self.cache.now).after(self.options.hardTimeout)
     }
 
     /// Completes a read: returns the value, or waits for the load.
     ///
-    /// When the load times out before the caller, the caller reads again.
+    /// When the load times out before the caller, or its result may be older than the call, the caller reads again.
     ///
     /// - Parameters:
     ///   - step: The next step.
@@ -227,9 +257,15 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         while true {
             switch step {
             case .serve(let content): return try content.get()
-            case .wait(let load, let caller, let stale):
+            case .wait(let load, let caller, let stale, let doubt):
                 do {
-                    return try await self.wait(for: load, as: caller, stale: stale, until: limit, soft: soft)
+                    // The stale value that the load has found in the tier is as doubtful as its result.
+                    let takesOffer = doubt != .lostMessages
+                    let fallback = Fallback(stale: stale, takesOffer: takesOffer, soft: soft)
+                    let end = try await self.wait(for: load, as: caller, fallback: fallback, until: limit)
+                    if case .outcome(let outcome) = end, doubt?.rejects(outcome, of: load) ?? false { break }
+                    let offer = takesOffer ? self.cache.staleValue(offeredBy: load) : nil
+                    return try self.result(of: load, after: end, stale: stale ?? offer)
                 } catch let overdue as Overdue {
                     // Callers that came almost together with the first one do not begin another load for the little
                     // time they have left.
@@ -245,16 +281,21 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
     }
 
+    /// What a caller returns when a load takes too long.
+    private struct Fallback {
+        /// The stale value in memory.
+        let stale: Stale?
+        /// Whether a stale value that the load finds in the tier will do.
+        let takesOffer: Bool
+        /// The time from which a stale value is enough; `nil` for ``CacheOptions/softTimeout`` from now on.
+        let soft: Int64?
+    }
+
     /// Waits for a load, or until a time.
-    ///
-    /// Throws ``Overdue`` when the load itself timed out.
-    private func wait(
-        for load: Load,
-        as caller: Int,
-        stale: Stale?,
-        until limit: Int64?,
-        soft: Int64?
-    ) async throws -> Value {
+    private func wait(for load: Load, as caller: Int, fallback: Fallback, until limit: Int64?) async throws
+        -> Load.WaitEnd
+    {
+        let stale = fallback.stale
         let (cache, service) = (self.cache, self.cache.service)
         let outer = LoadPath.current?.load
         if let outer, !service.graph.begin(outer, for: load.id) {
@@ -267,8 +308,8 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         defer { if let outer { service.graph.end(outer, for: load.id) } }
         var alarms: [CacheTimers.ID] = []
         // Only a shared tier can still provide a stale value.
-        if stale != nil || cache.tierClient != nil,
-            let soft = soft ?? self.options.softTimeout.map({ cache.now.after($0) })
+        if stale != nil || cache.tierClient != nil && fallback.takesOffer,
+            let soft = fallback.soft ?? self.options.softTimeout.map({ cache.now.after($0) })
         {
             let alarm = service.timers.schedule(at: soft) { [weak cache] in
                 load.isLate(caller, with: stale ?? cache?.staleValue(offeredBy: load))
@@ -278,10 +319,12 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         if let limit { alarms.append(service.timers.schedule(at: limit) { load.release(caller, with: .overdue) }) }
         let end = await load.wait(caller)
         for alarm in alarms { service.timers.cancel(alarm) }
-        return try self.result(of: load, after: end, stale: stale ?? cache.staleValue(offeredBy: load))
+        return end
     }
 
     /// The result for the caller when its wait has ended.
+    ///
+    /// Throws ``Overdue`` when the load itself timed out.
     private func result(of load: Load, after end: Load.WaitEnd, stale: Stale?) throws -> Value {
         func value(_ reason: CacheEvent.StaleReason, otherwise error: any Error) throws -> Value {
             guard let stale else { throw error }

@@ -35,10 +35,11 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
     private func succeed(with content: Content<Value>) {
         let wasAbandoned =
             switch self.result.source {
-            case .memory: self.keepUnconfirmed()
-            case .reclaimed: self.cache.change(self.hash) { shard, _ in shard.end(self.key, load: self.load) }
+            // An entry that the tier could not confirm still needs revalidation.
+            case .memory, .reclaimed: self.cache.change(self.hash) { shard, _ in shard.end(self.key, load: self.load) }
             default: self.store(content)
             }
+        if self.result.source == .memory { self.cache.countStale(.tierOutage, of: self.key) }
         let duration = Duration.nanoseconds(self.now - self.load.startedAt)
         let isLoaded = self.result.source == .loader
         self.cache.counts.withLock { counts in
@@ -71,6 +72,7 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
         let isNegative = content.isNegative
         let isCached = settings.keeps(isNegative: isNegative)
         let tags = cache.generations.tags(settings.options.tags)
+        load.carry(tags)
         let weight = isCached ? cache.weight(key, content: content) : 0
         let name = (key as? any CacheKey)?.name
         var isSuperseded = false
@@ -125,8 +127,9 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
     /// Whether memory has a value that was stored during the load, or a newer version of the same tier.
     private func hasNewer(than version: UInt64, in shard: borrowing Cache<Key, Value>.Shard) -> Bool {
         guard let (_, present) = shard.peek(self.key, hash: self.hash) else { return false }
+        // A value that was loaded without the tier has no version to compare.
         return present.storedAt > self.load.startedAt
-            || present.version > version
+            || present.version > version && (self.result.version != nil || self.cache.tierClient == nil)
                 && self.cache.tierClient?.areComparable(present.version, to: version) ?? true
     }
 
@@ -135,21 +138,6 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
         let until = self.now.after(max(self.options.errorBackoff, Self.shortestPause))
         shard.extend(self.key, hash: self.hash) { record in
             if record.lifetime.revalidateUntil > self.now { record.lifetime.retryAt = until }
-        }
-    }
-
-    /// Keeps the value in memory, which the tier could not confirm because it is down.
-    ///
-    /// - Returns: Whether the load had been abandoned.
-    private func keepUnconfirmed() -> Bool {
-        self.cache.countStale(.tierOutage, of: self.key)
-        return self.cache.change(self.hash) { shard, _ in
-            let wasAbandoned = shard.end(self.key, load: self.load)
-            if !self.load.isSuperseded, let (_, record) = shard.peek(self.key, hash: self.hash) {
-                let generation = self.load.generation
-                shard.confirm(self.key, hash: self.hash, version: record.version, generation: generation)
-            }
-            return wasAbandoned
         }
     }
 
@@ -179,7 +167,9 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
             if !wasAbandoned {
                 shard.history.note(.init(.failed, at: self.now, detail: ErrorLabel.of(error)), of: self.hash)
             }
-            guard !wasAbandoned, !self.load.isSuperseded, backoff > .zero else { return wasAbandoned }
+            guard !wasAbandoned, !self.load.isSuperseded, !self.load.isAhead, backoff > .zero else {
+                return wasAbandoned
+            }
             let jitter = Double.random(in: 0.75...1.25, using: &shard.table.generator)
             let until = self.now.after(.nanoseconds(Int64(min(Double(backoff.nanoseconds) * jitter, 9.2e18))))
             if let (_, record) = shard.peek(self.key, hash: self.hash), record.lifetime.keptUntil > self.now {

@@ -72,6 +72,16 @@ public final class LoadContext<Value: Sendable>: Sendable {
             return life.map { $0 > .zero } ?? true
         }
 
+        /// Makes an entry that nobody has asked for harmless for the caller who asks later.
+        ///
+        /// That the key has no value now is not cached. The tags of that caller are unknown, so every tag invalidates the
+        /// entry.
+        mutating func restrictToGuess() {
+            self.options.negativeTimeToLive = .zero
+            if self.options.tags.count >= CacheLimits.maximumTags { self.options.tags = [] }
+            self.options.tags.insert(CacheLimits.anyTag)
+        }
+
         /// Copies the settings that the loader has not made from the present entry.
         mutating func keep(_ stale: Stale) {
             if !self.saysTags {

@@ -168,6 +168,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         return zip(items, lookups).compactMap { item, found in
             let lookup = self.limitingAge(found, of: item, in: tierClient)
             self.cache.count(lookup)
+            self.cache.dropUnconfirmed(item.request.key, by: lookup, since: item.request.load.generation)
             if let result = self.result(of: lookup, for: item.request) {
                 self.end(item.request, with: result)
                 return nil
@@ -290,7 +291,8 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             contents = items.map { _ in .failure(error) }
         }
         cache.countLoader(since: start)
-        let settings = context.close()
+        var settings = context.close()
+        if loads.allSatisfy(\.isAhead) { settings.restrictToGuess() }
         var results = zip(items, contents).map { item, content in
             var result = LoadResult(content, settings: settings)
             (result.owner, result.token) = (item.lease?.owner, item.lease?.fencingToken)
@@ -456,7 +458,11 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 return nil
             }
         case .unavailable:
-            guard !request.isBackground, let content = self.cache.unexpired(request.key, hash: request.hash) else {
+            guard !request.isBackground else { return nil }
+            guard let content = self.cache.unexpired(request.key, hash: request.hash) else {
+                if let kept = self.cache.keptValue(request.key, hash: request.hash) {
+                    request.load.offer(kept.stale, until: kept.until)
+                }
                 return nil
             }
             // While the tier is down, memory keeps the load off the source.

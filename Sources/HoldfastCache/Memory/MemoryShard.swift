@@ -14,7 +14,8 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         let content: Content<Value>
         let freshness: Freshness
         let record: MemoryRecord
-        let tags: TagSet?
+        /// The invalidation generation up to which the entry is valid.
+        let generation: UInt64
     }
 
     /// How an entry may be used.
@@ -176,7 +177,7 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
             content: entry.content,
             freshness: needsRevalidation ? .needsRevalidation : freshness,
             record: record,
-            tags: record.tags
+            generation: entry.generation
         )
     }
 

@@ -16,6 +16,9 @@ import Synchronization
 /// only tries from time to time whether that has changed. Prefetching makes reads faster and costs the source some more
 /// loads; `holdfast bench hit-ratio --prefetch` shows both for a recorded trace.
 ///
+/// That a key has no value is not remembered before somebody asks for it. The tags that the call for a key will have are
+/// unknown, so the invalidation of any tag makes a value that was loaded ahead invalid.
+///
 /// All reads must go through the prefetcher. It can be used as long as the service of the cache runs.
 public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// The settings of a prefetcher.
@@ -63,19 +66,19 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
     ///
     /// - Parameters:
     ///   - key: The key.
-    ///   - options: Options of the entry; `nil` for the cache's options.
+    ///   - options: Options of the entry and of those that are loaded ahead; `nil` for the cache's options.
     /// - Returns: The value.
     /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Loader)``.
     public func value(for key: Key, options: CacheOptions? = nil) async throws -> Value {
         let likely = self.predictor.withLock { $0.read(key) }.filter { !self.cache.contains($0) }
-        if !likely.isEmpty { self.loadAhead(likely) }
+        if !likely.isEmpty { self.loadAhead(likely, options: options) }
         return try await self.cache.value(for: key, options: options) { context in
             guard let value = try await self.loader([key], context)[key] else { throw NotFound() }
             return value
         }
     }
 
-    private func loadAhead(_ keys: [Key]) {
+    private func loadAhead(_ keys: [Key], options: CacheOptions?) {
         guard self.loads.add(1, ordering: .relaxed).newValue <= self.limit else {
             self.loads.subtract(1, ordering: .relaxed)
             return
@@ -84,7 +87,7 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
             defer { self.loads.subtract(1, ordering: .relaxed) }
             // An error is that of nobody: whoever needs the key loads it again.
             let found = try? await AccessContext.$isAhead.withValue(true) {
-                try await self.cache.values(for: keys, loader: self.loader)
+                try await self.cache.values(for: keys, options: options, loader: self.loader)
             }
             guard let found else { return }
             self.predictor.withLock { predictor in for key in found.keys { predictor.loadedAhead(key) } }

@@ -54,6 +54,12 @@ package struct CircuitBreaker: Sendable, Hashable {
     /// - Parameter longestPause: The longest pause, in nanoseconds.
     package init(longestPause: Int64 = Self.longestPause) { self.longestPause = longestPause }
 
+    /// Whether a call would be rejected.
+    package func refuses(at now: Int64) -> Bool {
+        var copy = self
+        return !copy.admits(at: now)
+    }
+
     /// Decides about a call.
     ///
     /// The caller must report its result, unless it is rejected.

@@ -56,6 +56,12 @@ final class GuardedService: Sendable {
     /// The state of the circuit breaker.
     var circuit: CircuitState { self.breaker.withLock { $0.state } }
 
+    /// Whether a call would be rejected now.
+    var isDown: Bool { self.breaker.withLock { $0.phase != .closed && $0.refuses(at: self.host.clock.now) } }
+
+    /// Records a response to a call that did not pass the breaker.
+    func succeeded() { self.breaker.withLock { $0.succeeded(at: self.host.clock.now) } }
+
     /// Makes a call, unless the breaker is open.
     ///
     /// - Parameters:

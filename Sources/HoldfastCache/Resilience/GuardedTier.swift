@@ -1,11 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import HoldfastCore
+import Synchronization
 
 /// A shared tier behind a circuit breaker.
 ///
 /// While it is down, calls fail at once.
 final class GuardedTier: Sendable {
+    /// The last errors.
+    private struct Errors {
+        /// That of a tier that is down, which counts while the breaker is open.
+        var outage: (any Error)?
+        /// A refusal, or the outage of one of several servers, and until when it counts.
+        var other: (error: any Error, until: Int64)?
+    }
+
+    /// How long an error counts that does not open the breaker.
+    private static let errorLife: Duration = .seconds(10)
+    /// How often a tier that is down is tried without a caller.
+    private static let probeInterval: Duration = .seconds(1)
+
     /// The tier.
     let tier: any CacheTier
     /// Whether versions may be from one of two tiers.
@@ -13,6 +28,9 @@ final class GuardedTier: Sendable {
     private let clock: CacheClock
     private let retries: RetryPolicy
     private let gate: GuardedService
+    private let errors = Mutex(Errors())
+    /// Woken when the breaker opens.
+    private let opened: OneShotEvent
 
     /// Creates the breaker of a tier.
     ///
@@ -31,7 +49,8 @@ final class GuardedTier: Sendable {
         self.hasSides = tier.fallback != nil
         self.clock = host.clock
         self.retries = retries
-        let name = tier.name
+        let (name, opened) = (tier.name, OneShotEvent())
+        self.opened = opened
         self.gate = GuardedService(
             host,
             isOutage: { ($0 as? CacheError)?.isTierOutage ?? false },
@@ -41,7 +60,10 @@ final class GuardedTier: Sendable {
                     "the \(name) tier is not used for a moment, because it or the lock service did not respond"
                 )
             },
-            onOutage: onOutage
+            onOutage: { error in
+                opened.wake(.signal)
+                onOutage(error)
+            }
         )
     }
 
@@ -51,8 +73,55 @@ final class GuardedTier: Sendable {
     /// The state of the circuit breaker.
     var circuit: CircuitState { self.gate.circuit }
 
-    /// Runs the tier.
-    func run() async throws { try await self.tier.run() }
+    /// Whether calls are rejected now, because the tier did not respond a moment ago.
+    var isDown: Bool { self.gate.isDown }
+
+    /// Why the tier does not work; `nil` if it does.
+    var error: (any Error)? {
+        let errors = self.errors.withLock { $0 }
+        if let other = errors.other, self.clock.now < other.until { return other.error }
+        guard self.circuit != .closed else { return nil }
+        return errors.outage ?? CacheError(.tierUnavailable, "the \(self.name) tier does not respond")
+    }
+
+    /// Runs the tier, and again after each error.
+    func run() async {
+        await self.clock.keepRunning(self.tier.run) { error in
+            self.errors.withLock { $0.other = (error, self.clock.now.after(Self.errorLife)) }
+        }
+    }
+
+    /// Tries the tier while the breaker is open, so that its return is noticed without a caller.
+    ///
+    /// - Parameter namespace: Returns a namespace to read.
+    func watch(_ namespace: () -> String?) async {
+        while await !self.opened.wait().contains(.cancelled) {
+            while (try? await self.clock.sleeper.sleep(for: Self.probeInterval)) != nil, self.circuit != .closed {
+                if let namespace = namespace() { _ = try? await self.probe { try await $0.read([], in: namespace) } }
+            }
+        }
+    }
+
+    /// Calls the tier once whatever the state of the breaker, which closes after a response.
+    ///
+    /// For work in the background: no caller waits for it, and it does not keep a caller from trying the tier.
+    func probe<Answer: Sendable>(_ call: (any CacheTier) async throws -> Answer) async throws -> Answer {
+        do {
+            let answer = try await call(self.tier)
+            self.gate.succeeded()
+            return answer
+        } catch let error as CacheError {
+            self.record(error)
+            if !error.isTierOutage { self.gate.succeeded() }
+            throw error
+        }
+    }
+
+    private func record(_ error: CacheError) {
+        guard error.code != .invalidArgument, error.code != .conflict else { return }
+        let until = self.clock.now.after(Self.errorLife)
+        self.errors.withLock { if error.isTierOutage { $0.outage = error } else { $0.other = (error, until) } }
+    }
 
     /// Calls the tier.
     ///
@@ -69,7 +138,12 @@ final class GuardedTier: Sendable {
         call: @escaping @Sendable (any CacheTier) async throws -> Answer
     ) async throws -> Answer {
         try await self.gate.ask(by: budget) {
-            try await self.callRepeatedly(self.retries.repetitions(of: kind), call: call)
+            do {
+                return try await self.callRepeatedly(self.retries.repetitions(of: kind), call: call)
+            } catch let error as CacheError {
+                self.record(error)
+                throw error
+            }
         }
     }
 

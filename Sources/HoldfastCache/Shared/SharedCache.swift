@@ -165,6 +165,7 @@ extension CacheService {
             namespace: name,
             tier: tier,
             bus: self.bus,
+            recovery: InvalidationRecovery(name, tier: tier, service: self),
             codec: codec,
             packing: ValuePacking(configuration),
             validation: configuration.validation,
@@ -224,6 +225,7 @@ extension SharedCache {
         let generation = self.memory.generations.current
         let lookup = await self.tierClient.lookUp(name)
         self.memory.count(lookup)
+        self.memory.dropUnconfirmed(key, by: lookup, since: generation)
         switch lookup {
         case .nothing: return nil
         case .unreadable:
@@ -261,11 +263,10 @@ extension SharedCache {
     ///   - key: The key.
     ///   - options: Options of the entry; `nil` for the cache's options.
     /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument``, and nothing has changed; or with a code
-    ///   of the tier. In that case this process has removed the key, and it is unknown whether others get the new
-    ///   value.
+    ///   of the tier. In that case the key is removed, as after an error of ``remove(_:)-(Key)``.
     public func set(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
         try await self.withChange(of: key, options: options) { change in
-            try await self.forgetOnFailure(change) {
+            try await self.forgetOnFailure(change, removesKey: true) {
                 for _ in 0..<CacheLimits.maximumLooks {
                     let generation = try await self.tierClient.ask(.read) {
                         try await $0.read([change.name], in: self.name).marks.current
@@ -315,7 +316,7 @@ extension SharedCache {
                     old = value
                 }
                 let new = try makeValue(old)
-                let isDone = try await self.forgetOnFailure(change) {
+                let isDone = try await self.forgetOnFailure(change, removesKey: false) {
                     guard try await self.replace(lookup.place ?? .empty, with: new, as: change) else { return false }
                     guard case .found(let entry) = lookup, old != nil,
                         try await self.tierClient.isInvalid(entry, besides: change.options.tags)
@@ -341,6 +342,8 @@ extension SharedCache {
         let watch: KeyWatch
         /// The invalidation generation of this process before the change.
         var generation: UInt64
+        /// The number of the last failed removal before the change, which replaces it.
+        let pending: UInt64
     }
 
     private static var conflict: String { "other writers changed the entry during each attempt" }
@@ -356,17 +359,36 @@ extension SharedCache {
         let name = self.tierClient.keyName(key)
         let watch = self.tierClient.watches.begin(name)
         defer { self.tierClient.watches.end(watch, of: name) }
-        let generation = self.memory.generations.current
-        return try await body(Change(key: key, name: name, options: options, watch: watch, generation: generation))
+        let (generation, pending) = (self.memory.generations.current, self.tierClient.recovery.pending.last)
+        return try await body(
+            Change(key: key, name: name, options: options, watch: watch, generation: generation, pending: pending)
+        )
     }
 
-    /// Writes to the tier; this process forgets the key after an error that leaves the result unknown.
-    private func forgetOnFailure<Result>(_ change: Change, write: () async throws -> Result) async throws -> Result {
+    /// Writes to the tier; all processes forget the key after an error that leaves the result unknown.
+    ///
+    /// - Parameters:
+    ///   - change: The key.
+    ///   - removesKey: Whether the entry in the tier has to go too, because it is older than the change.
+    ///   - write: Writes.
+    /// - Returns: Its result.
+    /// - Throws: Its error.
+    private func forgetOnFailure<Result>(
+        _ change: Change,
+        removesKey: Bool,
+        write: () async throws -> Result
+    ) async throws -> Result {
         do {
             return try await write()
-        } catch let error as CacheError where error.code == .invalidArgument {
-            throw error
         } catch {
+            // Errors of the codec and of the validation come before the write.
+            guard error is CancellationError || (error as? CacheError).map({ $0.code != .invalidArgument }) ?? false
+            else { throw error }
+            if removesKey {
+                self.tierClient.recovery.add(keys: [change.name], after: error)
+            } else {
+                self.tierClient.publish(.changed(key: change.name, version: .max))
+            }
             self.tierClient.watches.distrust(change.name)
             self.memory.remove(change.key)
             throw error
@@ -432,6 +454,7 @@ extension SharedCache {
             generation: change.generation,
             origin: .set
         )
+        self.tierClient.recovery.settle(keys: [change.name], upTo: change.pending)
         self.tierClient.changed(change.name, version: version)
         self.memory.apply(update, to: change.key, watch: change.watch, supersedesLoads: true)
         self.tierClient.publish(.changed(key: change.name, version: version))
@@ -445,8 +468,8 @@ extension SharedCache {
     /// Needs one round trip. Loads of the key in progress, in any process, are not stored.
     ///
     /// - Parameter key: The key.
-    /// - Throws: ``CacheError`` with a code of the tier. In that case this process has removed the key, and others may
-    ///   not have.
+    /// - Throws: ``CacheError`` with a code of the tier, or `CancellationError`. The service then repeats the removal
+    ///   until the tier has it. This process does not get the old value meanwhile; others may.
     public func remove(_ key: Key) async throws { try await self.remove([key]) }
 
     /// Removes keys from the cache of all processes.
@@ -457,30 +480,32 @@ extension SharedCache {
     /// during that time.
     ///
     /// - Parameter keys: The keys.
-    /// - Throws: ``CacheError`` with a code of the tier. In that case this process has removed the keys, and others may
-    ///   not have.
+    /// - Throws: As ``remove(_:)-(Key)``.
     public func remove(_ keys: some Sequence<Key>) async throws {
         let keys = Array(keys)
         var left = keys[...]
-        // Keys whose removal from the tier failed or was not tried.
-        defer {
-            for key in left {
-                self.tierClient.watches.distrust(self.tierClient.keyName(key))
-                self.memory.remove(key)
+        let pending = self.tierClient.recovery.pending.last
+        do {
+            // The tier first; otherwise a reader could bring the old value from there back into memory.
+            for batch in keys.batches {
+                let texts = batch.map(self.tierClient.keyName)
+                let versions = try await self.tierClient.ask(.removal) {
+                    try await $0.remove(texts, in: self.name, keepFor: CacheLimits.tombstoneLife)
+                }
+                self.tierClient.recovery.settle(keys: texts, upTo: pending)
+                for (text, version) in zip(texts, versions) { self.tierClient.changed(text, version: version) }
+                for key in batch { self.memory.remove(key) }
+                for (text, version) in zip(texts, versions) {
+                    self.tierClient.publish(.changed(key: text, version: version))
+                }
+                left = left.dropFirst(batch.count)
             }
-        }
-        // The tier first; otherwise a reader could bring the old value from there back into memory.
-        for batch in keys.batches {
-            let texts = batch.map(self.tierClient.keyName)
-            let versions = try await self.tierClient.ask(.removal) {
-                try await $0.remove(texts, in: self.name, keepFor: CacheLimits.tombstoneLife)
-            }
-            for (text, version) in zip(texts, versions) { self.tierClient.changed(text, version: version) }
-            for key in batch { self.memory.remove(key) }
-            for (text, version) in zip(texts, versions) {
-                self.tierClient.publish(.changed(key: text, version: version))
-            }
-            left = left.dropFirst(batch.count)
+        } catch {
+            let texts = left.map(self.tierClient.keyName)
+            self.tierClient.recovery.add(keys: texts, after: error)
+            for text in texts { self.tierClient.watches.distrust(text) }
+            for key in left { self.memory.remove(key) }
+            throw error
         }
     }
 
@@ -492,13 +517,15 @@ extension SharedCache {
     ///
     /// - Parameter key: The key.
     /// - Throws: ``CacheError`` with a code of the tier, or ``CacheError/Code/conflict``. In that case the value is
-    ///   stale in this process, and others may not know.
+    ///   stale in this process, and the service removes the key from the tier as soon as it can.
     public func expire(_ key: Key) async throws {
         defer { self.memory.expire(key) }
         do {
             try await self.expireInTier(key)
         } catch {
-            self.tierClient.watches.distrust(self.tierClient.keyName(key))
+            let name = self.tierClient.keyName(key)
+            self.tierClient.recovery.add(keys: [name], after: error)
+            self.tierClient.watches.distrust(name)
             throw error
         }
     }
@@ -542,8 +569,7 @@ extension SharedCache {
     /// stored. New callers do not join such loads, as described for ``Cache/invalidate(tag:)``.
     ///
     /// - Parameter tag: The tag.
-    /// - Throws: ``CacheError`` with a code of the tier. In that case this process has invalidated the tag, and others
-    ///   may not have.
+    /// - Throws: As ``remove(_:)-(Key)``.
     public func invalidate(tag: String) async throws {
         try await self.invalidate(.tag(tag)) { self.memory.invalidate(tag: tag) }
     }
@@ -553,8 +579,7 @@ extension SharedCache {
     /// Needs one round trip for any number of entries.
     ///
     /// - Parameter prefix: The prefix, compared by bytes after Unicode normalization.
-    /// - Throws: ``CacheError`` with a code of the tier. In that case this process has removed the entries, and others
-    ///   may not have.
+    /// - Throws: As ``remove(_:)-(Key)``.
     public func invalidate(prefix: String) async throws {
         try await self.invalidate(.prefix(prefix)) { self.memory.invalidate(prefix: prefix) }
     }
@@ -563,8 +588,7 @@ extension SharedCache {
     ///
     /// Needs one round trip.
     ///
-    /// - Throws: ``CacheError`` with a code of the tier. In that case this process has removed all entries, and others
-    ///   may not have.
+    /// - Throws: As ``remove(_:)-(Key)``.
     public func invalidateAll() async throws {
         try await self.invalidate(.all) { self.memory.invalidateAll() }
     }
@@ -572,12 +596,19 @@ extension SharedCache {
     private func invalidate(_ scope: InvalidationScope, locally: () -> Void) async throws {
         // Memory again after the tier, because a reader may have brought old values back meanwhile.
         defer { locally() }
-        for scope in scope.spellings {
-            let generation = try await self.tierClient.ask(.removal) {
-                try await $0.invalidate(scope, in: self.name, keepFor: CacheLimits.markLife)
+        let pending = self.tierClient.recovery.pending.last
+        do {
+            for scope in scope.spellings {
+                let generation = try await self.tierClient.ask(.removal) {
+                    try await $0.invalidate(scope, in: self.name, keepFor: CacheLimits.markLife)
+                }
+                locally()
+                self.tierClient.publish(.invalidated(scope, generation: generation))
             }
-            locally()
-            self.tierClient.publish(.invalidated(scope, generation: generation))
+            self.tierClient.recovery.settle(scope, upTo: pending)
+        } catch {
+            self.tierClient.recovery.add(scope, after: error)
+            throw error
         }
     }
 }

@@ -9,6 +9,8 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let tier: GuardedTier
     /// Notifies other processes; `nil` without a bus.
     let bus: BusPort?
+    /// Repeats removals that failed.
+    let recovery: InvalidationRecovery
     let codec: any CacheCodec<Value>
     let packing: ValuePacking
     /// Rejects values; see ``CacheConfiguration/validation``.
@@ -96,6 +98,8 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     private func lookUpOnce(_ names: [String], budget: TimeoutBudget?) async throws -> [Lookup] {
+        // Read before the tier, which may get a pending removal after it has answered.
+        let pending = self.recovery.pending
         let reading = try await self.ask(.read, by: budget) { try await $0.read(names, in: self.namespace) }
         let opened = zip(reading.entries, names).map { self.open($0, for: $1) }
         let envelopes = opened.compactMap { if case .envelope(let envelope) = $0 { envelope } else { nil } }
@@ -107,7 +111,8 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             guard case .envelope(let envelope) = pair.1 else {
                 return pair.1 == .unreadable ? .unreadable(place) : .nothing(place)
             }
-            guard reading.marks.admits(name, since: envelope.generation),
+            guard reading.marks.admits(name, since: envelope.generation), !pending.covers(name, tags: envelope.tags),
+                envelope.generation >= reading.marks.current || !envelope.tags.contains(CacheLimits.anyTag),
                 envelope.tags.allSatisfy({ tagMarks[$0] ?? 0 <= envelope.generation })
             else { return .nothing(place) }
             let content: Content<Value>

@@ -161,6 +161,32 @@ extension Cache {
         }
     }
 
+    /// Removes an entry that may have missed a change, unless the tier has the same one or cannot be read.
+    ///
+    /// It must not stay as a stale value: the tier does not tell whether it was evicted there or removed.
+    ///
+    /// - Parameters:
+    ///   - key: The key.
+    ///   - lookup: What the tier has.
+    ///   - generation: The invalidation generation before the tier was read.
+    func dropUnconfirmed(_ key: Key, by lookup: TierClient<Key, Value>.Lookup, since generation: UInt64) {
+        guard lookup.place != nil else { return }
+        let (hash, now) = (Self.hash(key), self.now)
+        let threshold = min(generation, self.generations.revalidateBelow)
+        self.change(hash) { shard, removed in
+            if case .found(let found) = lookup, shard.peek(key, hash: hash)?.1.version == found.place.version { return }
+            shard.remove(key, hash: hash, olderThan: threshold, event: .init(.elsewhere, at: now), removed: &removed)
+        }
+    }
+
+    /// Returns the value in memory as a stale one, and until when it may be served.
+    func keptValue(_ key: Key, hash: UInt64) -> (stale: LoadContext<Value>.Stale, until: Int64)? {
+        let now = self.now
+        let found = self.change(hash) { $0.read(key, hash: hash, now: now, revalidateBelow: 0, removed: &$1) }
+        guard let found, let stale = found.asStale(at: now) else { return nil }
+        return (stale, found.record.lifetime.keptUntil)
+    }
+
     /// Returns the entry in memory if it would be fresh without a revalidation.
     func unexpired(_ key: Key, hash: UInt64) -> Content<Value>? {
         let now = self.now

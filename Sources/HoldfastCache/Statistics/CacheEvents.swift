@@ -109,6 +109,11 @@ public protocol CacheObserver: Sendable {
     ///
     /// Called on the thread of the read, outside of all locks; must return soon.
     func observe(_ rejected: RejectedValue)
+
+    /// Handles a part of the service that has stopped working, or works again.
+    ///
+    /// Called within ``CacheServiceConfiguration/sweepInterval`` of the change; must return soon.
+    func observe(_ change: CacheHealthChange)
 }
 
 /// A value in a shared tier that this process does not use.
@@ -124,6 +129,9 @@ public struct RejectedValue: Sendable, Hashable {
 extension CacheObserver {
     /// Ignores the value.
     public func observe(_ rejected: RejectedValue) {}
+
+    /// Ignores the change.
+    public func observe(_ change: CacheHealthChange) {}
 
     /// Ignores the report.
     public func report(_ report: CacheReport) {}

@@ -55,6 +55,16 @@ public struct CacheLoggingObserver: CacheObserver {
         }
     }
 
+    /// Logs that a part has stopped working, or works again.
+    ///
+    /// - Parameter change: The change.
+    public func observe(_ change: CacheHealthChange) {
+        guard let error = change.error else {
+            return self.log("part works again", at: .info, fields: .part(change.part))
+        }
+        self.log("part does not work; it is tried again", at: .warning, fields: .part(change.part), .error(error))
+    }
+
     private func observeTier(_ event: CacheEvent) {
         switch event {
         case .tierFailed(let cache, let error):
@@ -154,6 +164,7 @@ public struct CacheLoggingObserver: CacheObserver {
 
         static func cache(_ name: String) -> Field { Field(key: CacheNames.cache, value: "\(name)") }
         static func tier(_ name: String) -> Field { Field(key: CacheNames.tier, value: "\(name)") }
+        static func part(_ part: CachePart) -> Field { Field(key: CacheNames.part, value: "\(part)") }
         static func duration(_ duration: Duration) -> Field { Field(key: "duration", value: "\(duration.brief)") }
         static func reason(_ reason: String) -> Field { Field(key: CacheNames.reason, value: "\(reason)") }
         static func error(_ error: any Error) -> Field { Field(key: "error", value: "\(error)") }

@@ -108,6 +108,10 @@ public final class CacheMetricsObserver: CacheObserver {
             guard let circuit else { continue }
             self.set(CacheNames.circuit, dimensions: [(CacheNames.service, service)], to: circuit.share)
         }
+        for part in CachePart.all {
+            let value: Double = report.failing.contains(part) ? 1 : 0
+            self.set(CacheNames.failing, dimensions: [(CacheNames.part, part.description)], to: value)
+        }
     }
 
     private func report(_ cache: String, statistics now: CacheStatistics, since before: CacheStatistics) {

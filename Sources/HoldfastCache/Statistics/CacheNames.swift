@@ -123,6 +123,10 @@ public enum CacheNames {
     ///
     /// Dimensions: ``service`` (`tier`, `locks`).
     public static let circuit = "holdfast_cache_circuit_open"
+    /// Gauge: 1 while a part of the service does not work, otherwise 0.
+    ///
+    /// Dimensions: ``part``.
+    public static let failing = "holdfast_cache_part_failing"
 
     /// Dimension: the name of the cache.
     public static let cache = "cache"
@@ -144,4 +148,6 @@ public enum CacheNames {
     public static let tier = "tier"
     /// Dimension: the service behind a circuit breaker.
     public static let service = "service"
+    /// Dimension: a ``CachePart``.
+    public static let part = "part"
 }

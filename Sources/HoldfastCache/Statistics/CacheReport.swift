@@ -39,6 +39,8 @@ public struct CacheReport: Sendable, Hashable {
     public var hasFallenBack: Bool?
     /// The circuit breaker of the lock service; `nil` without one.
     public var locks: CircuitState?
+    /// The parts that do not work; ``CacheService/failures`` has the reasons.
+    public var failing: Set<CachePart>
 }
 
 extension CacheService {
@@ -52,7 +54,8 @@ extension CacheService {
             isListening: self.bus?.isListening,
             tier: self.tier?.circuit,
             hasFallenBack: self.tier?.tier.fallback?.isOut,
-            locks: self.locks?.circuit
+            locks: self.locks?.circuit,
+            failing: Set(self.failures.keys)
         )
     }
 }
@@ -80,4 +83,9 @@ public struct CacheObserverGroup: CacheObserver {
     ///
     /// - Parameter rejected: The value.
     public func observe(_ rejected: RejectedValue) { for observer in self.observers { observer.observe(rejected) } }
+
+    /// Passes a change of health on.
+    ///
+    /// - Parameter change: The change.
+    public func observe(_ change: CacheHealthChange) { for observer in self.observers { observer.observe(change) } }
 }

@@ -13,7 +13,8 @@ extension SharedCache {
     /// ```
     ///
     /// Entries in the tier only come into memory, and only the others are loaded. What cannot be loaded is counted, and
-    /// does not end the work.
+    /// does not end the work. That a key has no value is not remembered. The tags that the usual loader of a key would set
+    /// are unknown, so the invalidation of any tag makes the loaded entries invalid.
     ///
     /// - Parameters:
     ///   - source: The keys.

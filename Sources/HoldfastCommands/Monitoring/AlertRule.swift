@@ -142,6 +142,15 @@ extension AlertRule {
                 + "connection to the bus."
         ),
         AlertRule(
+            name: "HoldfastCachePartFailing",
+            severity: .warning,
+            pending: "2m",
+            condition: "\(CacheNames.failing) == 1",
+            summary: "The cache service of {{ $labels.instance }} cannot use its {{ $labels.part }}.",
+            description: "It keeps trying, and its log has the reason. Meanwhile processes may serve values that were "
+                + "removed, or the source may lack changes."
+        ),
+        AlertRule(
             name: "HoldfastDeadLetters",
             severity: .critical,
             pending: "5m",

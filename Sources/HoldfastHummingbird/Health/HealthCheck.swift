@@ -135,10 +135,21 @@ public final class HealthCheck: Sendable {
     private static func check(_ caches: CacheService) -> HealthReport.Check {
         let report = caches.report()
         var problems: [String] = []
-        if let tier = report.tier, tier != .closed { problems.append("the shared tier does not respond") }
+        if let tier = report.tier, tier != .closed {
+            problems.append("the shared tier does not respond")
+        } else if report.failing.contains(.tier) {
+            problems.append("calls of the shared tier fail")
+        }
         if report.hasFallenBack == true { problems.append("the secondary tier is in use") }
         if let locks = report.locks, locks != .closed { problems.append("values are loaded without locks") }
-        if report.isListening == false { problems.append("messages from other processes do not arrive") }
+        if report.isListening == false {
+            problems.append("messages from other processes do not arrive")
+        } else if report.failing.contains(.bus) {
+            problems.append("messages to other processes cannot be sent")
+        }
+        if report.failing.contains(.invalidation) { problems.append("removals have not reached the shared tier") }
+        if report.failing.contains(.journal) { problems.append("a journal cannot be written or read") }
+        if report.failing.contains(.writer) { problems.append("changes have not reached the source") }
         guard !problems.isEmpty else { return HealthReport.Check(status: .pass) }
         return HealthReport.Check(status: .warn, output: problems.joined(separator: "; "))
     }

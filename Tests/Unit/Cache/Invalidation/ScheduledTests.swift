@@ -115,10 +115,11 @@ struct ScheduledTests {
             shared.clock.advance(by: .seconds(1))
             try await shared.clock.settle()
             #expect(nodes[0].cache.cached("a") == nil)
-            #expect(nodes[1].cache.cached("a") == "v")
+            try await shared.clock.sleep(for: .seconds(5))
             shared.tier.fault = .none
-            try await shared.clock.wait(atMost: .seconds(4)) { nodes[1].cache.cached("a") == nil }
-            #expect(nodes[0].statistics.invalidationFailures == 0)
+            try await shared.clock.sleep(for: .seconds(2))
+            #expect(try await nodes[1].value("a", "new") == "new")
+            #expect(nodes[0].statistics.invalidationFailures == 1)
         }
     }
 

@@ -76,6 +76,8 @@ struct CacheMetricsTests {
             for number in 0..<4 { _ = try await cache.value(for: "key\(number)") { "v" } }
         }
         #expect(try factory.expectGauge(CacheNames.circuit, [("service", "tier")]).lastValue == 1)
+        #expect(try factory.expectGauge(CacheNames.failing, [("part", "tier")]).lastValue == 1)
+        #expect(try factory.expectGauge(CacheNames.failing, [("part", "journal")]).lastValue == 0)
         #expect(try factory.expectCounter(CacheNames.tierOutagesTotal, [("tier", "memory")]).totalValue == 1)
         let failed = try factory.expectCounter(
             CacheNames.tierRequestsTotal,

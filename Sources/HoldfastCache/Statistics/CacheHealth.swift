@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+import Synchronization
+
+/// A part of a cache service that can stop working, and is tried again until it works.
+public struct CachePart: Sendable, Hashable, CustomStringConvertible {
+    /// The name in metrics and logs.
+    public let description: String
+
+    /// The shared tier, or one of its servers: it does not respond, or has refused a call in the last 10 s.
+    public static let tier = CachePart(description: "tier")
+    /// The bus: messages do not arrive, or cannot be sent.
+    public static let bus = CachePart(description: "bus")
+    /// Removals and invalidations: some have failed, and have not reached the tier since.
+    public static let invalidation = CachePart(description: "invalidation")
+    /// A journal: it cannot be written, or has changes that this program cannot read.
+    public static let journal = CachePart(description: "journal")
+    /// Write-behind: the source fails, or dead letters wait for a decision.
+    public static let writer = CachePart(description: "writer")
+
+    /// All parts.
+    public static let all: [CachePart] = [.tier, .bus, .invalidation, .journal, .writer]
+}
+
+/// The event that a part of a cache service has stopped working, or works again.
+public struct CacheHealthChange: Sendable {
+    /// The part.
+    public let part: CachePart
+    /// Why it does not work; `nil` when it works again.
+    public let error: (any Error)?
+}
+
+extension CacheService {
+    /// The parts that do not work now, each with a reason.
+    public var failures: [CachePart: any Error] {
+        var failures: [CachePart: any Error] = [:]
+        for cache in self.caches { failures.merge(cache.failures) { first, _ in first } }
+        failures[.tier] = self.tier?.error
+        failures[.bus] = self.bus?.error
+        return failures
+    }
+
+    /// Tells the observer which parts have stopped working or work again.
+    func reportHealth() {
+        guard let observer = self.observer else { return }
+        let failures = self.failures
+        let before = self.state.withLock { state in
+            defer { state.failing = Set(failures.keys) }
+            return state.failing
+        }
+        for part in CachePart.all where before.contains(part) != (failures[part] != nil) {
+            observer.observe(CacheHealthChange(part: part, error: failures[part]))
+        }
+    }
+}
+
+extension Cache {
+    /// The parts of this cache that do not work now.
+    var failures: [CachePart: any Error] {
+        var failures: [CachePart: any Error] = [:]
+        failures[.invalidation] = self.recovery?.error
+        return failures
+    }
+
+    var recovery: InvalidationRecovery? { self.tierClient?.recovery }
+}
