@@ -97,7 +97,7 @@ let testTargets: [Target] = [
     // Pure machines, engine and cache in virtual time: no sockets, no processes.
     tests("Core", "Unit"),
     tests("Engine", "Unit", observability),
-    tests("Cache", "Unit", ["HoldfastCache"] + observability),
+    tests("Cache", "Unit", ["HoldfastCache", "CacheTestSupport"] + observability),
     tests("Access", "Unit", ["HoldfastAccess"]),
     tests("Alerts", "Unit", ["HoldfastAlerts"]),
     tests("Audit", "Unit", ["HoldfastAudit"]),
@@ -131,8 +131,13 @@ let testTargets: [Target] = [
     tests("RedisCache", "Fault", redis + cache + ["RedisTestSupport"]),
     tests("ZooKeeper", "Fault", ["HoldfastZooKeeper", "ZooKeeperTestSupport"] + observability, exclude: ["Partners"]),
     tests("SQLite", "Fault", commands + ["HoldfastSQLite"]),
-    tests("Tiers", "Fault", tiers + commands + ["TierTestSupport"], exclude: ["Partners"]),
-    tests("Cache", "Fault", ["HoldfastCache"]),
+    tests(
+        "Tiers",
+        "Fault",
+        tiers + commands + ["TierTestSupport", "CacheTestSupport", "CacheWorker"],
+        exclude: ["Partners"]
+    ),
+    tests("Cache", "Fault", ["HoldfastCache", "CacheTestSupport"]),
     tests("Commands", "Fault", commands + cache + ["HoldfastRedis", "RedisTestSupport"]),
     // What traits add, with the packages that only they need: `make traits`.
     tests(
@@ -212,6 +217,14 @@ let examples: [Target] = [
 let cacheGuard = example(
     "CacheGuard",
     ["HoldfastCache", product("Hummingbird", of: "hummingbird", for: "Hummingbird")]
+)
+
+/// A process whose use of a shared cache is checked under faults: `make faults`.
+let cacheWorker = Target.executableTarget(
+    name: "CacheWorker",
+    dependencies: tiers + ["CacheTestSupport", "HoldfastRedisCache", "HoldfastTesting"],
+    path: "Tests/Support/CacheWorker",
+    swiftSettings: strict
 )
 
 let package = Package(
@@ -695,6 +708,7 @@ let package = Package(
         .executableTarget(name: "HoldfastTool", dependencies: ["HoldfastCommands"], swiftSettings: strict),
 
         support("HoldfastTestSupport", at: "Common", []),
+        support("CacheTestSupport", at: "Cache", ["HoldfastCache"]),
         support("RedisTestSupport", at: "Redis", ["HoldfastTestSupport"] + redis + cache),
         support("TierTestSupport", at: "Tiers", ["HoldfastTestSupport"] + tiers, exclude: ["hazelcast_member.py"]),
         support("ZooKeeperTestSupport", at: "ZooKeeper", ["HoldfastTestSupport", "HoldfastZooKeeper"]),
@@ -704,6 +718,6 @@ let package = Package(
             ["HoldfastTestSupport", "HoldfastCommands", "HoldfastConsole", "HoldfastDemo"]
         ),
     ] + testTargets.filter(isChosen) + (kinds.contains("example") ? examples : [])
-        + (kinds.contains("trait") ? [cacheGuard] : []),
+        + (kinds.contains("trait") ? [cacheGuard] : []) + (kinds.contains("fault") ? [cacheWorker] : []),
     swiftLanguageModes: [.v6]
 )

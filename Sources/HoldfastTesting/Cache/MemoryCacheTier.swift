@@ -140,6 +140,11 @@ public final class MemoryCacheTier: CacheTier {
         }
     }
 
+    /// Removes the entry or tombstone of a key, like a server that needs room.
+    public func evict(_ key: String, in namespace: String) {
+        self.state.withLock { $0.slots[Place(key, in: namespace)] = nil }
+    }
+
     // MARK: - CacheTier
 
     /// Returns at once.

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Something that happened to a shared cache or to its source, for ``CacheHistoryChecker``.
+///
+/// Each change of a key has a version, which grows with each change and is part of the value. One process at a time
+/// changes a key.
+public struct CacheHistoryEvent: Sendable, Hashable, Codable {
+    /// How a call that changes a key has ended.
+    public enum Outcome: String, Sendable, Codable {
+        /// It has returned.
+        case returned
+        /// It has returned, and the source follows later.
+        case queued
+        /// It has thrown an error after which the cache removes the key as soon as it can.
+        case failed
+        /// It has thrown an error that says that nothing has changed.
+        case refused
+    }
+
+    /// A fault.
+    public enum Fault: String, Sendable, Codable {
+        /// The process does not reach the tier.
+        case tierDown
+        /// The process does not reach the bus.
+        case busDown
+        /// Messages are lost without an error.
+        case messagesLost
+        /// The process was killed, and runs again at the end.
+        case killed
+    }
+
+    /// What happened.
+    public enum Kind: Sendable, Hashable, Codable {
+        /// A read has returned a version; `nil` if the key has no value.
+        case read(key: String, version: UInt64?)
+        /// A change is about to begin.
+        case changing(key: String, version: UInt64, isRemoval: Bool)
+        /// The call of the cache for a change has ended.
+        case changed(key: String, version: UInt64, Outcome)
+        /// The source has a version; `nil` if the key has no value.
+        case stored(key: String, version: UInt64?)
+        /// The source has rejected a change for good.
+        case rejected(key: String, version: UInt64)
+        /// The cache reports a change as a dead letter.
+        case deadLetter(key: String, version: UInt64)
+        /// The names of the parts that the service reports not to work.
+        case health(failing: [String])
+        /// The service has ended with an error.
+        case ended(error: String)
+        /// A fault lasted for the time of the event.
+        case fault(Fault)
+    }
+
+    /// What happened.
+    public var kind: Kind
+    /// The number of the process, which it keeps after a restart; `nil` for a fault of all processes.
+    public var process: Int?
+    /// When it began and ended, on a clock that all processes share.
+    public var time: ClosedRange<Duration>
+
+    /// Creates an event.
+    public init(_ kind: Kind, process: Int?, time: ClosedRange<Duration>) {
+        self.kind = kind
+        self.process = process
+        self.time = time
+    }
+}
+
+extension CacheHistoryEvent: CustomStringConvertible {
+    /// The times in seconds, the process, and what happened.
+    public var description: String {
+        let times = [self.time.lowerBound, self.time.upperBound].map {
+            "\(($0 / .microseconds(100)).rounded() / 10_000)"
+        }
+        return "\(times[0])–\(times[1]) process \(self.process.map { "\($0)" } ?? "*"): \(self.kind)"
+    }
+}

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCache
+import HoldfastCore
+import HoldfastTesting
+import Synchronization
+
+/// The way from one run of a simulated process to a server, with delays and outages.
+final class Link: Sendable {
+    /// What becomes of calls.
+    enum Condition: CaseIterable {
+        case works, refuses, isSilent, losesReplies
+    }
+
+    private let clock: ManualClock
+    private let state: Mutex<(condition: Condition, generator: SeededGenerator)>
+
+    init(_ simulation: Simulation) {
+        self.clock = simulation.clock
+        self.state = Mutex((.works, simulation.makeGenerator()))
+    }
+
+    var condition: Condition {
+        get { self.state.withLock { $0.condition } }
+        set { self.state.withLock { $0.condition = newValue } }
+    }
+
+    func call<Reply>(_ call: () async throws -> Reply) async throws -> Reply {
+        let failure = CacheError(.tierUnavailable, "the server does not respond")
+        try await self.travel()
+        let condition = self.condition
+        if condition == .isSilent { try await self.clock.sleep(for: .milliseconds(200)) }
+        guard condition == .works || condition == .losesReplies else { throw failure }
+        let reply = try await call()
+        try await self.travel()
+        guard condition == .works else { throw failure }
+        return reply
+    }
+
+    private func travel() async throws {
+        try await self.clock.sleep(for: self.state.withLock { $0.generator.duration(in: .zero ... .milliseconds(5)) })
+    }
+}
+
+/// A tier behind a link.
+struct LinkedTier: CacheTier {
+    let tier: MemoryCacheTier
+    let link: Link
+    let keepsLoadLocks: Bool
+
+    var name: String { self.tier.name }
+    var timeout: Duration? { .milliseconds(200) }
+
+    func run() {}
+
+    func read(_ keys: [String], in namespace: String) async throws -> TierReading {
+        try await self.link.call { try await self.tier.read(keys, in: namespace) }
+    }
+
+    func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
+        try await self.link.call { try await self.tier.write(writes, in: namespace) }
+    }
+
+    func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
+        try await self.link.call { try await self.tier.remove(keys, in: namespace, keepFor: keepFor) }
+    }
+
+    func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64 {
+        try await self.link.call { try await self.tier.invalidate(scope, in: namespace, keepFor: keepFor) }
+    }
+
+    func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {
+        try await self.link.call { try await self.tier.marks(of: tags, in: namespace) }
+    }
+
+    func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage {
+        try await self.link.call { try await self.tier.keys(in: namespace, prefix: prefix, after: cursor) }
+    }
+}
+
+/// A bus behind a link, for one subscriber.
+final class LinkedBus: CacheBus {
+    private let bus: MemoryCacheBus
+    private let link: Link
+    private let subscriber = Mutex<(@Sendable (CacheBusEvent) -> Void)?>(nil)
+
+    init(_ bus: MemoryCacheBus, link: Link) { (self.bus, self.link) = (bus, link) }
+
+    func set(_ condition: Link.Condition) {
+        guard condition != self.link.condition else { return }
+        self.link.condition = condition
+        self.subscriber.withLock { $0 }?(condition == .works ? .listening : .interrupted)
+    }
+
+    func run() {}
+
+    func publish(_ message: [UInt8]) async throws { try await self.link.call { try await self.bus.publish(message) } }
+
+    func subscribe(_ onEvent: @escaping @Sendable (CacheBusEvent) -> Void) -> SignalSubscription {
+        self.subscriber.withLock { $0 = onEvent }
+        return self.bus.subscribe { if self.link.condition == .works { onEvent($0) } }
+    }
+}
+
+/// The disk of a simulated process, which outlasts it.
+final class SimulatedJournal: WriteJournal {
+    private let state = Mutex((contents: JournalContents(), isFull: false))
+
+    func set(isFull: Bool) { self.state.withLock { $0.isFull = isFull } }
+
+    func open() -> JournalContents { self.state.withLock { $0.contents } }
+
+    func append(_ records: [JournalRecord]) throws {
+        // A process that was killed writes nothing more.
+        try Task.checkCancellation()
+        try self.state.withLock { state in
+            guard !state.isFull else { throw CacheError(.storage, "no space left on device") }
+            for record in records {
+                state.contents.highestVersion = max(state.contents.highestVersion, record.version)
+                switch record.kind {
+                case .set, .remove:
+                    state.contents.changes.removeAll { $0.key == record.key }
+                    state.contents.changes.append(record)
+                case .settled: state.contents.changes.removeAll { $0.version == record.version }
+                case .parked: state.contents.parked.insert(record.version)
+                }
+            }
+        }
+    }
+
+    func close() {}
+}

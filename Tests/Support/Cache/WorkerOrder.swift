@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+package import HoldfastTesting
+
+/// What the program `CacheWorker` is to do; its argument, as JSON.
+///
+/// The source and the history are files in a directory, so that they outlast a process that is killed.
+package struct WorkerOrder: Sendable, Codable, RowStorage {
+    package var plan: CacheWorkload.Plan
+    package var directory: String
+    /// The time of the machine at which the history begins.
+    package var start = Self.machineTime
+    package var process = 0
+    /// The URLs of the servers of the tier, with `+` between shards, and of the bus, with `stream:` before a stream.
+    package var tier = ""
+    package var bus = ""
+
+    /// Creates the order of a run that begins now.
+    package init(_ plan: CacheWorkload.Plan, directory: String) { (self.plan, self.directory) = (plan, directory) }
+
+    private static var machineTime: Duration {
+        var time = timespec()
+        clock_gettime(CLOCK_MONOTONIC, &time)
+        return .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec)
+    }
+
+    /// The time of the history.
+    package var now: Duration { Self.machineTime - self.start }
+
+    /// Returns a row.
+    package func row(_ key: String) throws -> SourceRow? {
+        try FileManager.default.contents(atPath: "\(self.directory)/row-\(key)").map {
+            try JSONDecoder().decode(SourceRow.self, from: $0)
+        }
+    }
+
+    /// Replaces a row.
+    package func store(_ row: SourceRow, for key: String) throws {
+        let path = "\(self.directory)/row-\(key)"
+        try JSONEncoder().encode(row).write(to: URL(filePath: path + ".new"))
+        guard rename(path + ".new", path) == 0 else { throw CocoaError(.fileWriteUnknown) }
+    }
+
+    /// Adds an event to the history, with one write, so that lines of other processes do not get in between.
+    package func record(_ event: CacheHistoryEvent) {
+        let file = open("\(self.directory)/history", O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0o600)
+        defer { close(file) }
+        guard let json = try? JSONEncoder().encode(event) else { preconditionFailure("an event cannot be encoded") }
+        let line = Array(json + [0x0A])
+        precondition(write(file, line, line.count) == line.count, "the history cannot be written")
+    }
+
+    /// Reads the history.
+    package func history() throws -> [CacheHistoryEvent] {
+        let lines = try Data(contentsOf: URL(filePath: "\(self.directory)/history")).split(separator: 0x0A)
+        // A process that is killed may leave a part of a line.
+        let events = lines.compactMap { try? JSONDecoder().decode(CacheHistoryEvent.self, from: $0) }
+        return try events + self.finalEvents(at: self.now)
+    }
+}
