@@ -31,6 +31,8 @@ public final class FileWriteJournal: WriteJournal {
         case torn
         /// The new records are written.
         case written
+        /// The new records are flushed.
+        case synced
         /// Half of the compacted file is written.
         case drafted
         /// The compacted file is written and flushed.

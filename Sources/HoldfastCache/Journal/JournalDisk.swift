@@ -32,8 +32,8 @@ final class JournalDisk {
     private var index: JournalIndex
     /// The size at which a failed compaction is tried again.
     private var nextCompaction = 0
-    /// The error after which no more records can be appended.
-    private var fault: CacheError?
+    /// Whether an error has left the end of the file unknown, so that it has to be replaced before the next record.
+    private var isInDoubt = false
     /// The contents when the file was opened.
     private(set) var contents: JournalContents
 
@@ -137,12 +137,11 @@ final class JournalDisk {
     ///
     /// If the file would become too long to be read again, it is compacted first.
     func add(_ records: [JournalRecord]) throws {
-        if let fault = self.fault { throw fault }
         let length = records.reduce(0) { $0 + JournalFormat.length(of: $1) }
         // Records that settle changes need room even when there is none for new changes.
         let isChange = records.contains { $0.kind == .set || $0.kind == .remove }
         let limit = isChange ? self.limit - self.limit / 16 : self.limit
-        if self.end + length > limit, self.index.liveBytes + length <= limit {
+        if self.isInDoubt || self.end + length > limit && self.index.liveBytes + length <= limit {
             do {
                 try self.compact()
             } catch {
@@ -168,18 +167,28 @@ final class JournalDisk {
         } catch {
             let failure = Self.storage(error, what: "add to \(self.path)")
             // Later records must not follow an incomplete one.
-            if ftruncate(self.file.rawValue, self.end) != 0 { self.fault = failure }
+            if ftruncate(self.file.rawValue, self.end) != 0 { self.replaceFileInDoubt() }
             throw failure
         }
-        if self.durability == .powerCut, fsync(self.file.rawValue) != 0 {
-            let failure = Self.storage(FileDescriptor.failure(to: "flush", path: self.path), what: "")
+        do {
+            if self.durability == .powerCut, fsync(self.file.rawValue) != 0 {
+                throw FileDescriptor.failure(to: "flush", path: self.path)
+            }
+            try self.interrupt(.synced)
+        } catch {
             // After a failed flush it is unknown which bytes are on the disk, and a later flush would not report it.
             ftruncate(self.file.rawValue, self.end)
-            self.fault = failure
-            throw failure
+            self.replaceFileInDoubt()
+            throw Self.storage(error, what: "flush \(self.path)")
         }
         self.end += bytes.count
         for (record, line) in zip(records, lines) { self.index.add(record, offset: line.offset, length: line.length) }
+    }
+
+    /// Replaces a file that may have records that were refused; ``add(_:)`` tries again if that fails.
+    private func replaceFileInDoubt() {
+        self.isInDoubt = true
+        if (try? self.compact()) == nil { unlink(self.directory + "/journal.new") }
     }
 
     private static func storage(_ error: any Error, what: String) -> CacheError {
@@ -197,7 +206,7 @@ final class JournalDisk {
     /// - Returns: The error of a failed compaction.
     func compactIfNeeded() -> CacheError? {
         let isDue = self.end >= self.nextCompaction && self.index.wantsCompaction(self.end)
-        guard self.fault == nil, isDue else { return nil }
+        guard !self.isInDoubt, isDue else { return nil }
         do {
             try self.compact()
             self.nextCompaction = 0
@@ -225,6 +234,7 @@ final class JournalDisk {
         // The new file is opened before it replaces the old one, which must not be written after that.
         self.file = try Self.replace(self.directory, bytes: bytes, interrupt: self.interrupt)
         (self.id, self.end, self.index) = (id, bytes.count, index)
+        self.isInDoubt = false
     }
 
     /// Reads a record that is not obsolete.

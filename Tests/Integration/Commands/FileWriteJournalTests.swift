@@ -168,6 +168,43 @@ struct FileWriteJournalTests {
         }
     }
 
+    @Test("after a failed flush the journal works again, and the refused record is gone", arguments: [true, false])
+    func failedFlush(canReplaceFile: Bool) async throws {
+        try await withDirectory { path in
+            let isBroken = Mutex(false)
+            let journal = FileWriteJournal(directory: path) { step in
+                guard isBroken.withLock({ $0 }) else { return }
+                if step == .synced || step == .drafted && !canReplaceFile { throw NoRoom() }
+            }
+            _ = try await journal.openWhenFree()
+            try await journal.append([records[0]])
+            isBroken.withLock { $0 = true }
+            for _ in 0..<2 { await #expect(throws: CacheError.self) { try await journal.append([records[1]]) } }
+            isBroken.withLock { $0 = false }
+            try await journal.append([records[2]])
+            await journal.close()
+            #expect(try await journal.openWhenFree().changes == [records[0], records[2]])
+            await journal.close()
+        }
+    }
+
+    @Test("a change that is appended again in another form replaces its record")
+    func rewritten() async throws {
+        try await withDirectory { path in
+            let journal = FileWriteJournal(directory: path)
+            _ = try await journal.openWhenFree()
+            let (again, parked) = (
+                JournalRecord(.set, version: 1, key: "a", payload: [9]), JournalRecord(.parked, version: 1)
+            )
+            try await journal.append([records[0], parked, again, parked])
+            await journal.close()
+            #expect(
+                try await journal.openWhenFree() == JournalContents(changes: [again], parked: [1], highestVersion: 1)
+            )
+            await journal.close()
+        }
+    }
+
     @Test(
         "a journal is rewritten before it grows too large, and a crash during that loses nothing (bentocache 74)",
         arguments: [nil, "drafted", "flushed", "renamed"]
