@@ -61,7 +61,7 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     ///
     /// 1 MiB by default.
     public var maximumSharedValue = CacheLimits.defaultMaximumValue
-    /// Compresses the values in the shared tier and in the journal of ``writing``; `nil`, the default, does not.
+    /// Compresses the values in the shared tier; `nil`, the default, does not.
     ///
     /// A value is stored compressed only if that is smaller. Versions 0.1 and older of this library cannot read such
     /// values, and load the keys again; see ``packsValues``.
@@ -70,22 +70,35 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     public var readableCompressions: [any CacheCompression] = []
     /// Encrypts the values in the shared tier and in the journal of ``writing``; `nil`, the default, does not.
     ///
-    /// A cache with keys uses no value that is not encrypted. Keys, tags and lifetimes are authenticated and not
-    /// encrypted.
+    /// A cache with keys uses no value of the tier that is not encrypted, unless one of ``readsUnencryptedValues``,
+    /// ``encryptsValues`` and ``packsValues`` says so. Keys, tags and lifetimes are authenticated and not encrypted.
     public var encryption: (any CacheEncryption)?
-    /// Whether values are written compressed and encrypted, and not only read that way.
+    /// Whether a cache with ``encryption`` writes encrypted values.
     ///
-    /// `true` by default. To introduce compression, encryption or a schema version without a time in which processes
-    /// cannot read the values of others, deploy all processes with `false` first, and then with `true`.
+    /// `true` by default. With `false`, the first step of introducing encryption, it writes values in clear and reads
+    /// both forms.
+    public var encryptsValues = true
+    /// Whether a cache that writes encrypted values also uses values in clear.
+    ///
+    /// `false` by default. Set it only for the second step of introducing encryption: whoever can write to the tier can
+    /// replace values meanwhile.
+    public var readsUnencryptedValues = false
+    /// Whether values are written compressed, encrypted and with their schema version, and not only read that way.
+    ///
+    /// `true` by default. With `false`, a process writes what a program without any of these settings reads, and reads
+    /// both forms. Do not use it for a cache that has one of the settings already.
     public var packsValues = true
     /// The version of the type of the values, stored with each of them.
     ///
-    /// 0 by default. Raise it when older values must not be used any more: they count as a miss.
+    /// 0 by default. Raise it when older values must not be used any more: they count as a miss. Older changes stay in
+    /// the journal of ``writing``; see ``CacheWriting/convertingJournal(with:)``.
     public var schemaVersion: UInt32 = 0
+    /// Other schema versions whose values are used, in the shared tier and in the journal.
+    public var readableSchemaVersions: Set<UInt32> = []
     /// Throws an error for a value that must not be used.
     ///
     /// Called for each value that is read from the shared tier, which then counts as a miss, and for each value before
-    /// it is written there, where the error fails the write.
+    /// it is written there or to the source, where the error fails the write.
     public var validation: (@Sendable (Value) throws -> Void)?
     /// The lease of the lock under which one process loads a key for all.
     ///

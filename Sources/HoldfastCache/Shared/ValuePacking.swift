@@ -50,37 +50,52 @@ package struct ValuePacking: Sendable {
     /// Values below this size hardly become smaller.
     private static let smallestCompressed = 256
 
-    private let compression: (any CacheCompression)?
+    private var compression: (any CacheCompression)?
     private let compressions: [UInt8: any CacheCompression]
     private let encryption: (any CacheEncryption)?
-    private var schema: UInt32?
-    private let isWriting: Bool
+    private var encrypts = false
+    private var readsUnencrypted = true
+    private var schema: UInt32 = 0
+    /// The schema versions that are read; `nil` for all.
+    private var schemas: Set<UInt32>?
+    /// Whether values are written in another form than what the codec made.
+    private(set) var isWriting = false
 
     /// Packs values as a configuration says.
     init<Key, Value>(_ configuration: CacheConfiguration<Key, Value>) {
+        self.init(
+            compressions: configuration.readableCompressions + (configuration.compression.map { [$0] } ?? []),
+            encryption: configuration.encryption
+        )
         self.compression = configuration.compression
-        let compressions = configuration.readableCompressions + (configuration.compression.map { [$0] } ?? [])
-        self.compressions = Dictionary(compressions.map { ($0.id, $0) }) { $1 }
-        self.encryption = configuration.encryption
-        self.schema = configuration.schemaVersion
         self.isWriting = configuration.packsValues
+        self.encrypts = configuration.packsValues && configuration.encryptsValues
+        self.schema = configuration.packsValues ? configuration.schemaVersion : 0
+        // A process always reads what it writes.
+        self.readsUnencrypted = !self.encrypts || configuration.readsUnencryptedValues
+        self.schemas = configuration.readableSchemaVersions.union([self.schema, configuration.schemaVersion])
     }
 
     /// Unpacks values of any version of their type, for operators.
     package init(compressions: [any CacheCompression], encryption: (any CacheEncryption)?) {
-        self.compression = nil
         self.compressions = Dictionary(compressions.map { ($0.id, $0) }) { $1 }
         self.encryption = encryption
-        self.schema = nil
-        self.isWriting = false
     }
 
-    /// The same for a journal, whose changes count also when the type has another version now.
+    /// The same for a journal, which only its own program can write, and which decides on schema versions itself.
+    ///
+    /// Compresses nothing, because the next run may lack the compression or its dictionary.
     var forJournal: ValuePacking {
         var packing = self
-        packing.schema = nil
+        (packing.compression, packing.schemas, packing.readsUnencrypted) = (nil, nil, true)
         return packing
     }
+
+    /// Whether encrypted values can be read.
+    var hasKeys: Bool { self.encryption != nil }
+
+    /// Whether values of a schema version are used.
+    func reads(schema: UInt32) -> Bool { self.schemas?.contains(schema) ?? true }
 
     /// Compresses a value if that makes it smaller, and encrypts it if the cache has keys.
     ///
@@ -94,7 +109,7 @@ package struct ValuePacking: Sendable {
         context: (PackedForm) -> [UInt8]
     ) throws -> (form: PackedForm?, bytes: ArraySlice<UInt8>) {
         guard self.isWriting else { return (nil, value) }
-        var form = PackedForm(schema: self.schema ?? 0, decodedSize: value.count)
+        var form = PackedForm(schema: self.schema, decodedSize: value.count)
         var bytes = value
         if let compression, value.count >= Self.smallestCompressed,
             let compressed = try? compression.compress(value), compressed.count < value.count
@@ -102,7 +117,7 @@ package struct ValuePacking: Sendable {
             form.compression = compression.id
             bytes = compressed[...]
         }
-        if let encryption {
+        if let encryption, self.encrypts {
             let sealed = try encryption.seal(bytes, authenticating: context(form))
             form.keyID = sealed.keyID
             bytes = sealed.bytes
@@ -127,7 +142,7 @@ package struct ValuePacking: Sendable {
         context: (PackedForm) -> [UInt8]
     ) throws(ValueRejection) -> ArraySlice<UInt8> {
         let form = form ?? PackedForm(decodedSize: bytes.count)
-        guard self.schema == nil || form.schema == self.schema else { throw .schema }
+        guard self.reads(schema: form.schema) else { throw .schema }
         guard form.decodedSize <= limit else { throw .tooLarge }
         var bytes = bytes
         if let keyID = form.keyID {
@@ -141,7 +156,7 @@ package struct ValuePacking: Sendable {
             } catch {
                 throw .notAuthentic
             }
-        } else if self.encryption != nil, self.isWriting {
+        } else if self.hasKeys, !self.readsUnencrypted {
             // Otherwise whoever can write to the tier could replace an encrypted value by one of their own.
             throw .notEncrypted
         }
