@@ -7,6 +7,7 @@ import Synchronization
 /// Writes changes of a cache to its source in the background.
 ///
 /// ``WriteQueue`` decides what to write and when. This type calls the writer and the journal, outside of its lock.
+/// `Settlement.swift` has the steps after a call of the writer.
 final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     typealias Queue = WriteQueue<Key, Value>
 
@@ -24,7 +25,6 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         var phase = Phase.starting
         var queue: Queue
         var generator: SplitMix64
-        var lastVersion: UInt64
         /// Changes that have room in the queue and are being written to the journal.
         var reserved = 0
         /// Calls of the writer in progress.
@@ -36,51 +36,107 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         /// Woken when no change is being written to the journal.
         var arrived: OneShotEvent?
 
+        /// The error of the writer while changes wait for another attempt.
+        var sourceError: (any Error)?
+        /// The changes of a shared cache after whose last attempt other values have not been displaced yet.
+        var ended: [Key: EndedChange<Value>] = [:]
+        /// How often work was left for the task that settles changes, and how much of that it has done.
+        var settlements: (requested: UInt64, done: UInt64) = (0, 0)
+        /// The keys whose queued changes were read.
+        var readKeys: Set<Key> = []
+        /// Removes keys from the cache of all processes.
+        var forget: (@Sendable ([Key]) async -> Void)?
+
         mutating func finish(_ batch: [Queue.Change], outcome: Queue.Outcome, now: Int64) -> Queue.Verdict {
-            self.queue.finish(batch, outcome: outcome, now: now, using: &self.generator)
+            let verdict = self.queue.finish(batch, outcome: outcome, now: now, using: &self.generator)
+            self.sourceError = self.queue.isRetrying ? outcome.error ?? self.sourceError : nil
+            return verdict
         }
 
-        /// Whether all changes are written or dead letters.
-        var isIdle: Bool { self.queue.count == 0 && self.reserved == 0 && self.calls == 0 }
+        /// Notes that a change of a shared cache was attempted or discarded.
+        mutating func end(_ key: Key, version: UInt64, isFinal: Bool, written: CacheAction<Value>? = nil) {
+            self.settlements.requested += 1
+            let number = self.settlements.requested
+            self.ended[key] = EndedChange(number: number, version: version, isFinal: isFinal, written: written)
+        }
+
+        /// Whether all changes are settled or dead letters.
+        var isIdle: Bool {
+            self.queue.count == 0 && self.reserved == 0 && self.calls == 0
+                && self.settlements.done == self.settlements.requested
+        }
     }
 
     let name: String
     let writer: any CacheWriter<Key, Value>
     let options: WriteBehindOptions
-    let journalAccess: JournalAccess<Key, Value>?
+    let journal: ChangeJournal<Key, Value>?
+    let versions: ChangeVersions
     let service: CacheService
     let state: Mutex<State>
     /// Wakes the task that calls the writer.
     let wake = OneShotEvent()
+    /// Wakes the task that settles changes.
+    let settlementDue = OneShotEvent()
+    /// Allows one settlement at a time.
+    let settlementLock = KeyedLock<Int>()
 
     init(
         _ name: String,
         writing: CacheWriting<Key, Value>,
         options: WriteBehindOptions,
-        journalAccess: JournalAccess<Key, Value>?,
+        journal: ChangeJournal<Key, Value>?,
         service: CacheService
     ) {
         self.name = name
         self.writer = writing.writer
         self.options = options
-        self.journalAccess = journalAccess
+        self.journal = journal
+        self.versions = ChangeVersions(first: options.firstVersion)
         self.service = service
-        self.state = Mutex(
-            State(
-                queue: Queue(options),
-                generator: SplitMix64(seed: service.random()),
-                lastVersion: options.firstVersion - 1
-            )
-        )
+        self.state = Mutex(State(queue: Queue(options), generator: SplitMix64(seed: service.random())))
     }
 
-    /// The queued change of a key; `nil` if there is none.
-    func pending(_ key: Key) -> CacheAction<Value>? { self.state.withLock { $0.queue.pending(key) } }
+    /// The cache, which owns this queue.
+    var cache: Cache<Key, Value>? { self.service.state.withLock { $0.caches[self.name] } as? Cache<Key, Value> }
+
+    /// Why the journal does not work now, or that it has unreadable changes; `nil` when all is well.
+    var journalError: (any Error)? {
+        if case .failed(let error) = self.state.withLock({ $0.phase }) { return error }
+        return self.journal?.error
+    }
+
+    /// Why the source fails now, or that dead letters wait; `nil` when all is well.
+    var writerError: (any Error)? {
+        let (error, letters) = self.state.withLock { ($0.sourceError, $0.queue.letters) }
+        guard error == nil, !letters.isEmpty else { return error }
+        let cause = letters.values.lazy.compactMap(\.error).first
+        return PermanentWriteFailure("\(letters.count) changes of \(self.name) are dead letters", underlying: cause)
+    }
+
+    /// The change of a key that a read has to return; `nil` if there is none.
+    func pending(_ key: Key) -> CacheAction<Value>? {
+        self.state.withLock { state in
+            guard let action = state.queue.pending(key) ?? state.ended[key]?.written else { return nil }
+            state.readKeys.insert(key)
+            return action
+        }
+    }
+
+    /// Whether the entry that was just stored for the last change of a key is needed no longer.
+    ///
+    /// The change can become a dead letter, or a removal can be written, before the cache has it.
+    func hasOutlived(_ action: CacheAction<Value>, for key: Key) -> Bool {
+        self.state.withLock { state in
+            if case .remove = action { return state.queue.pending(key) == nil }
+            return state.queue.letters[key] != nil
+        }
+    }
 
     // MARK: - Taking a change
 
     private enum Admission: Sendable {
-        case version(UInt64)
+        case admitted
         case wait(OneShotEvent)
         case fail(any Error)
     }
@@ -92,14 +148,14 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// - Throws: ``CacheError`` or `CancellationError`; nothing was added then.
     func enqueue(_ action: CacheAction<Value>, for key: Key) async throws {
         try await self.service.awaitStart()
-        let version = try await self.admit(key)
-        if let journalAccess = self.journalAccess {
-            do {
-                try await journalAccess.journal.append([journalAccess.record(action, for: key, version: version)])
-            } catch {
-                self.arrive { _ in }
-                throw error
-            }
+        try await self.admit(key)
+        let version = self.versions.next(now: self.service.clock.now)
+        do {
+            try await self.journal?.add(action, for: key, version: version)
+        } catch {
+            self.requestSettlement()
+            self.arrive { _ in }
+            throw error
         }
         let now = self.service.clock.now
         self.arrive { $0.queue.offer(action, for: key, version: version, now: now) }
@@ -118,10 +174,10 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         self.tellIfDrained()
     }
 
-    private func admit(_ key: Key) async throws -> UInt64 {
+    private func admit(_ key: Key) async throws {
         while true {
             switch self.state.withLock({ self.admission(key, state: &$0) }) {
-            case .version(let version): return version
+            case .admitted: return
             case .fail(let error): throw error
             case .wait(let slot):
                 guard await slot.wait().contains(.cancelled) else { continue }
@@ -144,8 +200,7 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         case .open:
             if state.queue.hasRoom(for: key, besides: state.reserved) {
                 state.reserved += 1
-                state.lastVersion += 1
-                return .version(state.lastVersion)
+                return .admitted
             }
             guard self.options.overflow == .wait else {
                 return .fail(
@@ -190,16 +245,26 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     func revive(_ keys: [Key]) -> Int {
         let now = self.service.clock.now
         let count = self.state.withLock { $0.queue.revive(keys, now: now) }
+        // Memory may have the value of the source.
+        if count > 0 { self.removeFromMemory(keys) }
         self.wake.wake(.signal)
         return count
     }
 
-    /// Deletes dead letters.
+    /// Deletes dead letters and unreadable changes.
     func discard(_ keys: [Key]) async throws -> Int {
-        let versions = self.state.withLock { $0.queue.discard(keys) }
-        if let journalAccess = self.journalAccess, !versions.isEmpty {
-            try await journalAccess.journal.append(versions.map { JournalRecord(.settled, version: $0) })
+        let isShared = self.cache?.tierClient != nil
+        let unreadable = self.journal?.giveUp(keys) ?? [:]
+        let versions = self.state.withLock { state in
+            var versions = unreadable
+            for key in keys { if let version = state.queue.discard([key]).first { versions[key] = version } }
+            for (key, version) in versions where isShared { state.end(key, version: version, isFinal: true) }
+            return versions
         }
+        guard !versions.isEmpty else { return 0 }
+        for (key, version) in versions where !isShared { self.journal?.mark(key, version: version, as: .settled) }
+        self.requestSettlement()
+        _ = try await self.settle()
         return versions.count
     }
 }
@@ -208,10 +273,10 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 extension WriteBehind {
     /// Reads the journal, and then writes changes until the task is cancelled.
     ///
-    /// - Parameter forget: Removes keys from the cache: those of new dead letters, and those in the journal, whose old
-    ///   values may have been loaded before the journal was read.
+    /// - Parameter forget: Removes keys from the cache of all processes, and repeats that after a failure.
     /// - Throws: The error of a journal that cannot be opened.
     func run(_ forget: @escaping @Sendable ([Key]) async -> Void) async throws {
+        self.state.withLock { $0.forget = forget }
         let restored: [Key]
         do {
             restored = try await self.start()
@@ -225,7 +290,8 @@ extension WriteBehind {
             throw error
         }
         await withDiscardingTaskGroup { group in
-            if !restored.isEmpty { group.addTask { await forget(restored) } }
+            group.addTask { await self.forget(restored) }
+            group.addTask { await self.keepSettling() }
             while !Task.isCancelled {
                 let now = self.service.clock.now
                 let (batch, next) = self.state.withLock { state -> ([CacheChange<Key, Value>], Int64?) in
@@ -235,18 +301,18 @@ extension WriteBehind {
                     return (batch, state.queue.nextLook)
                 }
                 if batch.isEmpty {
-                    await self.sleep(until: next)
+                    await self.sleep(until: next, or: self.wake)
                 } else {
-                    group.addTask { await self.write(batch, forget: forget) }
+                    group.addTask { await self.write(batch) }
                 }
             }
         }
         await self.finish()
     }
 
-    private func sleep(until next: Int64?) async {
-        let alarm = next.map { time in self.service.timers.schedule(at: time) { self.wake.wake(.timer) } }
-        _ = await self.wake.wait()
+    func sleep(until next: Int64?, or event: OneShotEvent) async {
+        let alarm = next.map { time in self.service.timers.schedule(at: time) { event.wake(.timer) } }
+        _ = await event.wait()
         if let alarm { self.service.timers.cancel(alarm) }
     }
 
@@ -256,37 +322,29 @@ extension WriteBehind {
     ///
     /// - Returns: The keys with changes in it.
     private func start() async throws -> [Key] {
-        self.journalAccess?.journal.watch { [weak service = self.service, name = self.name] error in
-            service?.observe(.journalNotShortened(cache: name, error: error))
-        }
-        let contents = try await self.journalAccess?.journal.open() ?? JournalContents()
-        guard contents.highestVersion <= CacheLimits.highestVersion else {
-            throw CacheError(.storage, "the journal of \(self.name) has a version above the limit")
-        }
-        let now = self.service.clock.now
-        let changes = contents.changes.map { ($0, self.journalAccess?.change($0)) }
+        self.versions.raise(above: try await self.journal?.open() ?? 0)
+        let restored = self.restore()
         let waiting = self.state.withLock { state in
-            for case (let record, let change?) in changes {
-                let isParked = contents.parked.contains(record.version)
-                state.queue.restore(
-                    change.action,
-                    for: change.key,
-                    version: record.version,
-                    isParked: isParked,
-                    now: now
-                )
-            }
-            state.lastVersion = max(state.lastVersion, contents.highestVersion)
             state.phase = state.queue.isDraining ? .closing : .open
             return self.takeNext(&state)
         }
         for slot in waiting { slot.wake(.admitted) }
-        if contents.tornBytes > 0 {
-            self.service.observe(.journalTorn(cache: self.name, bytes: contents.tornBytes))
+        return restored
+    }
+
+    /// Queues the changes of the journal that have become readable.
+    ///
+    /// - Returns: Their keys, whose old values may have been loaded meanwhile.
+    func restore() -> [Key] {
+        let now = self.service.clock.now
+        let keys = self.journal?.read { change, isParked in
+            self.state.withLock {
+                $0.queue.restore(change.action, for: change.key, version: change.version, isParked: isParked, now: now)
+            }
         }
-        let unreadable = changes.count { $0.1 == nil }
-        if unreadable > 0 { self.service.observe(.journalUnreadable(cache: self.name, count: unreadable)) }
-        return changes.compactMap { $0.1?.key }
+        self.removeFromMemory(keys ?? [])
+        self.wake.wake(.signal)
+        return keys ?? []
     }
 
     /// Writes queued changes without waiting for more, and accepts no new ones.
@@ -303,6 +361,8 @@ extension WriteBehind {
     /// Waits until all changes are written or dead letters, or until a time.
     func drained(by time: Int64) async {
         let slot = OneShotEvent()
+        // The journal may not have been read yet.
+        self.requestSettlement()
         self.state.withLock { $0.drained = slot }
         self.tellIfDrained()
         let alarm = self.service.timers.schedule(at: time) { slot.wake(.timer) }
@@ -319,35 +379,44 @@ extension WriteBehind {
         }
         for slot in waiting { slot.wake(.stopped) }
         if mustWait { _ = await arrived.waitUncancelled() }
-        let left = self.state.withLock { $0.queue.count + (self.journalAccess == nil ? $0.queue.letters.count : 0) }
+        let left = self.state.withLock { $0.queue.count + (self.journal == nil ? $0.queue.letters.count : 0) }
         if left > 0 {
-            self.service.observe(.writesLeft(cache: self.name, count: left, isJournaled: self.journalAccess != nil))
+            self.service.observe(.writesLeft(cache: self.name, count: left, isJournaled: self.journal != nil))
         }
-        await self.journalAccess?.journal.close()
+        // The task is cancelled, so the tier cannot be called any more.
+        try? await self.settlementLock.withLock(for: 0) { try await self.journal?.flush() }
+        await self.journal?.close()
         self.tellIfDrained()
     }
 
     // MARK: - Writing
 
     /// Calls the writer, and records the results.
-    private func write(_ batch: [CacheChange<Key, Value>], forget: @Sendable ([Key]) async -> Void) async {
+    private func write(_ batch: [CacheChange<Key, Value>]) async {
         let began = self.service.clock.now
         let outcome = await self.outcome(batch)
         let now = self.service.clock.now
-        let verdict = self.state.withLock { $0.finish(batch, outcome: outcome, now: now) }
-        self.tell(batch, outcome: outcome, verdict: verdict, duration: .nanoseconds(now - began))
-        if !verdict.parked.isEmpty { await forget(verdict.parked.map(\.change.key)) }
-        if let journalAccess = self.journalAccess {
-            let records =
-                verdict.written.map { JournalRecord(.settled, version: $0.version) }
-                + verdict.parked.map { JournalRecord(.parked, version: $0.change.version) }
-            do {
-                if !records.isEmpty { try await journalAccess.journal.append(records) }
-            } catch {
-                // The next run writes the changes again.
-                self.service.observe(.journalFailed(cache: self.name, error: error))
+        let isShared = self.cache?.tierClient != nil
+        let verdict = self.state.withLock { state in
+            let verdict = state.finish(batch, outcome: outcome, now: now)
+            guard isShared else { return verdict }
+            // A change may have reached the source in spite of an error.
+            for change in batch { state.end(change.key, version: change.version, isFinal: false) }
+            for change in verdict.written {
+                state.end(change.key, version: change.version, isFinal: true, written: change.action)
             }
+            return verdict
         }
+        self.removeFromMemory(verdict.parked.map(\.change.key))
+        for letter in verdict.parked {
+            self.journal?.mark(letter.change.key, version: letter.change.version, as: .parked)
+        }
+        if !isShared {
+            self.forgetQueuedReads(of: verdict.written.map(\.key) + verdict.parked.map(\.change.key))
+            for change in verdict.written { self.journal?.mark(change.key, version: change.version, as: .settled) }
+        }
+        self.requestSettlement()
+        self.tell(batch, outcome: outcome, verdict: verdict, duration: .nanoseconds(now - began))
         let waiting = self.state.withLock { state in
             state.calls -= 1
             return self.takeNext(&state)
@@ -366,13 +435,7 @@ extension WriteBehind {
         if !verdict.written.isEmpty {
             self.service.observe(.written(cache: self.name, count: verdict.written.count, duration: duration))
         }
-        let error: (any Error)? =
-            switch outcome {
-            case .written, .interrupted: nil
-            case .failed(let failure): failure.error
-            case .partial(let failures): failures.values.first?.error
-            }
-        if let error {
+        if let error = outcome.error {
             let count = batch.count - verdict.written.count
             self.service.observe(.writeFailed(cache: self.name, count: count, error: error))
         }

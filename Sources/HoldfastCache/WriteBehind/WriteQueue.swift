@@ -29,6 +29,15 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         ///
         /// The result is unknown, and the attempt does not count.
         case interrupted
+
+        /// The error of a change that was not written.
+        var error: (any Error)? {
+            switch self {
+            case .written, .interrupted: nil
+            case .failed(let failure): failure.error
+            case .partial(let failures): failures.values.first?.error
+            }
+        }
     }
 
     /// What happened to the changes of a call.
@@ -94,6 +103,9 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     /// The number of keys with changes, without dead letters.
     var count: Int { self.items.count }
+
+    /// Whether a change waits for another attempt.
+    var isRetrying: Bool { !self.failed.isEmpty }
 
     /// Whether there is room for a change of a key.
     func hasRoom(for key: Key, besides reserved: Int) -> Bool {

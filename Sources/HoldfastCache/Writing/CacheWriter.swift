@@ -54,8 +54,9 @@ public struct CacheChange<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     public let action: CacheAction<Value>
     /// The version, which grows with each change of a key.
     ///
-    /// With a journal it also grows over restarts. For write-through under a lock it is the fencing token, which grows
-    /// over all processes. Otherwise it starts at ``WriteBehindOptions/firstVersion`` in each process.
+    /// For write-through under a lock it is the fencing token. Otherwise it is the time in microseconds since 1970, so
+    /// it also grows over restarts, and between processes as far as their clocks agree. Store it in 64 bits. With a
+    /// ``WriteBehindOptions/firstVersion`` above 1, versions without a lock count up from there instead.
     public let version: UInt64
     /// The number of this attempt, from 1.
     public let attempt: Int

@@ -11,15 +11,16 @@ public struct CacheWriting<Key: Hashable & Sendable, Value: Sendable>: Sendable 
     }
 
     let writer: any CacheWriter<Key, Value>
-    let mode: Mode
+    private(set) var mode: Mode
     let firstVersion: UInt64
+    /// The ``CacheConfiguration/validation`` of the cache.
+    private(set) var validation: (@Sendable (Value) throws -> Void)?
 
     /// Write-through: writes to the source first and then to the cache, while the caller waits.
     ///
     /// - Parameters:
     ///   - writer: Writes to the source, one change at a time.
-    ///   - firstVersion: The first version. For a source that stores versions, it must be higher than all of them.
-    ///     Ignored with locks.
+    ///   - firstVersion: As ``WriteBehindOptions/firstVersion``. Ignored with locks.
     /// - Returns: The setting.
     public static func through(_ writer: some CacheWriter<Key, Value>, firstVersion: UInt64 = 1) -> CacheWriting {
         CacheWriting(writer: writer, mode: .through, firstVersion: firstVersion)
@@ -83,6 +84,29 @@ public struct CacheWriting<Key: Hashable & Sendable, Value: Sendable>: Sendable 
         configure: (inout WriteBehindOptions) -> Void = { _ in }
     ) -> CacheWriting where Key: CacheKey, Value: Codable {
         self.behind(writer, journal: journal, codec: JSONCacheCodec<Value>(), configure: configure)
+    }
+
+    /// Converts the values in the journal that have another ``CacheConfiguration/schemaVersion``.
+    ///
+    /// Without a conversion they stay in the journal, and are not written to the source.
+    ///
+    /// - Parameter convert: Decodes the bytes that the codec made in that version. If it throws, the change stays.
+    /// - Returns: The setting.
+    public func convertingJournal(
+        with convert: @escaping @Sendable (_ bytes: ArraySlice<UInt8>, _ schemaVersion: UInt32) throws -> Value
+    ) -> CacheWriting {
+        guard case .behind(let options, var access) = self.mode else { return self }
+        access?.conversion = convert
+        var writing = self
+        writing.mode = .behind(options, access)
+        return writing
+    }
+
+    /// The same setting with the validation of a cache.
+    func validating(with validation: (@Sendable (Value) throws -> Void)?) -> CacheWriting {
+        var writing = self
+        writing.validation = validation
+        return writing
     }
 
     /// Validates the settings.
@@ -165,9 +189,10 @@ public struct WriteBehindOptions: Sendable {
     /// ``PermanentWriteFailure`` by default. After such an error of a call with several changes, each change is tried
     /// once more alone.
     public var isPermanent: @Sendable (any Error) -> Bool = { $0 is PermanentWriteFailure }
-    /// The first version without a journal.
+    /// The version from which changes are counted, unless a journal has a higher one.
     ///
-    /// For a source that stores versions, it must be higher than all of them.
+    /// With 1, the default, versions are times (``CacheChange/version``). Any other number must be higher than all
+    /// versions that the source has stored, at each start.
     public var firstVersion: UInt64 = 1
 
     /// The former name of ``attemptTimeout``.

@@ -7,7 +7,8 @@ import Synchronization
 /// Changes one key in the source and in the cache.
 ///
 /// Write-behind: the change goes to the queue, and then to the cache. Write-through: the change goes to the source under the
-/// lock of the key, and then to the cache. After an error that leaves the source unknown, the cache forgets the key.
+/// lock of the key, and then to the cache. The cache forgets the key after an error that leaves the source unknown, and when
+/// it cannot take the change.
 struct SourceWrite<Key: Hashable & Sendable, Value: Sendable> {
     let cache: Cache<Key, Value>
     let key: Key
@@ -20,7 +21,7 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable> {
     /// - Parameters:
     ///   - apply: Changes the key in the cache.
     ///   - lock: Acquires the lock under which all processes write the key; returns `nil` without one.
-    /// - Throws: As ``Cache/writeToSource(_:for:options:)``, and the errors of `lock` and `apply`.
+    /// - Throws: As ``Cache/writeToSource(_:for:options:)``, and the errors of `lock` and ``forget``.
     func run(apply: () async throws -> Void, lock: () async throws -> Lease? = { nil }) async throws {
         guard let source = self.cache.source else {
             throw CacheError(.invalidArgument, "the cache \(self.cache.name) has no writer; set `writing` to use one")
@@ -37,7 +38,9 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable> {
             }
             // The queue first: a reader finds the change there if the cache evicts it.
             try await behind.enqueue(self.action, for: self.key)
-            try await apply()
+            // The change is accepted, so no error reaches the caller from here on.
+            let isApplied = (try? await apply()) != nil
+            if !isApplied || behind.hasOutlived(self.action, for: self.key) { await self.forgetKey() }
         }
     }
 
@@ -48,7 +51,7 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable> {
     ) async throws {
         let lease = try await lock()
         do {
-            let version = source.nextVersion(token: lease?.fencingToken)
+            let version = source.versions.next(token: lease?.fencingToken, now: self.cache.now)
             try await source.writer.write([CacheChange(key: self.key, action: self.action, version: version)])
         } catch {
             self.cache.counts.withLock { $0.writeFailures &+= 1 }
@@ -61,11 +64,11 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable> {
         do {
             // When the lock is lost, before or during the change of the cache, its new holder may have written a newer value.
             let isLost = { lease.map { (try? $0.checkValid()) == nil } ?? false }
-            if !isLost() { try await apply() }
-            if isLost() { try await self.forget() }
+            let isApplied = isLost() ? false : (try? await apply()) != nil
+            if !isApplied || isLost() { try await self.forget() }
         } catch {
             // The source has the change, and the cache may have an older value.
-            if error is CancellationError || Task.isCancelled { await self.forgetKey() }
+            if Task.isCancelled { await self.forgetKey() }
             await lease?.release()
             throw error
         }
@@ -99,39 +102,25 @@ final class SourceAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let locks = KeyedLock<Key>()
     /// The queue of write-behind; `nil` for write-through.
     let behind: WriteBehind<Key, Value>?
-    private let lastVersion: Mutex<UInt64>
+    let versions: ChangeVersions
+    let validation: (@Sendable (Value) throws -> Void)?
 
     init(_ writing: CacheWriting<Key, Value>, packing: ValuePacking, name: String, service: CacheService) {
         self.writer = writing.writer
-        self.lastVersion = Mutex(writing.firstVersion - 1)
+        self.versions = ChangeVersions(first: writing.firstVersion)
+        self.validation = writing.validation
         switch writing.mode {
         case .through: self.behind = nil
-        case .behind(let options, let access):
-            var journalAccess = access
-            journalAccess?.packing = (name, packing.forJournal)
+        case .behind(let options, var access):
+            access?.cache = name
+            access?.packing = packing
             self.behind = WriteBehind(
                 name,
                 writing: writing,
                 options: options,
-                journalAccess: journalAccess,
+                journal: access.map { ChangeJournal($0, service: service) },
                 service: service
             )
-        }
-    }
-
-    /// The version of a change that is written through.
-    ///
-    /// - Parameter token: The fencing token of the lock; `nil` without one.
-    /// - Returns: The version.
-    func nextVersion(token: FencingToken?) -> UInt64 {
-        self.lastVersion.withLock { last in
-            // Without a lock, versions continue above the highest token.
-            guard let token else {
-                last += 1
-                return last
-            }
-            last = max(last, token.rawValue)
-            return token.rawValue
         }
     }
 }

@@ -22,10 +22,12 @@ extension Cache {
     /// - Throws: Write-through: the error of the writer. It is unknown then whether the source has the value, and the
     ///   cache has removed the key. Write-behind: ``CacheError`` with code ``CacheError/Code/writerFull``,
     ///   ``CacheError/Code/storage`` or ``CacheError/Code/notRunning``, and nothing has changed. Both:
-    ///   ``CacheError/Code/invalidArgument``, or `CancellationError` during a wait, and nothing has changed.
+    ///   ``CacheError/Code/invalidArgument``, the error of the validation, the codec or the encryption, or
+    ///   `CancellationError` during a wait, and nothing has changed.
     public func writeToSource(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
         let options = options ?? self.options
         try options.validate()
+        try self.source?.validation?(value)
         let write = SourceWrite(cache: self, key: key, action: .set(value)) { self.remove(key) }
         try await write.run { try self.set(value, for: key, options: options) }
     }
@@ -69,14 +71,25 @@ extension Cache {
         self.source?.behind?.revive(keys ?? self.deadLetters().map(\.change.key)) ?? 0
     }
 
-    /// Deletes dead letters.
+    /// Returns the keys whose changes in the journal this program cannot read, by version.
     ///
-    /// Their changes are never written.
+    /// Such a change stays until it can be read, a later change of its key replaces it, or
+    /// ``discardDeadLetters(_:)`` deletes it.
+    ///
+    /// - Returns: The keys.
+    public func unreadableChanges() -> [Key] {
+        self.source?.behind?.journal?.unreadable.sorted { $0.value < $1.value }.map(\.key) ?? []
+    }
+
+    /// Deletes dead letters and unreadable changes.
+    ///
+    /// They are never written. They come back with the next run if the service ends before the journal has recorded
+    /// that, which needs the tier of a shared cache.
     ///
     /// - Parameter keys: The keys.
-    /// - Returns: The number of dead letters.
-    /// - Throws: ``CacheError`` with code ``CacheError/Code/storage`` when the journal cannot be written. The dead
-    ///   letters come back with the next run then.
+    /// - Returns: The number of deleted changes.
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/storage`` when the journal cannot be written. The service
+    ///   keeps trying.
     @discardableResult
     public func discardDeadLetters(_ keys: [Key]) async throws -> Int {
         try await self.source?.behind?.discard(keys) ?? 0
@@ -107,33 +120,41 @@ extension SharedCache {
     ///
     /// - Write-through with locks: one process at a time writes a key, and the version of the change is the fencing
     ///   token.
-    /// - Write-behind: if the tier drops the entry before the source has the change, another process loads the old
-    ///   value. Only one process should write a key, because versions of two processes cannot be compared.
+    /// - Write-behind: if the tier drops the entry or is down, other processes can get the old value until the source
+    ///   has the change. Only one process should write a key.
     ///
     /// - Parameters:
     ///   - value: The value.
     ///   - key: The key.
     ///   - options: Options of the entry in the cache; `nil` for the cache's options.
-    /// - Throws: As ``Cache/writeToSource(_:for:options:)``; ``CacheError`` with code
-    ///   ``CacheError/Code/lockUnavailable`` when the lock service is down and ``CacheOptions/lockOutage`` is not
-    ///   `proceedLocally`, and nothing has changed; or with a code of the tier. In that case the source has the value
-    ///   or will get it, and other processes may not know.
+    /// - Throws: As ``Cache/writeToSource(_:for:options:)``. Write-through also: ``CacheError`` with code
+    ///   ``CacheError/Code/lockUnavailable`` when the lock service is down and the write cannot go on without it, and
+    ///   nothing has changed; or with a code of the tier, or `CancellationError`, when the source has the value and
+    ///   other processes may not know. Write-behind has changed nothing whenever it throws.
     public func writeToSource(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
         let options = options ?? self.options
         try options.validate()
+        let name = self.tierClient.keyName(key)
+        let change = TierChange(self.memory, tierClient: self.tierClient)
         // Checked first, because a value that the tier rejects must not reach the source either.
-        try CacheLimits.check([self.tierClient.keyName(key)], in: self.name)
-        guard try self.tierClient.codec.encode(value).count <= self.tierClient.maximumValue else {
-            throw CacheError(
-                .invalidArgument,
-                "the value has more than \(self.tierClient.maximumValue) bytes (maximumSharedValue)"
-            )
-        }
+        try CacheLimits.check([name], in: self.name)
+        try change.check(value, for: key, options: options)
         let write = SourceWrite(cache: self.memory, key: key, action: .set(value)) { try await self.remove(key) }
+        var before: TierClient<Key, Value>.Lookup?
+        let watch = self.tierClient.watches.begin(name)
+        defer { self.tierClient.watches.end(watch, of: name) }
         try await write.run {
-            try await self.set(value, for: key, options: options)
+            guard let before else { return try await self.set(value, for: key, options: options) }
+            // The tier accepts the write if it has dropped the entry of another writer.
+            guard watch.admits(before.place?.version ?? .max, hasSides: self.tierClient.tier.hasSides) else {
+                return try await self.remove(key)
+            }
+            try await change.store(.value(value), for: key, options: options, over: before)
         } lock: {
-            try await self.writeLock(key, options: options)
+            let lease = try await self.writeLock(key, options: options)
+            // A process without the lock may write the key meanwhile, and only the source knows which value is newer.
+            before = await self.tierClient.lookUp(name)
+            return lease
         }
     }
 
@@ -143,9 +164,23 @@ extension SharedCache {
     /// - Parameter key: The key.
     /// - Throws: As ``writeToSource(_:for:options:)``.
     public func removeFromSource(_ key: Key) async throws {
+        let name = self.tierClient.keyName(key)
+        try CacheLimits.check([name], in: self.name)
         let write = SourceWrite(cache: self.memory, key: key, action: .remove) { try await self.remove(key) }
         try await write.run {
-            try await self.remove(key)
+            guard self.memory.source?.behind != nil else { return try await self.remove(key) }
+            // Until the source has the removal, an entry says that there is no value. It lives as long as a value.
+            let options = self.options.with { ($0.negativeTimeToLive, $0.tags) = (nil, []) }
+            let change = TierChange(self.memory, tierClient: self.tierClient)
+            var attempts = CacheLimits.maximumLooks
+            while true {
+                do {
+                    let lookup = await self.tierClient.lookUp(name)
+                    return try await change.store(.notFound, for: key, options: options, over: lookup)
+                } catch let error as CacheError where error.code == .conflict && attempts > 1 {
+                    attempts -= 1
+                }
+            }
         } lock: {
             try await self.writeLock(key, options: self.options)
         }
@@ -167,16 +202,16 @@ extension SharedCache {
     private func writeLock(_ key: Key, options: CacheOptions) async throws -> Lease? {
         let service = self.memory.service
         // The source compares the tokens for ever, so they cannot come from a tier, which may be replaced.
-        guard options.coordination == .distributed, service.tierLocks == nil, let locks = service.locks else {
-            return nil
-        }
+        guard service.tierLocks == nil, let locks = service.locks else { return nil }
+        // One call cannot do without the lock, because its version has to fit among the tokens of the others.
+        guard options.coordination == .distributed || self.options.coordination == .distributed else { return nil }
         do {
             let resource = Resource(escaping: "cache-write/\(self.name)/\(self.tierClient.keyName(key))")
             return try await locks.acquire(resource, lease: self.tierClient.loadLease)
         } catch let error as CancellationError {
             throw error
         } catch {
-            guard options.lockOutage == .proceedLocally else {
+            guard options.lockOutage == .proceedLocally, self.memory.source?.versions.canReplaceToken == true else {
                 throw CacheError(
                     .lockUnavailable,
                     "the lock for a write of \(self.name) is unavailable",
@@ -203,10 +238,15 @@ extension SharedCache {
     @discardableResult
     public func retryDeadLetters(_ keys: [Key]? = nil) -> Int { self.memory.retryDeadLetters(keys) }
 
-    /// Deletes dead letters.
+    /// Returns the keys whose changes in the journal this program cannot read.
+    ///
+    /// - Returns: As ``Cache/unreadableChanges()``.
+    public func unreadableChanges() -> [Key] { self.memory.unreadableChanges() }
+
+    /// Deletes dead letters and unreadable changes.
     ///
     /// - Parameter keys: The keys.
-    /// - Returns: The number of dead letters.
+    /// - Returns: The number of deleted changes.
     /// - Throws: As ``Cache/discardDeadLetters(_:)``.
     @discardableResult
     public func discardDeadLetters(_ keys: [Key]) async throws -> Int { try await self.memory.discardDeadLetters(keys) }

@@ -23,7 +23,7 @@ private struct RepeatCompression: CacheCompression {
 }
 
 /// Hides values behind a number, and adds a sum of all bytes that it has to authenticate. Good enough for tests only.
-private struct SumEncryption: CacheEncryption {
+struct SumEncryption: CacheEncryption {
     var writer: UInt32
     var keys: Set<UInt32>
 

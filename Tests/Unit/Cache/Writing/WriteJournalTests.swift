@@ -44,7 +44,7 @@ struct WriteJournalTests {
                 try await clock.wait { source.rows == ["a": "3"] }
                 // Versions continue after a restart, also for a source that stores them.
                 #expect(!source.isBroken)
-                #expect(source.calls.joined().map(\.version).max() == 4)
+                #expect(Set(source.calls.joined().map(\.version)).count == 3)
             }
         }
     }

@@ -13,7 +13,7 @@ import Testing
 struct WriteThroughTests {
     @Test("when a write or removal returns, source and cache have the new state")
     func through() async throws {
-        let written = try Written { .through($0) }
+        let written = try Written { .through($0, firstVersion: 7) }
         try await written.run {
             try await written.cache.writeToSource("1", for: "a")
             #expect(written.source.rows == ["a": "1"])
@@ -21,7 +21,7 @@ struct WriteThroughTests {
             try await written.cache.removeFromSource("a")
             #expect(written.source.rows.isEmpty)
             #expect(written.cache.cached("a") == nil)
-            #expect(written.source.calls.joined().map(\.version) == [1, 2])
+            #expect(written.source.calls.joined().map(\.version) == [7, 8])
             #expect(written.statistics.writes == 2)
         }
     }

@@ -80,6 +80,7 @@ final class PaperJournal: WriteJournal {
         var records: [JournalRecord] = []
         var isFull = false
         var isUnusable = false
+        var cancelsAfterStoring = false
         var gate: Gate?
     }
 
@@ -87,6 +88,9 @@ final class PaperJournal: WriteJournal {
 
     /// Makes opening the journal wait at a gate.
     func wait(at gate: Gate) { self.state.withLock { $0.gate = gate } }
+
+    /// Makes the next call store its records, and throw `CancellationError` all the same.
+    func cancelAfterStoring() { self.state.withLock { $0.cancelsAfterStoring = true } }
 
     var records: [JournalRecord] { self.state.withLock { $0.records } }
     var isFull: Bool {
@@ -102,11 +106,11 @@ final class PaperJournal: WriteJournal {
         await self.state.withLock { $0.gate }?.pass()
         let state = self.state.withLock { $0 }
         guard !state.isUnusable else { throw CacheError(.storage, "damaged at byte 29") }
-        var changes: [String: JournalRecord] = [:]
+        var changes: [[UInt8]: JournalRecord] = [:]
         var parked: Set<UInt64> = []
         for record in state.records {
             switch record.kind {
-            case .set, .remove: changes[record.key] = record
+            case .set, .remove: changes[Array(record.key.utf8)] = record
             case .settled: changes = changes.filter { $0.value.version != record.version }
             case .parked: parked.insert(record.version)
             }
@@ -122,6 +126,8 @@ final class PaperJournal: WriteJournal {
         try self.state.withLock { state in
             guard !state.isFull else { throw CacheError(.storage, "no space left on device") }
             state.records += records
+            defer { state.cancelsAfterStoring = false }
+            if state.cancelsAfterStoring { throw CancellationError() }
         }
     }
 
@@ -141,7 +147,9 @@ struct Written: Sendable {
         clock: ManualClock = ManualClock(),
         capacity: Int = 1000,
         service configuration: CacheServiceConfiguration = CacheServiceConfiguration(),
-        _ writing: (Source) -> CacheWriting<String, String>
+        name: String = "test",
+        _ writing: (Source) -> CacheWriting<String, String>,
+        configure: (inout CacheConfiguration<String, String>) -> Void = { _ in }
     ) throws {
         let log = Node.Log()
         self.clock = clock
@@ -149,9 +157,10 @@ struct Written: Sendable {
         self.log = log
         self.service = try CacheService(configuration: configuration, observer: log, clock: clock)
         let writing = writing(source)
-        self.cache = try self.service.cache("test") {
+        self.cache = try self.service.cache(name) {
             $0.writing = writing
             $0.capacity = .entries(capacity)
+            configure(&$0)
         }
     }
 
