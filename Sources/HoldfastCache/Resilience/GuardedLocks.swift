@@ -39,6 +39,12 @@ final class GuardedLocks: Sendable {
     /// The state of the circuit breaker.
     var circuit: CircuitState { self.gate.circuit }
 
+    /// Whether fencing tokens grow over restarts of this process.
+    var hasLastingTokens: Bool { self.locks.capabilities.scope != .process }
+
+    /// Whether the store is known to use microseconds since 1970 as fencing tokens.
+    var hasTimesAsTokens: Bool { ["redis", "redis quorum", "sqlite"].contains(self.locks.capabilities.name) }
+
     /// Acquires a lock if it is free.
     ///
     /// - Parameters:

@@ -82,9 +82,9 @@ public enum CacheEvent: Sendable {
     ///
     /// They stay there.
     case journalUnreadable(cache: String, count: Int)
-    /// The journal could not record that changes are written.
+    /// The journal cannot be written.
     ///
-    /// The next run writes them again.
+    /// It is tried again.
     case journalFailed(cache: String, error: any Error)
     /// The compaction of a journal failed.
     ///

@@ -60,6 +60,8 @@ extension Cache {
     var failures: [CachePart: any Error] {
         var failures: [CachePart: any Error] = [:]
         failures[.invalidation] = self.recovery?.error
+        failures[.journal] = self.source?.behind?.journalError
+        failures[.writer] = self.source?.behind?.writerError
         return failures
     }
 

@@ -31,7 +31,13 @@ final class ChangeVersions: Sendable {
     /// Whether a version without a lock can lie between the earlier and the later fencing tokens of all processes.
     ///
     /// That needs tokens that are times. No number is known to lie between the tokens of a store that counts them.
-    var canReplaceToken: Bool { self.state.withLock { $0.token?.value ?? 0 >= Self.earliestTime } }
+    ///
+    /// - Parameter isKnownToUseTimes: What is known of the lock store before its first token.
+    /// - Returns: Whether it can.
+    func canReplaceToken(isKnownToUseTimes: Bool) -> Bool {
+        self.state.withLock { $0.token }.map { $0.value >= Self.earliestTime }
+            ?? (isKnownToUseTimes && !self.isCounting)
+    }
 
     /// Makes all further versions higher than one.
     func raise(above version: UInt64) { self.state.withLock { $0.last = max($0.last, version) } }

@@ -51,7 +51,8 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable> {
     ) async throws {
         let lease = try await lock()
         do {
-            let version = source.versions.next(token: lease?.fencingToken, now: self.cache.now)
+            let token = self.cache.service.locks?.hasLastingTokens == true ? lease?.fencingToken : nil
+            let version = source.versions.next(token: token, now: self.cache.now)
             try await source.writer.write([CacheChange(key: self.key, action: self.action, version: version)])
         } catch {
             self.cache.counts.withLock { $0.writeFailures &+= 1 }

@@ -211,7 +211,10 @@ extension SharedCache {
         } catch let error as CancellationError {
             throw error
         } catch {
-            guard options.lockOutage == .proceedLocally, self.memory.source?.versions.canReplaceToken == true else {
+            let canReplaceToken =
+                !locks.hasLastingTokens
+                || self.memory.source?.versions.canReplaceToken(isKnownToUseTimes: locks.hasTimesAsTokens) == true
+            guard options.lockOutage == .proceedLocally, canReplaceToken else {
                 throw CacheError(
                     .lockUnavailable,
                     "the lock for a write of \(self.name) is unavailable",

@@ -287,9 +287,9 @@ struct SourceWriteTests {
         // The clock of the store is an hour behind that of this machine.
         let token = ChangeVersions(first: 1).next(now: 0) - 3_600_000_000
         let versions = ChangeVersions(first: 1)
-        #expect(!versions.canReplaceToken)
+        #expect(!versions.canReplaceToken(isKnownToUseTimes: false))
         #expect(versions.next(token: FencingToken(rawValue: token), now: 0) == token)
-        #expect(versions.canReplaceToken)
+        #expect(versions.canReplaceToken(isKnownToUseTimes: true))
         #expect(versions.next(now: 2_000_000_000) == token + 2_000_000)
         #expect(versions.next(now: 2_000_000_000) == token + 2_000_001)
     }
