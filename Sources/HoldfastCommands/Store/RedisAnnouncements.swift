@@ -3,6 +3,7 @@
 import HoldfastCache
 import HoldfastCore
 import HoldfastRedisCache
+import HoldfastRedisClient
 
 /// Both buses on Redis: services use the channel or the stream, and an operator need not know which.
 struct RedisAnnouncements: CacheBus {
@@ -22,6 +23,7 @@ struct RedisAnnouncements: CacheBus {
             try await self.stream.publish(message)
         } catch let error as CacheError where error.code == .tierRefused {
             // A user who may not write streams belongs to services that use none.
+            guard (error.underlying as? LockError)?.isLastingRefusal == true else { throw error }
         }
     }
 

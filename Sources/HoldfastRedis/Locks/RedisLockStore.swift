@@ -347,10 +347,10 @@ public final class RedisLockStore: LockStore {
         do {
             try await self.client.awaitConnection(within: self.configuration.timeout)
             _ = try await self.client.run(["PING"])
-        } catch  where error.code == .storeRefused {
+        } catch  where error.isLastingRefusal {
             throw error
         } catch {
-            // The server may start later. Each call reports an unreachable server by itself.
+            // The server may start or accept writes later. Each call reports that by itself.
         }
         while !Task.isCancelled { try? await Task.sleep(for: .seconds(3600)) }
     }

@@ -123,7 +123,7 @@ public final class RedisQuorumLockStore: LockStore {
     ///   connect, or servers that evict keys.
     public func run() async throws {
         for node in self.nodes { node.subscription.start() }
-        let refusals = await self.readClocks().compactMap { $0?.code == .storeRefused ? $0 : nil }
+        let refusals = await self.readClocks().compactMap { $0?.isLastingRefusal == true ? $0 : nil }
         if refusals.count >= self.needed { throw refusals[0] }
         while !Task.isCancelled {
             try? await Task.sleep(for: Self.clockInterval)

@@ -44,6 +44,8 @@ public struct RedisConfiguration: Sendable, Hashable {
     /// The name of the connections in `CLIENT LIST`.
     public var clientName: String
     /// Whether to accept a server that may evict keys, and locks with them.
+    ///
+    /// A `RedisCacheTier` accepts such a server anyway.
     public var allowsEviction: Bool
     /// Whether to refuse a master that accepts writes without its replicas (`min-replicas-to-write 0`).
     ///

@@ -139,8 +139,9 @@ package struct Handshake: Sendable {
         throw LockError(
             .storeRefused,
             """
-            the Redis server may evict keys, and locks or invalidations with them (maxmemory-policy \(policy)); set it to \
-            noeviction, or add ?eviction=allow to the URL to accept that
+            the Redis server may evict keys, and locks with them (maxmemory-policy \(policy)); set it to noeviction, or \
+            add ?eviction=allow to the URL to accept that; a cache needs no lock service there: use \
+            RedisCacheTier(redis, keepsLoadLocks: true) without locks:
             """
         )
     }

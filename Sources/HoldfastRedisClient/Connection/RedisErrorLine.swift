@@ -176,3 +176,11 @@ package struct RedisErrorLine: Error, Hashable {
         return shown
     }
 }
+
+extension LockError {
+    /// Whether the server refuses this client, rather than the writes of all clients for a time.
+    package var isLastingRefusal: Bool {
+        let kind = (self.underlying as? RedisErrorLine)?.kind ?? ""
+        return self.code == .storeRefused && !["MISCONF", "OOM", "READONLY"].contains(kind)
+    }
+}
