@@ -3,6 +3,9 @@
 import Holdfast
 package import HoldfastCore
 
+/// A tier whose ``CacheTier/keepsLoadLocks`` can become true with the first read of a load.
+package protocol LateLoadLockTier: CacheTier {}
+
 /// Keeps the locks of loads in the tier itself, for services without a lock service.
 ///
 /// A lock is an entry that lives for its lease. It is taken by a conditional write, whose version is the fencing token.

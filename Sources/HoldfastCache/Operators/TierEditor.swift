@@ -130,7 +130,7 @@ package actor TierEditor {
     ///   - drafts: The values, with different keys; at most ``CacheLimits/maximumBatch``.
     ///   - isOnlyIfAbsent: Whether to keep entries that services can still use.
     /// - Returns: The written versions, and whether services were notified.
-    /// - Throws: ``CacheError``; any of the values may have been written then.
+    /// - Throws: ``CacheError``; any of the values may have been written or removed then.
     package func put(_ drafts: [Draft], onlyIfAbsent isOnlyIfAbsent: Bool = false) async throws -> Written {
         for draft in drafts { try draft.validate(in: self.namespace) }
         // Read first, so that invalidations from now on apply to the values.
@@ -144,7 +144,14 @@ package actor TierEditor {
         let writes = zip(drafts, conditions).compactMap { draft, condition in
             condition.map { self.write(draft, generation: generation, if: $0) }
         }
-        var replies = try await self.tier.write(writes, in: self.namespace)[...]
+        var replies: ArraySlice<TierWriteReply>
+        do {
+            replies = try await self.tier.write(writes, in: self.namespace)[...]
+        } catch let error as CacheError where error.code == .tierRefused && !isOnlyIfAbsent {
+            // A full tier can still remove the old values.
+            _ = try? await self.remove(drafts.map(\.key))
+            throw error
+        }
         let versions = zip(drafts, conditions).map { draft, condition -> UInt64? in
             guard condition != nil, case .written(let version)? = replies.popFirst() else { return nil }
             self.outbox.add(.changed(key: draft.key, version: version), in: self.namespace)

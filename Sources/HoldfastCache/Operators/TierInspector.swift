@@ -113,7 +113,9 @@ package struct TierInspector: Sendable {
     /// - Returns: The entry of each key, in order.
     /// - Throws: ``CacheError``.
     package func inspect(_ keys: [String]) async throws -> [Inspection] {
-        try await self.tier.steadily { try await self.inspectOnce(keys) }
+        try await TierReadPurpose.$current.withValue(.inspection) {
+            try await self.tier.steadily { try await self.inspectOnce(keys) }
+        }
     }
 
     /// Reads a key that a person has typed: its common Unicode form, or the form as typed if only that has an entry.

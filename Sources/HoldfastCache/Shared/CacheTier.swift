@@ -12,7 +12,8 @@
 ///   a prefix, or of everything. An entry that was loaded under a lower mark than that of one of its tags is invalid,
 ///   whoever writes it and whenever.
 ///
-/// A tier may drop any entry at any time, but neither tombstones nor marks before their time is over.
+/// A tier may drop any entry at any time. If it loses a tombstone or a mark before its time is over, it must report
+/// higher marks and refuse the writes that the lost record could have concerned.
 ///
 /// Keys, tags and namespaces are bytes: a composed and a decomposed `ä` are two keys, although Swift's `String` calls them
 /// equal. The limits are those of ``CacheLimits``, whose `check` functions a tier calls first.
@@ -40,8 +41,8 @@ public protocol CacheTier: Sendable {
     /// Whether a service without a lock service keeps the locks of its loads in this tier, so that one process loads a
     /// key for all.
     ///
-    /// This needs only reads and conditional writes. Waiting processes poll, so a tier whose server can also run a
-    /// lock service returns `false`.
+    /// This needs only reads and conditional writes. Waiting processes poll, so a lock service is faster where the
+    /// server can run one.
     var keepsLoadLocks: Bool { get }
 
     /// By how much the tier may report an entry older than it is, because its server counts coarsely.
@@ -107,7 +108,7 @@ public protocol CacheTier: Sendable {
     /// - Parameters:
     ///   - tags: The tags, at most ``CacheLimits/maximumBatch``.
     ///   - namespace: The namespace.
-    /// - Returns: The mark of each tag, in order; 0 for a tag that was never invalidated.
+    /// - Returns: The mark of each tag, in order; 0 for a tag that is known never to have been invalidated.
     /// - Throws: ``CacheError``.
     func marks(of tags: [String], in namespace: String) async throws -> [UInt64]
 
@@ -148,11 +149,35 @@ extension CacheTier {
     func steadily<Answer>(_ look: () async throws -> Answer) async throws -> Answer {
         for _ in 0..<CacheLimits.maximumLooks {
             let before = self.switches
-            let answer = try await look()
+            let load = LoadPath.current.map { _ in TierReadPurpose.load(timeout: CacheLimits.longestLoad) }
+            let answer = try await TierReadPurpose.$current.withValue(TierReadPurpose.current ?? load, operation: look)
             if self.switches == before { return answer }
         }
         throw CacheError(.tierUnavailable, "the \(self.name) tier switched to another store during each attempt")
     }
+}
+
+/// Why a task reads a tier.
+///
+/// It is a task-local value, so that it passes through tiers that forward calls.
+package enum TierReadPurpose: Sendable, Hashable {
+    /// A load follows for keys without a usable entry, and writes within the timeout.
+    ///
+    /// A tier that can lose tombstones gives each of these keys a version that lasts that long.
+    case load(timeout: Duration)
+    /// An operator looks at entries, so the tier writes nothing.
+    case inspection
+
+    /// The purpose of the reads of this task; `nil` for all others.
+    @TaskLocal package static var current: TierReadPurpose?
+
+    /// How long a key must keep its version; `nil` if no load follows.
+    ///
+    /// It exceeds the timeout, so that further reads of the key need not extend it.
+    package var reservation: Duration? { if case .load(let timeout) = self { timeout + .seconds(10) } else { nil } }
+
+    /// Whether an entry may expire during a load that replaces it, judging by the duration of its own load.
+    package static func endsSoon(_ remaining: Duration, loadTime: Duration) -> Bool { remaining < loadTime * 4 }
 }
 
 /// The entries of a namespace that an invalidation concerns.
@@ -189,12 +214,12 @@ public struct TierEntry: Sendable, Hashable {
 public struct TierMarks: Sendable, Hashable {
     /// The highest mark of the namespace.
     ///
-    /// Without invalidations it is 0 in most tiers. A ``ShardedTier`` has marks of its own, and the secondary of a
-    /// ``FallbackTier`` begins at 1.
+    /// Without invalidations it is 0 in some tiers. Others begin higher, so that they can detect the loss of their
+    /// marks.
     ///
     /// A value that is loaded from now on is valid against all invalidations up to this mark.
     public var current: UInt64
-    /// The mark of the last invalidation of everything.
+    /// The mark of the last invalidation of everything, or the mark with which the tier began.
     public var all: UInt64
     /// The marks of invalidated prefixes.
     ///
@@ -246,6 +271,8 @@ public struct TierWrite: Sendable, Hashable {
         /// condition of this version or an older one. An entry that was written over a removal or a `set` that the
         /// writer has not seen is never replaced. An entry that ends before the tombstone that it was written over leaves
         /// a tombstone with the entry's version.
+        ///
+        /// A tier that can lose tombstones refuses the entry of a cache if the key had a version and has none any more.
         case version(UInt64)
     }
 

@@ -34,7 +34,8 @@ extension TierContract {
         Case("A missing key has no payload and version 0") { bench in
             let reading = try await bench.a.read(["x", "y"], in: bench.namespace)
             try bench.equal(reading.entries, to: [.absent, .absent])
-            try bench.equal(reading.marks, to: TierMarks(current: reading.marks.current))
+            try bench.equal(reading.marks, to: TierMarks(current: reading.marks.current, all: reading.marks.all))
+            try bench.check(reading.marks.admits("x", since: reading.marks.current), message: "no entry is valid")
             try bench.equal(try await bench.a.read([], in: bench.namespace).entries, to: [])
             try bench.equal(try await bench.a.write([], in: bench.namespace), to: [])
             try bench.equal(try await bench.a.remove([], in: bench.namespace, keepFor: .seconds(1)), to: [])

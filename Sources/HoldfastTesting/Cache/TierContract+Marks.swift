@@ -35,8 +35,9 @@ extension TierContract {
             try bench.equal(try await bench.marks().current, to: marks.max() ?? 0)
         },
         Case("An invalidation of all keys reaches all clients and does not affect later entries") { bench in
+            let start = try await bench.marks()
             let tag = try await bench.a.invalidate(.tag("t"), in: bench.namespace, keepFor: Self.long)
-            try bench.equal(try await bench.marks().all, to: 0)
+            try bench.equal(try await bench.marks().all, to: start.all)
             let mark = try await bench.a.invalidate(.all, in: bench.namespace, keepFor: Self.long)
             let marks = try await bench.marks()
             try bench.equal(marks.all, to: mark)
@@ -44,6 +45,7 @@ extension TierContract {
             try bench.check(marks.admits("x", since: marks.current), message: "a new entry is not valid")
         },
         Case("An invalidation of a prefix affects only keys with that prefix") { bench in
+            let start = try await bench.marks()
             let prefixes = ["users/", "us", "{x}", "a b\n", "日", "users/1", "\0", "*", "0006 users/"]
             var marks: [String: UInt64] = [:]
             let before = try await bench.a.invalidate(.tag("t"), in: bench.namespace, keepFor: Self.long)
@@ -51,7 +53,7 @@ extension TierContract {
                 marks[prefix] = try await bench.a.invalidate(.prefix(prefix), in: bench.namespace, keepFor: Self.long)
             }
             let found = try await bench.marks()
-            try bench.equal(found.all, to: 0)
+            try bench.equal(found.all, to: start.all)
             for (prefix, mark) in marks {
                 try bench.check(!found.admits(prefix + "x", since: mark - 1), message: "\(prefix) is not invalid")
                 try bench.check(found.admits(prefix + "x", since: found.current), message: "\(prefix) is never valid")
@@ -82,13 +84,14 @@ extension TierContract {
             try bench.check(!marks.admits("a\u{308}x", since: second - 1), message: "the second is forgotten")
         },
         Case("One prefix too many invalidates all keys, and no invalidation is lost") { bench in
+            let start = try await bench.marks()
             for number in 0..<CacheLimits.maximumPrefixes {
                 _ = try await bench.a.invalidate(.prefix("p\(number)/"), in: bench.namespace, keepFor: Self.long)
             }
             var marks = try await bench.marks()
-            try bench.equal(marks.all, to: 0)
+            try bench.equal(marks.all, to: start.all)
             try bench.equal(marks.prefixes.count, to: CacheLimits.maximumPrefixes)
-            try bench.check(marks.admits("other", since: 0), message: "other keys are already invalid")
+            try bench.check(marks.admits("other", since: start.all), message: "other keys are already invalid")
             let mark = try await bench.a.invalidate(.prefix("more/"), in: bench.namespace, keepFor: Self.long)
             marks = try await bench.marks()
             try bench.check(
@@ -101,6 +104,7 @@ extension TierContract {
             }
         },
         Case("Expired prefixes make room for new ones") { bench in
+            let start = try await bench.marks()
             for number in 0..<CacheLimits.maximumPrefixes {
                 let scope = InvalidationScope.prefix("p\(number)/")
                 _ = try await bench.a.invalidate(scope, in: bench.namespace, keepFor: bench.subject.shortLife)
@@ -108,10 +112,11 @@ extension TierContract {
             try await bench.passShortLife()
             _ = try await bench.a.invalidate(.prefix("more/"), in: bench.namespace, keepFor: Self.long)
             let marks = try await bench.marks()
-            try bench.equal(marks.all, to: 0)
+            try bench.equal(marks.all, to: start.all)
             try bench.equal(Array(marks.prefixes.keys), to: ["more/"])
         },
         Case("A tag has the mark of its last invalidation, and 0 before") { bench in
+            let start = try await bench.marks()
             let tags = [
                 "a", "b", "", " ", "\0", "{a}", "}", "a:b", "*", "ä", "a\u{308}", String(repeating: "t", count: 128),
             ]
@@ -127,7 +132,7 @@ extension TierContract {
             let unordered = try await bench.b.marks(of: ["none", "b", "none"], in: bench.namespace)
             try bench.equal(unordered, to: [0, expected[1], 0])
             // Invalidations of tags do not affect the marks for all keys.
-            try bench.equal(try await bench.marks(), to: TierMarks(current: expected.max() ?? 0))
+            try bench.equal(try await bench.marks(), to: TierMarks(current: expected.max() ?? 0, all: start.all))
         },
         Case("A later invalidation for a shorter time does not shorten an earlier one") { bench in
             _ = try await bench.a.invalidate(.all, in: bench.namespace, keepFor: Self.long)

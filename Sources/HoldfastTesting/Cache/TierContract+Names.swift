@@ -76,6 +76,7 @@ extension TierContract {
     /// Arguments that are refused without an effect.
     static let limits: [Case] = [
         Case("Arguments beyond a limit are refused with an error that names the limit") { bench in
+            let start = try await bench.marks()
             let (tier, space) = (bench.a, bench.namespace)
             let write = { TierWrite(key: $0, payload: [], timeToLive: .seconds(60)) }
             let long = String(repeating: "k", count: CacheLimits.maximumKey + 1)
@@ -108,7 +109,7 @@ extension TierContract {
             }
             // The refused calls had no effect.
             try bench.equal(try await bench.read("x"), to: .absent)
-            try bench.equal(try await bench.marks().all, to: 0)
+            try bench.equal(try await bench.marks().all, to: start.all)
             try bench.equal(try await bench.marks().prefixes, to: [:])
         },
         Case("Invalid cursors are refused") { bench in
