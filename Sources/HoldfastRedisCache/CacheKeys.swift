@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCore
 import HoldfastRedisClient
 
 /// The keys of one namespace on a server.
@@ -14,6 +15,8 @@ struct CacheKeys: Sendable {
     let start: String
     /// The key of the marks of the namespace.
     let marks: String
+    /// The key of the index of the tags.
+    let index: String
     private let tagStart: String
 
     init(prefix: String, namespace: String) {
@@ -29,14 +32,17 @@ struct CacheKeys: Sendable {
         }
         self.start = "\(prefix)\(escaped):"
         self.marks = "\(prefix){\(escaped)}:m"
+        self.index = "\(prefix){\(escaped)}:g"
         self.tagStart = "\(prefix){\(escaped)}:t:"
     }
 
     /// Returns the key of an entry on the server.
     func entry(_ key: String) -> String { self.start + key }
 
-    /// Returns the key of the mark of a tag.
-    func tag(_ tag: String) -> String { self.tagStart + tag }
+    /// Returns the keys of the mark of a tag and of its group in the index.
+    func tag(_ tag: String) -> [String] {
+        [self.tagStart + tag, "\(self.index):\(Hex.text(of: FNV1a.hash(tag.utf8)).suffix(2))"]
+    }
 
     /// The slot of all marks, on a cluster.
     var slot: RedisSlot { RedisSlot(of: self.marks) }

@@ -9,11 +9,15 @@ import HoldfastCore
 /// HFC2V 1763914407000000 00000000000000000042 1763914406000000 5d8f03a1⏎ENVELOPE
 /// HFC2T 1763914407000001 00000000000000000000 1763914407000001 0c44e7b2⏎
 /// HFC2G 1763914407000002 00000000000000000042 1763914407000001 1763914408000000 9e1a6c3d⏎ENVELOPE
+/// HFC2P 1763914407000003 00000000000000000000 1763914447000003 71b0c5aa⏎
 /// ```
 ///
 /// The letter after `HFC2` is the kind: `V` for an entry, `T` for a tombstone. `G` is an entry that was written over a
 /// tombstone and ends before it. When it ends, the key counts as the tombstone again, so that the server still rejects
 /// values that were loaded before the removal.
+///
+/// `P` is a placeholder, which gives a missing key a version while it is loaded. The value is stored only if the key
+/// still has that version, so the loss of a tombstone cannot admit it. Its last number is its end.
 ///
 /// The numbers are version, token and base version, and for `G` the end by the clock of the server. The base version is
 /// the version that the writer expected to replace. A writer that expected the same version and has a higher token may
@@ -28,12 +32,14 @@ struct CacheRecord: Sendable, Hashable {
         case tombstone
         /// An entry that ends before its tombstone; only the server can tell whether it has ended.
         case ending
+        /// No entry, but a version for loads, and its end by the server's clock in µs.
+        case placeholder(end: UInt64)
     }
 
     /// The length of the head of a `G` entry, the longest one.
     static let longestHead = 87
-    /// The length of the start of an envelope that contains its mark.
-    private static let envelopeHead = 32
+    /// The length of the start of an envelope that contains its mark and its times.
+    private static let envelopeHead = 46
     /// The length of all other heads.
     private static let head = 70
     /// The length of the checksum with the space before it and the line break after it.
@@ -56,12 +62,13 @@ struct CacheRecord: Sendable, Hashable {
         guard bytes.count >= Self.head, bytes[0..<4].elementsEqual("HFC2".utf8), bytes[5] == UInt8(ascii: " "),
             let version = Self.decimal(bytes[6..<22]), version <= Self.highestVersion,
             bytes[22] == UInt8(ascii: " "), let token = Self.decimal(bytes[23..<43]),
-            bytes[43] == UInt8(ascii: " "), Self.decimal(bytes[44..<60]) != nil
+            bytes[43] == UInt8(ascii: " "), let base = Self.decimal(bytes[44..<60])
         else { return nil }
         let head: Int
         switch bytes[4] {
         case UInt8(ascii: "V"): (self.kind, head) = (.entry, Self.head)
         case UInt8(ascii: "T"): (self.kind, head) = (.tombstone, Self.head)
+        case UInt8(ascii: "P"): (self.kind, head) = (.placeholder(end: base), Self.head)
         case UInt8(ascii: "G"):
             guard bytes.count >= Self.longestHead, bytes[60] == UInt8(ascii: " "), Self.decimal(bytes[61..<77]) != nil
             else { return nil }
@@ -81,9 +88,12 @@ struct CacheRecord: Sendable, Hashable {
     /// Versions are timestamps, or slightly higher if two writes arrived within one µs or the server's clock was set
     /// back. An entry whose version is further ahead than ``furthestAhead`` counts as absent, as in the scripts.
     ///
-    /// - Parameter time: The server's clock, in µs.
+    /// - Parameters:
+    ///   - time: The server's clock, in µs.
+    ///   - isForLoad: Whether the reader needs the version of a placeholder.
     /// - Returns: The entry.
-    func entry(at time: UInt64) -> TierEntry {
+    func entry(at time: UInt64, isForLoad: Bool) -> TierEntry {
+        if case .placeholder = self.kind { return TierEntry(payload: nil, version: isForLoad ? self.version : 0) }
         guard self.version <= time + Self.furthestAhead else { return .absent }
         // An oversized payload is damaged or of another program. A mark above the limit is invalid, and no invalidation
         // would ever exceed it.
@@ -92,6 +102,24 @@ struct CacheRecord: Sendable, Hashable {
             && (Envelope.generation(of: Array(self.payload.prefix(Self.envelopeHead))) ?? 0) < MarkRecord.limit
         let age = Duration.microseconds(Int64(clamping: time - min(time, self.version)))
         return TierEntry(payload: hasPayload ? Array(self.payload) : nil, version: self.version, age: age)
+    }
+
+    /// Whether the record may expire during a load that starts at a time of the server's clock, in µs.
+    func mayExpire(duringLoadAt time: UInt64, timeout: Duration) -> Bool {
+        if case .placeholder(let end) = self.kind { return end < time + UInt64(timeout.nanoseconds / 1000) }
+        guard self.kind == .entry, let times = Self.times(of: self.payload) else { return false }
+        let age = Duration.microseconds(Int64(clamping: time - min(time, self.version)))
+        return TierReadPurpose.endsSoon(times.kept - age, loadTime: times.load)
+    }
+
+    /// Returns how long an envelope is fresh and kept, and how long its load took; `nil` for other bytes.
+    static func times(of payload: ArraySlice<UInt8>) -> (fresh: Duration, kept: Duration, load: Duration)? {
+        let head = Array(payload.prefix(Self.envelopeHead))
+        guard head.count == Self.envelopeHead, Envelope.generation(of: head) != nil else { return nil }
+        func time(at offset: Int) -> Duration {
+            .nanoseconds(head[offset..<offset + 8].reduce(Int64(0)) { $0 << 8 | Int64($1) })
+        }
+        return (time(at: 14), time(at: 30), time(at: 38))
     }
 
     /// Parses a decimal number whose digits fill the slice.

@@ -14,15 +14,30 @@ enum CacheScripts {
         local HIGHEST_VERSION, FURTHEST_AHEAD = \(CacheRecord.highestVersion), \(CacheRecord.furthestAhead)
         local LONGEST_HEAD, MAXIMUM_PREFIXES = \(CacheRecord.longestHead), \(CacheLimits.maximumPrefixes)
         local TOMBSTONE_LIFE = \(CacheLimits.tombstoneLife.millisecondsRoundedUp)
+        local MARK_LIFE, EPOCH = \(CacheLimits.markLife.millisecondsRoundedUp), '\\0\(MarkRecord.epochPrefix.dropFirst())'
 
         """
     private static let common = constants + text(PackageResources.common_lua)
     private static let entry = common + text(PackageResources.entry_lua)
+    private static let generations = common + text(PackageResources.generations_lua)
 
-    static let write = RedisScript(entry + text(PackageResources.write_lua), keys: 1, arguments: 4)
+    static let write = RedisScript(entry + text(PackageResources.write_lua), keys: 1, arguments: 5)
     static let remove = RedisScript(entry + text(PackageResources.remove_lua), keys: 1, arguments: 1)
-    static let peek = RedisScript(entry + text(PackageResources.peek_lua), keys: 1, arguments: 1)
-    static let mark = RedisScript(common + text(PackageResources.mark_lua), keys: 1, arguments: 3)
+    static let peek = RedisScript(entry + text(PackageResources.peek_lua), keys: 1, arguments: 2)
+    static let mark = RedisScript(generations + text(PackageResources.mark_lua), keys: 2, arguments: 3)
+    static let epoch = RedisScript(generations + text(PackageResources.epoch_lua), keys: 2, arguments: 1)
+    static let tags = RedisScript(generations + text(PackageResources.tags_lua), keys: 4, arguments: 1)
+    static let append = RedisScript(text(PackageResources.append_lua), keys: 1, arguments: 7)
 
     private static func text(_ file: [UInt8]) -> String { String(decoding: file, as: UTF8.self) }
+}
+
+extension RedisClient {
+    /// Runs a script whose keys are in one slot.
+    func run(_ script: RedisScript, keys: [String], arguments: [String]) async throws(LockError) -> RedisReply {
+        try await self.send(to: .slot(RedisSlot(of: keys[0]))) { encoder, isKnown in
+            script.begin(&encoder, keys: keys.count, arguments: arguments.count, isKnown: isKnown)
+            for part in keys + arguments { encoder.part(part) }
+        }.reply
+    }
 }

@@ -1,17 +1,34 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastCore
 
 /// The marks of a namespace, in one string so that each read gets them all as of the same moment.
 ///
 /// ```
 /// HFC1M 1763914407000002 1763914407000000⏎               current mark, mark of everything
+/// 1763914406000000 1766592807000000 0006 ␀epoch⏎         the epoch, in the form of a prefix
 /// 1763914407000001 1766506407000000 0006 users/⏎         a prefix: mark, end in µs, length in bytes
 /// ```
 ///
 /// If the value is damaged, it is unknown which entries it made invalid. All entries are then invalid until the next
 /// invalidation writes the value again. The scripts follow the same rule.
-enum MarkRecord {
+///
+/// **The server may lose any key.** The value has all invalidations since its epoch, and entries from before are invalid.
+/// The scripts replace a value that is missing or has no epoch.
+///
+/// Each invalidated tag has a key with its mark. An index tells whether a tag without a key has lost it:
+///
+/// ```
+/// HFC1G 0000000000000000 1763914407000002⏎SLOTS       lowest mark of all tags, current mark when it was written
+/// 0000000000000000#5d8f03a1763914407000002            a group: mark of the tags that it does not list, digests and marks
+/// ```
+///
+/// The index has a slot of 16 digits for each of 256 groups, with the highest mark of the group. That mark stands for
+/// all tags of a lost group. The current mark of the namespace stands for all tags of a lost index.
+struct MarkRecord: Sendable {
+    /// The prefix whose line has the epoch.
+    static let epochPrefix = "\0epoch"
     private static let head = 40
     private static let prefixHead = 39
     private static let space = UInt8(ascii: " ")
@@ -20,21 +37,54 @@ enum MarkRecord {
     /// The exclusive limit of marks; Lua scripts cannot add 1 to higher numbers.
     static let limit = CacheRecord.highestVersion
     /// The marks to use if the value is damaged: all entries are invalid, also those that are loaded from now on.
-    static let unreadable = TierMarks(current: 0, all: TierMarks.unreadable)
+    static let unreadable = MarkRecord(marks: TierMarks(current: 0, all: TierMarks.unreadable), end: .max)
+
+    /// The marks of invalidations.
+    let marks: TierMarks
+    private let epoch: UInt64
+    /// When the epoch expires by the server's clock, in µs; 0 without an epoch.
+    private let end: UInt64
+
+    /// Creates a record; without an epoch, it stands for a missing value.
+    init(marks: TierMarks = TierMarks(), epoch: UInt64 = 0, end: UInt64 = 0) {
+        (self.marks, self.epoch, self.end) = (marks, epoch, end)
+    }
+
+    /// Whether the value has an epoch that outlives entries that are written at a time of the server's clock, in µs.
+    func lasts(from time: UInt64) -> Bool { self.end > time + UInt64(CacheLimits.longestLife.nanoseconds / 1000) }
+
+    /// Returns the result of a read, in which entries from before the epoch are invalid.
+    ///
+    /// Programs that know no epoch write the generation 0 until the first invalidation. Such entries stay valid, because
+    /// the scripts invalidate everything if the server may have lost marks.
+    func reading(_ entries: [TierEntry]) -> TierReading {
+        var reading = TierReading(entries: entries, marks: self.marks)
+        let generations = entries.map { $0.payload.flatMap(Envelope.generation) }
+        if self.marks.all == 0, generations.contains(0) {
+            for case (let index, let generation?) in generations.enumerated()
+            where generation > 0 && generation < self.epoch {
+                reading.entries[index].payload = nil
+            }
+        } else {
+            reading.marks.all = max(self.marks.all, self.epoch)
+        }
+        return reading
+    }
 
     /// Parses the value; `nil` if it is damaged.
-    static func marks(_ bytes: [UInt8]) -> TierMarks? {
+    static func parse(_ bytes: [UInt8]) -> MarkRecord? {
         guard bytes.count >= Self.head, bytes.starts(with: "HFC1M ".utf8), bytes[22] == Self.space,
             bytes[39] == Self.newline, let current = CacheRecord.decimal(bytes[6..<22]), current < Self.limit,
             let all = CacheRecord.decimal(bytes[23..<39]), all <= current
         else { return nil }
         var marks = TierMarks(current: current, all: all)
+        var (epoch, epochEnd): (UInt64, UInt64) = (0, 0)
         var rest = bytes[Self.head...]
         while !rest.isEmpty {
             let start = rest.startIndex
             guard rest.count > Self.prefixHead, let mark = CacheRecord.decimal(rest[start..<start + 16]),
                 mark <= current, rest[start + 16] == Self.space,
-                CacheRecord.decimal(rest[start + 17..<start + 33]) != nil,
+                let end = CacheRecord.decimal(rest[start + 17..<start + 33]),
                 rest[start + 33] == Self.space, let length = CacheRecord.decimal(rest[start + 34..<start + 38]),
                 rest[start + 38] == Self.space, rest.count > Self.prefixHead + Int(length),
                 let prefix = String(
@@ -43,12 +93,16 @@ enum MarkRecord {
                 ), rest[start + Self.prefixHead + Int(length)] == Self.newline
             else { return nil }
             rest = rest.dropFirst(Self.prefixHead + Int(length) + 1)
+            if prefix == Self.epochPrefix {
+                (epoch, epochEnd) = (mark, end)
+                continue
+            }
             // Swift's `String` can treat different bytes as equal. In this case, invalidate everything rather than too
             // little.
             if let other = marks.prefixes[prefix] { marks.all = max(marks.all, mark, other) }
             marks.prefixes[prefix] = mark
         }
-        return marks
+        return MarkRecord(marks: marks, epoch: epoch, end: epochEnd)
     }
 
     /// Parses the mark of a tag; a damaged one makes all entries with the tag invalid.

@@ -23,9 +23,7 @@ import NIOPosix
 /// **Several applications on one server** need a database or a ``RedisConfiguration/prefix`` each (`redis://host/2`,
 /// `redis://host?prefix=staging:`), so that neither their entries nor their messages mix.
 ///
-/// **Eviction.** If a server evicts a mark or a tombstone, the entries that it made invalid become valid again. Servers
-/// that may evict keys are therefore refused, unless ``RedisConfiguration/allowsEviction`` is set. Marks are read with
-/// each entry, so policies that evict the least used keys (`volatile-lfu`, `allkeys-lru` …) evict them last.
+/// **Eviction.** Servers that evict keys are accepted, whatever ``RedisConfiguration/allowsEviction`` says.
 public final class RedisCacheConnection: Sendable {
     /// The default channel of the bus.
     public static let defaultChannel = "hfc:bus"
@@ -60,6 +58,7 @@ public final class RedisCacheConnection: Sendable {
         (configuration.offersExecutor, configuration.replicas, configuration.prefix) = (false, 0, "")
         self.configuration = configuration
         self.channel = channel
+        configuration.allowsEviction = true
         let loop = MultiThreadedEventLoopGroup.singleton.any()
         let hub = BusHub(loop)
         self.hub = hub
@@ -101,12 +100,12 @@ public final class RedisCacheConnection: Sendable {
 
     /// Checks whether the server accepts commands.
     ///
-    /// - Throws: `CacheError` if the server refuses the connection or the command. A server that cannot be reached is
-    ///   no error, because it may start later.
+    /// - Throws: `CacheError` if the server refuses the connection or the command. A server that cannot be reached or
+    ///   accepts no writes for now is no error.
     func check() async throws(CacheError) {
         do throws(LockError) {
             _ = try await self.client.run(["PING"])
-        } catch  where error.code == .storeRefused {
+        } catch  where error.isLastingRefusal {
             throw CacheFailure.error(error, channel: self.channel)
         } catch {
             // The server may start later. Each call reports an unreachable server by itself.

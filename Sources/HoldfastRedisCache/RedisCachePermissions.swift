@@ -5,10 +5,11 @@ public enum RedisCachePermissions {
     /// The commands: scripts and the commands in them, reads, messages, and the setup of a connection.
     ///
     /// Some are optional. Without `role`, a replica is only detected when it refuses a write. Without `info`, the
-    /// eviction policy is unknown. `scan` lists keys, `select` chooses a database other than 0, and `client|setname`
-    /// names the connection for operators.
+    /// server counts as one that evicts keys. Without `del`, a server without free memory refuses removals and
+    /// invalidations. `scan` lists keys, `select` chooses a database other than 0, and `client|setname` names the
+    /// connection for operators.
     static let commands = [
-        "eval", "evalsha", "time", "get", "getrange", "set", "pttl", "scan", "publish", "subscribe", "ping",
+        "eval", "evalsha", "time", "get", "getrange", "set", "del", "pttl", "scan", "publish", "subscribe", "ping",
         "client|setname", "info", "role", "select",
     ]
 

@@ -14,7 +14,7 @@ extension RedisCacheTier: CountingTier {
 
     /// The remaining lifetime of a key.
     package enum Remainder: Sendable, Hashable {
-        /// The key does not exist.
+        /// The key does not exist, or is a placeholder.
         case nothing
         /// The key never expires, so it belongs to another program.
         case forever
@@ -24,7 +24,7 @@ extension RedisCacheTier: CountingTier {
 
     /// Returns the remaining lifetime of a key, whether it holds an entry, a tombstone or another value.
     ///
-    /// Takes one round trip.
+    /// Takes two round trips.
     ///
     /// - Parameters:
     ///   - key: The key of the entry.
@@ -35,6 +35,7 @@ extension RedisCacheTier: CountingTier {
         try CacheLimits.check([key], in: namespace)
         let name = self.keys(namespace).entry(key)
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
+            if case .placeholder? = try await self.record(at: name)?.kind { return .nothing }
             let reply = try await self.client.run(["PTTL", name], on: .slot(RedisSlot(of: name)))
             guard let milliseconds = reply.number else { throw CacheFailure.unreadable }
             return milliseconds == -2 ? .nothing : milliseconds < 0 ? .forever : .ends(.milliseconds(milliseconds))
@@ -124,7 +125,7 @@ extension RedisCacheTier: CountingTier {
             case .marks:
                 let reply = try await self.client.run(["GET", key], on: place)
                 guard case .string(let bytes) = reply else { return keyCounts }
-                if let marks = MarkRecord.marks(bytes) {
+                if let marks = MarkRecord.parse(bytes)?.marks {
                     keyCounts.marks = Int64(marks.prefixes.count) + (marks.all > 0 ? 1 : 0)
                 } else {
                     keyCounts.foreign = 1
@@ -137,6 +138,7 @@ extension RedisCacheTier: CountingTier {
                 guard case .string(let bytes) = head, !bytes.isEmpty else { return keyCounts }
                 switch CacheRecord(bytes)?.kind {
                 case nil: keyCounts.foreign = 1
+                case .placeholder?: break
                 case .tombstone?: keyCounts.tombstones = 1
                 case .entry?, .ending?:
                     keyCounts.entries = 1

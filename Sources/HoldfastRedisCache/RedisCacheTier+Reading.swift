@@ -9,7 +9,7 @@ import Synchronization
 extension RedisCacheTier {
     /// The `COUNT` of a `SCAN`, which occupies the server for about half a millisecond.
     private static let keysPerScan = 1000
-    /// How many namespaces' marks to remember, on a cluster.
+    /// How many namespaces' marks to remember.
     private static let namespaces = 1024
 
     /// Reads entries and marks; see ``CacheTier/read(_:in:)``.
@@ -21,6 +21,9 @@ extension RedisCacheTier {
     /// compares the current mark with the one of the last read. If it is the same, it did not change between the reads.
     /// If it differs, or at the first read, the tier reads the entries again, which takes another round trip.
     ///
+    /// A load takes another round trip to reserve a key that is missing or about to expire. The first read of a namespace
+    /// takes two more to write its marks, as does one read a day and the first one after their loss.
+    ///
     /// - Parameters:
     ///   - keys: The keys.
     ///   - namespace: The namespace.
@@ -30,19 +33,50 @@ extension RedisCacheTier {
         try CacheLimits.check(keys, in: namespace)
         let names = self.keys(namespace)
         let entries = keys.map { names.entry($0) }
+        let isInspection = TierReadPurpose.current == .inspection
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
-            switch self.connection.access.servers {
-            case .one(let master):
-                let commands = [["GET", names.marks]] + entries.map { Self.get($0) } + [["TIME"]]
-                let replies = try await self.client.read(on: master.connection, commands)
-                guard replies.count == entries.count + 2 else { throw CacheFailure.unreadable }
-                let time = try Self.time(replies[entries.count + 1])
-                let marks = try Self.marks(replies[0])
-                let found = try await self.entries(replies.dropFirst().dropLast(), at: entries, time: time)
-                return TierReading(entries: found, marks: marks)
-            case .cluster: return try await self.readCluster(entries, names: names)
+            var found = try await self.fetch(entries, names: names)
+            if !found.marks.lasts(from: found.time) {
+                // The error of a plain command names a missing permission, which that of a script does not.
+                for value in found.values { _ = try Self.bytes(value) }
+                let keys = [names.marks, names.index]
+                let reply = try await self.client.run(
+                    CacheScripts.epoch,
+                    keys: keys,
+                    arguments: [isInspection ? "0" : "1"]
+                )
+                // The marks must not be newer than the entries.
+                if !entries.isEmpty { found = try await self.fetch(entries, names: names) }
+                found.marks = try Self.marks(reply)
             }
+            if TierReadPurpose.current?.reservation != nil { await self.decideOnLoadLocks() }
+            if !isInspection {
+                self.seen.withLock { seen in
+                    if seen.count >= Self.namespaces { seen = [:] }
+                    seen[Array(names.marks.utf8)] = found.marks.marks.current
+                }
+            }
+            return found.marks.reading(try await self.entries(found.values, at: entries, time: found.time))
         }
+    }
+
+    /// What the servers have for a read.
+    private struct Found {
+        var marks: MarkRecord
+        let values: ArraySlice<RedisReply>
+        /// The server's clock, in µs.
+        let time: UInt64
+    }
+
+    private func fetch(_ keys: [String], names: CacheKeys) async throws(LockError) -> Found {
+        guard case .one(let master) = self.connection.access.servers else {
+            return try await self.fetchFromCluster(keys, names: names)
+        }
+        let commands = [["GET", names.marks]] + keys.map { Self.get($0) } + [["TIME"]]
+        let replies = try await self.client.read(on: master.connection, commands)
+        guard replies.count == keys.count + 2 else { throw CacheFailure.unreadable }
+        let time = try Self.time(replies[keys.count + 1])
+        return Found(marks: try Self.marks(replies[0]), values: replies.dropFirst().dropLast(), time: time)
     }
 
     /// A command of a read on a cluster.
@@ -52,7 +86,7 @@ extension RedisCacheTier {
         case entry(String)
     }
 
-    private func readCluster(_ keys: [String], names: CacheKeys) async throws(LockError) -> TierReading {
+    private func fetchFromCluster(_ keys: [String], names: CacheKeys) async throws(LockError) -> Found {
         let namespace = Array(names.marks.utf8)
         let before = self.seen.withLock { $0[namespace] }
         // Use one clock for all ages, that of the marks' node. The clocks of a cluster agree within about a second.
@@ -66,18 +100,9 @@ extension RedisCacheTier {
         }
         let time = try Self.time(replies[0])
         let marks = try Self.marks(replies[1])
-        if before == marks.current {
-            return TierReading(
-                entries: try await self.entries(replies.dropFirst(2), at: keys, time: time),
-                marks: marks
-            )
-        }
-        self.seen.withLock { seen in
-            if seen.count >= Self.namespaces { seen = [:] }
-            seen[namespace] = marks.current
-        }
+        if before == marks.marks.current { return Found(marks: marks, values: replies.dropFirst(2), time: time) }
         let again = try await self.client.atOnce(keys) { key throws(LockError) in try await self.get(key) }
-        return TierReading(entries: try await self.entries(again[...], at: keys, time: time), marks: marks)
+        return Found(marks: marks, values: again[...], time: time)
     }
 
     /// Parses the server's clock, in µs.
@@ -116,43 +141,33 @@ extension RedisCacheTier {
     }
 
     /// Parses the marks of a namespace.
-    private static func marks(_ reply: RedisReply) throws(LockError) -> TierMarks {
-        if case .null = reply { return TierMarks() }
-        return MarkRecord.marks(try Self.bytes(reply)) ?? MarkRecord.unreadable
-    }
-
-    /// Parses the mark of a tag.
-    private static func tagMark(_ reply: RedisReply) throws(LockError) -> UInt64 {
-        if case .null = reply { return 0 }
-        return MarkRecord.tag(try Self.bytes(reply))
+    private static func marks(_ reply: RedisReply) throws(LockError) -> MarkRecord {
+        if case .null = reply { return MarkRecord() }
+        return MarkRecord.parse(try Self.bytes(reply)) ?? .unreadable
     }
 
     /// Reads the marks of tags; see ``CacheTier/marks(of:in:)``.
     ///
-    /// Takes one round trip; on a cluster, all marks are in one slot. It does not use `MGET`, which reports a value of
-    /// another type as missing: a damaged mark must make all entries with the tag invalid.
+    /// Runs one script; on a cluster, all marks are in one slot. A mark that is damaged or lost makes all entries
+    /// invalid that it may have concerned.
     ///
     /// - Parameters:
     ///   - tags: The tags.
     ///   - namespace: The namespace.
-    /// - Returns: The mark of each tag, in order; 0 for a tag that was never invalidated.
+    /// - Returns: The mark of each tag, in order; 0 for a tag that is known never to have been invalidated.
     /// - Throws: `CacheError`.
     public func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {
         try CacheLimits.check(tags: tags, in: namespace)
         guard !tags.isEmpty else { return [] }
         let names = self.keys(namespace)
-        let keys = tags.map { names.tag($0) }
+        let keys = [names.marks, names.index] + tags.flatMap { names.tag($0) }
+        let hasRead =
+            TierReadPurpose.current != .inspection && self.seen.withLock { $0[Array(names.marks.utf8)] != nil }
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
-            let replies: [RedisReply] =
-                switch self.connection.access.servers {
-                case .one(let master):
-                    try await self.client.read(on: master.connection, keys.map { ["GET", $0] })
-                case .cluster:
-                    try await self.client.atOnce(keys) { key throws(LockError) in try await self.mark(at: key) }
-                }
-            guard replies.count == keys.count else { throw CacheFailure.unreadable }
+            let reply = try await self.client.run(CacheScripts.tags, keys: keys, arguments: [hasRead ? "1" : "0"])
+            guard let replies = reply.elements, replies.count == tags.count else { throw CacheFailure.unreadable }
             var marks: [UInt64] = []
-            for reply in replies { marks.append(try Self.tagMark(reply)) }
+            for reply in replies { marks.append(MarkRecord.tag(try Self.bytes(reply))) }
             return marks
         }
     }
@@ -183,26 +198,31 @@ extension RedisCacheTier {
         guard replies.count == keys.count else { throw CacheFailure.unreadable }
         var entries: [TierEntry] = []
         entries.reserveCapacity(keys.count)
-        var ending: [Int] = []
+        let purpose = TierReadPurpose.current
+        let reservation = purpose?.reservation
+        var again: [Int] = []
         for (index, reply) in replies.enumerated() {
-            let record = CacheRecord(try Self.bytes(reply))
-            if record?.kind == .ending { ending.append(index) }
-            entries.append(record?.entry(at: time) ?? .absent)
-        }
-        guard !ending.isEmpty else { return entries }
-        // Only the server can tell whether these entries have ended. This takes another round trip, but only for
-        // entries that were written over a tombstone.
-        let limit = String(Self.maximumPayload + CacheRecord.longestHead)
-        let now = try await self.client.atOnce(ending) { index throws(LockError) in
-            let key = keys[index]
-            let answer = try await self.client.send(to: .slot(RedisSlot(of: key))) { encoder, isKnown in
-                CacheScripts.peek.begin(&encoder, keys: 1, arguments: 1, isKnown: isKnown)
-                encoder.part(key)
-                encoder.part(limit)
+            let bytes = try Self.bytes(reply)
+            let record = CacheRecord(bytes)
+            entries.append(record?.entry(at: time, isForLoad: reservation != nil) ?? .absent)
+            // Only the server can tell whether an entry that was written over a tombstone has ended.
+            if record?.kind == .ending {
+                again.append(index)
+            } else if case .load(let timeout)? = purpose,
+                record?.mayExpire(duringLoadAt: time, timeout: timeout) ?? bytes.isEmpty
+            {
+                again.append(index)
             }
-            return CacheRecord(try Self.bytes(answer.reply))?.entry(at: time) ?? .absent
         }
-        for (index, entry) in zip(ending, now) { entries[index] = entry }
+        guard !again.isEmpty else { return entries }
+        let arguments = [
+            String(Self.maximumPayload + CacheRecord.longestHead), String(reservation?.millisecondsRoundedUp ?? 0),
+        ]
+        let now = try await self.client.atOnce(again) { index throws(LockError) in
+            let reply = try await self.client.run(CacheScripts.peek, keys: [keys[index]], arguments: arguments)
+            return CacheRecord(try Self.bytes(reply))?.entry(at: time, isForLoad: reservation != nil) ?? .absent
+        }
+        for (index, entry) in zip(again, now) { entries[index] = entry }
         return entries
     }
 
@@ -258,7 +278,7 @@ extension RedisCacheTier {
             let command = Self.get(key, upTo: CacheRecord.longestHead - 1)
             let reply = try await self.client.run(command, on: .slot(RedisSlot(of: key)))
             // An entry that may have ended is listed too.
-            return CacheRecord(try Self.bytes(reply)).map { $0.kind != .tombstone } ?? false
+            return CacheRecord(try Self.bytes(reply)).map { $0.kind == .entry || $0.kind == .ending } ?? false
         } catch {
             guard (error.underlying as? RedisErrorLine)?.kind == "WRONGTYPE" else { throw error }
             return false

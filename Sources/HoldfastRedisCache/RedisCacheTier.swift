@@ -17,9 +17,16 @@ import Synchronization
 /// processes a copy after the call has ended, the condition refuses it. Only a write with the condition `always` can
 /// then overwrite a later one.
 ///
-/// **Failovers.** Replication is asynchronous, so a new master can lack the latest entries, tombstones and marks.
-/// Entries that were invalidated just before the failover can become valid again. The bus reports `interrupted` in this
-/// case.
+/// **Eviction.** The server may evict any key, under any policy. This costs loads, and never makes a removed or
+/// invalidated value valid again: lost marks are replaced by higher ones, and a loaded value is stored only while its key
+/// has the version that the load has read. A lock service refuses such a server; see ``init(_:prefix:keepsLoadLocks:)``.
+///
+/// **A full server** that evicts nothing refuses new values. Removals, expiries and invalidations work, and a value that
+/// could not be replaced is removed.
+///
+/// **Failovers and restarts.** A new master can lack the latest entries, tombstones and marks, because replication is
+/// asynchronous. So can a server that restarts from a snapshot. Entries that were removed or invalidated last can then
+/// become valid again. The bus reports `interrupted` in this case.
 ///
 /// The Redis user needs only the permissions of ``RedisCachePermissions/rules(prefix:channel:isCluster:)``.
 public final class RedisCacheTier: CacheTier {
@@ -46,7 +53,15 @@ public final class RedisCacheTier: CacheTier {
     /// The connections.
     public let connection: RedisCacheConnection
 
-    /// The current marks of namespaces as of their last read, on a cluster.
+    /// Whether a service without a lock service keeps the locks of its loads in this tier.
+    ///
+    /// Unless it was set, this is so once a load has found that the server evicts keys, which a lock service refuses.
+    public var keepsLoadLocks: Bool { self.locksLoads.withLock { $0 } ?? false }
+
+    /// Whether the tier keeps the locks of loads; `nil` until the server has told its eviction policy.
+    private let locksLoads: Mutex<Bool?>
+
+    /// The current marks of namespaces as of their last read.
     let seen = Mutex<[[UInt8]: UInt64]>([:])
 
     /// Creates a tier with connections that others can use too, and the keys of their ``RedisConfiguration/prefix``.
@@ -67,7 +82,30 @@ public final class RedisCacheTier: CacheTier {
     ///   - prefix: The prefix of all keys; the prefix of the connections is ignored. It must not contain braces or
     ///     start the keys of another program.
     /// - Throws: `CacheError` with code `invalidArgument` if the prefix is invalid.
-    public init(_ connection: RedisCacheConnection, prefix: String = RedisCacheTier.defaultPrefix) throws(CacheError) {
+    public convenience init(
+        _ connection: RedisCacheConnection,
+        prefix: String = RedisCacheTier.defaultPrefix
+    ) throws(CacheError) {
+        try self.init(connection, prefix: prefix, keepsLoadLocks: nil)
+    }
+
+    /// Creates a tier that can keep the locks of loads, so that one process loads a key for all without a lock service.
+    ///
+    /// This works on a server that evicts keys, because a lost lock only costs another load.
+    ///
+    /// ```swift
+    /// let tier = try RedisCacheTier(redis, keepsLoadLocks: true)
+    /// let caches = try CacheService(tier: tier, bus: RedisCacheBus(redis))
+    /// ```
+    ///
+    /// - Parameters:
+    ///   - connection: The connections.
+    ///   - prefix: The prefix of all keys; `nil` for keys as for ``init(_:)``.
+    ///   - keepsLoadLocks: Whether the tier keeps the locks of a service that has no lock service; `nil` to
+    ///     decide by the server's eviction policy.
+    /// - Throws: `CacheError` with code `invalidArgument` if the prefix is invalid.
+    public init(_ connection: RedisCacheConnection, prefix: String? = nil, keepsLoadLocks: Bool?) throws(CacheError) {
+        let prefix = prefix ?? connection.prefix + Self.defaultPrefix
         // A prefix from a URL may have the full length before the default prefix is appended.
         let isShort = prefix.utf8.count <= Self.longestPrefix || prefix == connection.prefix + Self.defaultPrefix
         guard isShort, !prefix.utf8.contains(where: { $0 == UInt8(ascii: "{") || $0 == UInt8(ascii: "}") }) else {
@@ -78,6 +116,7 @@ public final class RedisCacheTier: CacheTier {
         }
         self.connection = connection
         self.prefix = prefix
+        self.locksLoads = Mutex(keepsLoadLocks)
     }
 
     /// Creates a tier with its own connections, and keys as for ``init(_:)``, without connecting yet.
@@ -109,8 +148,22 @@ public final class RedisCacheTier: CacheTier {
     /// Checks once whether the server accepts commands, and returns; see ``CacheTier/run()``.
     ///
     /// - Throws: `CacheError` with code `tierRefused` if the server refuses the connection. A server that cannot be
-    ///   reached is no error.
+    ///   reached or accepts no writes for now is no error.
     public func run() async throws { try await self.connection.check() }
+
+    /// Decides before the first load whether the tier keeps its lock.
+    func decideOnLoadLocks() async {
+        guard self.locksLoads.withLock({ $0 == nil }) else { return }
+        do throws(LockError) {
+            let policy = Handshake.field(
+                "maxmemory_policy",
+                of: try await self.client.run(["INFO", "memory"]).text ?? ""
+            )
+            self.locksLoads.withLock { $0 = policy != nil && policy != "noeviction" }
+        } catch {
+            if error.isLastingRefusal { self.locksLoads.withLock { $0 = false } }
+        }
+    }
 
     // MARK: - Entries
 
@@ -148,13 +201,16 @@ public final class RedisCacheTier: CacheTier {
             }
         let token = CacheRecord.digits(write.token, width: 20)
         let life = Self.milliseconds(write.timeToLive)
+        let content =
+            CacheRecord.times(of: write.payload[...]).map { $0.fresh > .zero ? "fresh" : "expired" } ?? "other"
         let answer = try await self.client.send(to: .slot(RedisSlot(of: key))) { encoder, isKnown in
-            CacheScripts.write.begin(&encoder, keys: 1, arguments: 4, isKnown: isKnown)
+            CacheScripts.write.begin(&encoder, keys: 1, arguments: 5, isKnown: isKnown)
             encoder.part(key)
             encoder.part(condition)
             encoder.part(token)
             encoder.part(life)
             encoder.part(write.payload)
+            encoder.part(content)
         }
         guard let parts = answer.reply.elements, parts.count == 2, let version = parts[1].version else {
             throw CacheFailure.unreadable
@@ -219,21 +275,20 @@ public final class RedisCacheTier: CacheTier {
         try CacheLimits.check(scope, in: namespace)
         let names = self.keys(namespace)
         let life = Self.milliseconds(keepFor)
-        let (keys, word, prefix) =
+        let (tagKeys, word, prefix): ([String], String, String) =
             switch scope {
-            case .all: ([names.marks], "all", "")
-            case .prefix(let prefix): ([names.marks], "prefix", prefix)
-            case .tag(let tag): ([names.marks, names.tag(tag)], "tag", "")
+            case .all: ([], "all", "")
+            case .prefix(let prefix): ([], "prefix", prefix)
+            case .tag(let tag): (names.tag(tag), "tag", "")
             }
+        let keys = [names.marks, names.index] + tagKeys
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
-            let answer = try await self.client.send(to: .slot(names.slot)) { encoder, isKnown in
-                CacheScripts.mark.begin(&encoder, keys: keys.count, arguments: 3, isKnown: isKnown)
-                for key in keys { encoder.part(key) }
-                encoder.part(word)
-                encoder.part(life)
-                encoder.part(prefix)
-            }
-            guard let mark = answer.reply.version else { throw CacheFailure.unreadable }
+            let reply = try await self.client.run(
+                CacheScripts.mark,
+                keys: keys,
+                arguments: [word, String(life), prefix]
+            )
+            guard let mark = reply.version else { throw CacheFailure.unreadable }
             return mark
         }
     }
@@ -242,6 +297,8 @@ public final class RedisCacheTier: CacheTier {
         max(1, min(duration, self.longest).millisecondsRoundedUp)
     }
 }
+
+extension RedisCacheTier: LateLoadLockTier {}
 
 extension RedisReply {
     /// The reply as a version or mark.

@@ -165,7 +165,7 @@ public final class RedisStreamBus: CacheBus {
         var end = try await self.entries(client, with: newest).first
         if end == nil {
             // Without an entry, nobody could tell whether messages are missing.
-            _ = try await self.ask(client, with: ["XADD", self.stream, "*", "start", ""])
+            try await self.append([], as: "start", options: ["*"], with: client)
             end = try await self.entries(client, with: newest).first
         }
         guard let end else { throw CacheError(.tierUnavailable, "the stream of the cache's bus is empty again") }
@@ -198,13 +198,32 @@ public final class RedisStreamBus: CacheBus {
     /// - Throws: `CacheError`; it is unknown then whether the message was delivered.
     public func publish(_ message: [UInt8]) async throws {
         try CacheLimits.check(message: message)
-        let (stream, createsStream) = (self.stream, self.createsStream)
-        _ = try await withCacheErrors(prefix: stream) { () async throws(LockError) in
-            try await self.connection.client.send(to: .slot(RedisSlot(of: stream))) { encoder, _ in
-                let options = (createsStream ? [] : ["NOMKSTREAM"]) + ["MAXLEN", "~", String(Self.length), "*"]
-                encoder.begin(options.count + 4)
-                for part in ["XADD", stream] + options + [Entry.message] { encoder.part(part) }
-                encoder.part(message)
+        let options = (self.createsStream ? [] : ["NOMKSTREAM"]) + ["MAXLEN", "~", String(Self.length), "*"]
+        try await self.append(message, as: Entry.message, options: options, with: self.connection.client)
+    }
+
+    /// Adds an entry to the stream, also on a server without free memory.
+    private func append(
+        _ value: [UInt8],
+        as field: String,
+        options: [String],
+        with client: RedisClient
+    ) async throws(CacheError) {
+        let (stream, place) = (self.stream, RedisClient.Place.slot(RedisSlot(of: self.stream)))
+        try await withCacheErrors(prefix: stream) { () async throws(LockError) in
+            do throws(LockError) {
+                _ = try await client.send(to: place) { encoder, _ in
+                    encoder.begin(options.count + 4)
+                    for part in ["XADD", stream] + options + [field] { encoder.part(part) }
+                    encoder.part(value)
+                }
+            } catch {
+                guard (error.underlying as? RedisErrorLine)?.kind == "OOM" else { throw error }
+                _ = try await client.send(to: place) { encoder, isKnown in
+                    CacheScripts.append.begin(&encoder, keys: 1, arguments: options.count + 3, isKnown: isKnown)
+                    for part in [stream, String(Self.life)] + options + [field] { encoder.part(part) }
+                    encoder.part(value)
+                }
             }
         }
     }

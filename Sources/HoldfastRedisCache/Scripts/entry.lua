@@ -6,8 +6,8 @@ local function sealed(text) return text .. ' ' .. checksum(text) .. '\n' end
 
 -- Returns kind, version, token, base version (ground) of an entry, and for how long its tombstone or the one that it
 -- replaced must still reject older values, in ms; or an error as the second value.
--- The kind is N for no entry, F for a damaged value or one of another program, otherwise the letter of the head: V, T
--- or G. A G entry that has ended is returned as T.
+-- The kind is N for no entry, F for a damaged value or one of another program, otherwise the letter of the head: V, T,
+-- P or G. A G entry that has ended is returned as T.
 local function read_entry(key)
   local head = redis.pcall('GETRANGE', key, 0, LONGEST_HEAD - 1)
   local entry = { kind = 'F', version = 0, text = '0000000000000000', token = ZERO, ground = '', remaining = 0 }
@@ -19,7 +19,7 @@ local function read_entry(key)
   end
   local ends
   local text, kind, version, token, ground, check = string.match(head,
-    '^(HFC2([VT]) (%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d) (%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d) (%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d)) (%x+)\n')
+    '^(HFC2([VTP]) (%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d) (%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d) (%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d)) (%x+)\n')
   if not text then
     text, version, token, ground, ends, check = string.match(head,
       '^(HFC2G (%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d) (%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d) (%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d) (%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d)) (%x+)\n')
@@ -27,9 +27,9 @@ local function read_entry(key)
   end
   if not text or checksum(text) ~= check then return entry end
   if tonumber(version) > math.min(HIGHEST_VERSION, now + FURTHEST_AHEAD) then return entry end
-  if kind ~= 'V' then
+  if kind == 'T' or kind == 'G' then
     entry.remaining = redis.call('PTTL', key)
-  elseif tonumber(version) % 2 == 1 then
+  elseif kind == 'V' and tonumber(version) % 2 == 1 then
     -- An entry with an odd version replaced a tombstone that ended before it.
     local left = TOMBSTONE_LIFE - math.floor((now - tonumber(version)) / 1000)
     entry.remaining = math.max(0, math.min(redis.call('PTTL', key), left))
@@ -38,6 +38,8 @@ local function read_entry(key)
   entry.kind, entry.version, entry.text, entry.token, entry.ground = kind, tonumber(version), version, token, ground
   return entry
 end
+
+local function tombstone(version) return sealed('HFC2T ' .. digits(version) .. ' ' .. ZERO .. ' ' .. digits(version)) end
 
 local entry, failure = read_entry(KEYS[1])
 if failure then return failure end

@@ -1,62 +1,47 @@
 -- SPDX-License-Identifier: Apache-2.0
--- Invalidates entries by a new mark. MarkRecord describes the format.
+-- Invalidates entries by a new mark.
 --
--- KEYS: the marks of the namespace; for a tag also the mark of the tag. ARGV: 'tag', 'prefix' or 'all'; how long to
--- keep the mark, in ms; the prefix.
+-- KEYS: the marks of the namespace, the index of its tags; for a tag also its mark and its group. ARGV: 'tag', 'prefix'
+-- or 'all'; how long to keep the mark, in ms; the prefix.
 --
 -- Returns the new mark. The mark of a prefix replaces those of longer prefixes that start with it. 'all' replaces the
 -- marks of all prefixes, and is also used when there are too many prefixes. If the marks are damaged, all entries
 -- become invalid.
-local function read(key)
-  local reply = redis.pcall('GET', key)
-  if is_foreign(reply) or reply == '' then return 'foreign' end
-  if type(reply) == 'table' then return nil, reply end
-  return reply or ''
+local scope, keep, prefix = ARGV[1], tonumber(ARGV[2]), ARGV[3]
+local LISTED, LENGTH = 128, 24
+
+-- Lists a tag in its group, and returns the slots of the index. A full group drops its older half.
+local function list_tag(tag, key, mark)
+  local others, list = read_group(key)
+  local at = string.find(list, name_of(tag), 1, true)
+  if at then list = string.sub(list, 1, at - 1) .. string.sub(list, at + LENGTH) end
+  if #list >= LISTED * LENGTH then
+    local half = LISTED * LENGTH / 2
+    if may_evict() then others = tonumber(string.sub(list, half - 15, half)) or mark end
+    list = string.sub(list, half + 1)
+  end
+  store(key, digits(others) .. list .. name_of(tag) .. digits(mark), math.max(keep, redis.call('PTTL', key)))
+  local slots, slot = read_slots(), slot_of(key)
+  slots = slots .. string.rep('0', slot - #slots)
+  return string.sub(slots, 1, slot) .. digits(mark) .. string.sub(slots, slot + 17)
 end
 
-local scope, keep, prefix = ARGV[1], tonumber(ARGV[2]), ARGV[3]
-local marks, failure = read(KEYS[1])
-if failure then return failure end
-local current, all, kept = 0, '0000000000000000', {}
-local is_damaged = marks ~= ''
-local first, second = string.match(marks, '^HFC1M (%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d) (%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d)\n')
-if first and tonumber(first) < HIGHEST_VERSION then
-  current, all = tonumber(first), second
-  is_damaged = tonumber(all) > current
-  local at = 41
-  while at <= #marks and not is_damaged do
-    local one, ends, length = string.match(marks, '^(%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d) (%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d) (%d%d%d%d) ', at)
-    local text = at + 39
-    local next = text + tonumber(length or '0') + 1
-    if not one or tonumber(one) > current or string.sub(marks, next - 1, next - 1) ~= '\n' then
-      is_damaged = true
-    else
-      local is_longer = string.sub(marks, text, next - 2):sub(1, #prefix) == prefix
-      if tonumber(ends) > now and not (scope == 'prefix' and is_longer) then
-        kept[#kept + 1] = string.sub(marks, at, next - 1)
-      end
-      at = next
-    end
-  end
-end
+local known = scope == 'tag' and tonumber(string.match(read(KEYS[3]), '^' .. NUMBER .. '$') or '0') or 0
+local mark = math.max(marks.current + 1, known < HIGHEST_VERSION and known + 1 or 0, now)
+local slots
 if scope == 'tag' then
-  local tag, refusal = read(KEYS[2])
-  if refusal then return refusal end
-  local known = tonumber(string.match(tag, '^%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d$') or '0')
-  if known < HIGHEST_VERSION then current = math.max(current, known) end
-end
-local mark = math.max(current + 1, now)
-local text = string.format('%016.0f', mark)
-if is_damaged then all, kept = text, {} end
-if scope == 'prefix' and (prefix == '' or #kept >= MAXIMUM_PREFIXES) then scope = 'all' end
-if scope == 'all' then
-  all, kept = text, {}
+  store(KEYS[3], digits(mark), math.max(keep, redis.call('PTTL', KEYS[3])))
+  slots = list_tag(KEYS[3], KEYS[4], mark)
 elseif scope == 'prefix' then
-  local ends = string.format('%016.0f', now + keep * 1000)
-  kept[#kept + 1] = text .. ' ' .. ends .. ' ' .. string.format('%04d', #prefix) .. ' ' .. prefix .. '\n'
-else
-  redis.call('SET', KEYS[2], text, 'PX', math.max(keep, redis.call('PTTL', KEYS[2])))
+  local kept = {}
+  for _, other in ipairs(marks.prefixes) do
+    if string.sub(other.text, 1, #prefix) ~= prefix then kept[#kept + 1] = other end
+  end
+  if prefix == '' or prefix == EPOCH or #kept >= MAXIMUM_PREFIXES then scope = 'all' end
+  kept[#kept + 1] = { mark = mark, ends = now + keep * 1000, text = prefix }
+  marks.prefixes = kept
 end
-marks = 'HFC1M ' .. text .. ' ' .. all .. '\n' .. table.concat(kept)
-redis.call('SET', KEYS[1], marks, 'PX', math.max(keep, redis.call('PTTL', KEYS[1])))
+if scope == 'all' or marks.is_damaged then marks.all, marks.prefixes = mark, {} end
+marks.current = mark
+save(keep, slots)
 return mark

@@ -3,9 +3,9 @@
 --
 -- KEYS: the entry. ARGV: how long to keep the tombstone, in ms. A tombstone that is already there is never shortened.
 --
--- Returns the version of the tombstone.
-local version = math.max(entry.version + 1, now)
-local text = string.format('%016.0f', version)
-local head = sealed('HFC2T ' .. text .. ' ' .. ZERO .. ' ' .. text)
-redis.call('SET', KEYS[1], head, 'PX', math.max(tonumber(ARGV[1]), entry.remaining))
+-- Returns the version of the tombstone. A server without free memory gets no additional key: a load whose key is
+-- missing is not stored anyway.
+local version, life = math.max(entry.version + 1, now), math.max(tonumber(ARGV[1]), entry.remaining)
+local reply = redis.pcall('SET', KEYS[1], tombstone(version), 'PX', life)
+if reply.err and not (is_full(reply) and entry.kind == 'N') then store(KEYS[1], tombstone(version), life) end
 return version

@@ -2,13 +2,21 @@
 -- Writes an entry.
 --
 -- KEYS: the entry. ARGV: 'always' or the expected version (16 digits), the token (20 digits), the time to live in ms,
--- the envelope.
+-- the payload, and what it is: a 'fresh' or an 'expired' entry of a cache, or 'other' bytes.
 --
 -- Returns { 1, new version }, or { 0, current version } if the condition is not met. An entry that ends before the
 -- tombstone it replaces leaves the tombstone for the remaining time. A writer with a higher token may replace an entry
 -- with the same or an older base version, because the writer of that entry had lost the lock.
-local ground = ARGV[1]
-if ground ~= 'always' and entry.kind ~= 'N' then
+local ground, content = ARGV[1], ARGV[5]
+local is_empty = entry.kind == 'N' or entry.kind == 'P'
+if ground ~= 'always' and is_empty then
+  -- What the writer has read is gone. The server may have evicted a tombstone or a newer entry.
+  if content ~= 'other' and tonumber(ground) ~= 0 and ground ~= entry.text then
+    -- This changes nothing, and reports a server that could not store the placeholder.
+    if entry.kind == 'N' then redis.call('SET', KEYS[1], '', 'XX') end
+    return { 0, 0 }
+  end
+elseif ground ~= 'always' then
   local have_tokens = entry.token ~= ZERO and ARGV[2] ~= ZERO
   if have_tokens and entry.token > ARGV[2] then return { 0, entry.version } end
   if entry.text ~= ground then
@@ -21,12 +29,26 @@ local life = tonumber(ARGV[3])
 local version = math.max(entry.version + 1, now)
 -- The version is odd if the tombstone may be needed again, when an entry with a shorter life replaces this one.
 if entry.remaining <= life and (version % 2 == 1) ~= (entry.remaining > 0) then version = version + 1 end
-if ground == 'always' then ground = string.format('%016.0f', version) end
-local head = string.format(' %016.0f ', version) .. ARGV[2] .. ' ' .. ground
+if ground == 'always' then ground = digits(version) end
+local head = ' ' .. digits(version) .. ' ' .. ARGV[2] .. ' ' .. ground
 if entry.remaining > life then
-  head = sealed('HFC2G' .. head .. string.format(' %016.0f', now + life * 1000))
-  redis.call('SET', KEYS[1], head .. ARGV[4], 'PX', entry.remaining)
+  head, life = sealed('HFC2G' .. head .. ' ' .. digits(now + life * 1000)), entry.remaining
 else
-  redis.call('SET', KEYS[1], sealed('HFC2V' .. head) .. ARGV[4], 'PX', life)
+  head = sealed('HFC2V' .. head)
 end
+local value = head .. ARGV[4]
+local reply = redis.pcall('SET', KEYS[1], value, 'PX', life)
+if not reply.err then return { 1, version } end
+-- A server without free memory must not keep the value that the writer has declared outdated.
+if is_full(reply) and entry.kind ~= 'N' then
+  if content == 'expired' then
+    store(KEYS[1], value, life)
+    return { 1, version }
+  elseif content == 'fresh' and ARGV[1] == 'always' then
+    store(KEYS[1], tombstone(version), math.max(TOMBSTONE_LIFE, entry.remaining))
+    return reply
+  end
+end
+-- Raises the error.
+redis.call('SET', KEYS[1], value, 'PX', life)
 return { 1, version }

@@ -145,7 +145,7 @@ struct ClusterCacheTests {
         try await running([bus]) {
             try await log.wait("for messages") { $0.last == .listening }
             try await eventually("the replicas do not follow") {
-                try servers.servers.reduce(0) { try $0 + (Int($1.execute("DBSIZE")) ?? 0) } == 2 * 31
+                try servers.servers.reduce(0) { try $0 + (Int($1.execute("DBSIZE")) ?? 0) } == 2 * 32
             }
             // Whoever listens is among them.
             for master in servers.servers.prefix(3) {

@@ -34,7 +34,8 @@ struct CommandCountTests {
     }
 
     @Test
-    func `1,000 invalidated tags take one key each, and entries need no keys for their tags`() async throws {
+    func `1,000 invalidated tags take one key each and an index, and entries need no keys for their tags`() async throws
+    {
         let bench = try await CacheBench.own()
         let keys = (0..<500).map { "\($0)" }
         _ = try await bench.tier.write(keys.map { CacheEntry.write($0) }, in: "n")
@@ -42,16 +43,16 @@ struct CommandCountTests {
         for number in 0..<1000 {
             _ = try await bench.tier.invalidate(.tag("tag \(number)"), in: "n", keepFor: .seconds(600))
         }
-        #expect(try bench.ask("", ["DBSIZE"]) == "1501")
+        #expect((1503...1758).contains(try #require(Int(try bench.ask("", ["DBSIZE"])))))
         // The common marks do not grow with tags.
-        #expect(try bench.ask("", ["STRLEN", "hfc:{n}:m"]) == "40")
+        #expect(try bench.ask("", ["STRLEN", "hfc:{n}:m"]) == "86")
         #expect(try #require(Int(try bench.ask("", ["MEMORY", "USAGE", "hfc:{n}:t:tag 7"]))) < 200)
         // A prefix is never more than its place.
         for number in 0..<200 {
             _ = try await bench.tier.invalidate(.prefix("prefix \(number)/"), in: "n", keepFor: .seconds(600))
         }
         #expect(try #require(Int(try bench.ask("", ["STRLEN", "hfc:{n}:m"]))) < 64 * 60)
-        #expect(try bench.ask("", ["DBSIZE"]) == "1501")
+        #expect((1503...1758).contains(try #require(Int(try bench.ask("", ["DBSIZE"])))))
         // And it all goes.
         for number in 0..<1000 {
             let life = try #require(Int(try bench.ask("", ["PTTL", "hfc:{n}:t:tag \(number)"])))
@@ -69,8 +70,10 @@ struct CommandCountTests {
             let line = lines.first { $0.hasPrefix("cmdstat_\(command):calls=") } ?? ""
             return Int(line.drop { $0 != "=" }.dropFirst().prefix { $0 != "," }) ?? 0
         }
+        let load = TierReadPurpose.load(timeout: .seconds(30))
+        _ = try await TierReadPurpose.$current.withValue(load) { try await bench.tier.read([], in: "n") }
         _ = try bench.ask("", ["CONFIG", "RESETSTAT"])
-        _ = try await bench.tier.read(keys, in: "n")
+        _ = try await TierReadPurpose.$current.withValue(load) { try await bench.tier.read(keys, in: "n") }
         #expect(try calls("getrange") == 200)
         #expect(try calls("get") == 1)
         #expect(try calls("evalsha") == 0)
@@ -82,7 +85,7 @@ struct CommandCountTests {
     @Test
     func `invalidation generations are read before the entries`() async throws {
         let bench = try await CacheBench.own()
-        _ = try await bench.tier.put(CacheEntry.write("k"))
+        try await bench.set("k")
         _ = try bench.ask("", ["CONFIG", "SET", "slowlog-log-slower-than", "0"])
         _ = try await bench.tier.get("k")
         let log = try bench.ask("", ["SLOWLOG", "GET", "10"])

@@ -241,16 +241,6 @@ struct FaultTests {
         #expect(gone == nil)
     }
 
-    @Test(.row("R15"))
-    func `a cache server that evicts keys is rejected unless the URL allows it`() async throws {
-        let server = try await RedisServer(arguments: ["--maxmemory", "64mb", "--maxmemory-policy", "allkeys-lru"])
-        let tier = try CacheEntry.tier(server.url)
-        let error = await #expect(throws: CacheError.self) { try await tier.put(CacheEntry.write("k")) }
-        #expect(error?.code == .tierRefused, "\(error as Any)")
-        #expect(error?.message.contains("eviction=allow") == true && error?.message.contains("invalidations") == true)
-        #expect(try await CacheEntry.tier(server.url + "?eviction=allow").put(CacheEntry.write("k")).version != nil)
-    }
-
     @Test(.row("R14"))
     func `a cache server without free memory rejects writes with a clear error`() async throws {
         let server = try await RedisServer(arguments: ["--maxmemory-policy", "noeviction"])

@@ -41,7 +41,7 @@ struct LayoutTests {
         let all = try await bench.tier.invalidate(.all, in: "a:b{c}%", keepFor: .seconds(60))
         let prefix = try await bench.tier.invalidate(.prefix("users/"), in: "a:b{c}%", keepFor: .seconds(60))
         let marks = try bench.ask("", ["GET", bench.at("{a%3Ab%7Bc%7D%25}:m")])
-        #expect(marks.hasPrefix("HFC1M \(prefix) \(all)\n\(prefix) "))
+        #expect(marks.hasPrefix("HFC1M \(prefix) \(all)\n") && marks.contains(" 0006 \0epoch\n\(prefix) "))
         #expect(marks.hasSuffix(" 0006 users/\n"))
         // Nothing stays for ever.
         for key in try bench.ask("", ["KEYS", bench.at("*")]).split(separator: "\n") {

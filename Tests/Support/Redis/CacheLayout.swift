@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
+package import HoldfastCache
 import HoldfastCore
 import HoldfastRedis
 package import HoldfastRedisCache
@@ -23,8 +23,8 @@ package struct CacheBench: Sendable {
     }
 
     /// On a server of its own.
-    package static func own() async throws -> CacheBench {
-        let server = try await RedisServer()
+    package static func own(_ arguments: [String] = []) async throws -> CacheBench {
+        let server = try await RedisServer(arguments: arguments)
         return CacheBench(tier: try CacheEntry.tier(server.url + "?timeout=10s")) { _, command in
             try server.execute(command)
         }
@@ -41,6 +41,34 @@ package struct CacheBench: Sendable {
 
     /// Where something lies.
     package func at(_ key: String) -> String { self.tier.prefix + key }
+
+    /// Returns the write of a cache's entry in the namespace `n`.
+    package static func entry(_ key: String, under mark: UInt64, tags: [String] = []) -> TierWrite {
+        var envelope = Envelope(codec: 1)
+        (envelope.generation, envelope.tags, envelope.payload) = (mark, tags, [0x31])
+        return TierWrite(key: key, payload: envelope.encoded(for: key, in: "n"), timeToLive: .seconds(600))
+    }
+
+    /// Writes an entry under the current mark.
+    package func set(_ key: String, tags: [String] = []) async throws {
+        let mark = try await self.tier.read([], in: "n").marks.current
+        _ = try await self.tier.put(Self.entry(key, under: mark, tags: tags))
+    }
+
+    package func invalidate(_ scope: InvalidationScope) async throws {
+        _ = try await self.tier.invalidate(scope, in: "n", keepFor: .seconds(600))
+    }
+
+    /// Whether an entry is valid.
+    package func admits(_ key: String) async throws -> Bool { try await CacheLayout.isValid(key, self) }
+
+    /// Returns the keys of the marks.
+    package func marks() throws -> [String] {
+        try self.ask(self.at("{n}:m"), ["KEYS", self.at("{n}:*")]).split(separator: "\n").map(String.init).sorted()
+    }
+
+    /// Deletes keys, as a server that evicts them does.
+    package func lose(_ keys: [String]) throws { for key in keys { _ = try self.ask(key, ["DEL", key]) } }
 }
 
 /// What a tier makes of what others have put in its place.
@@ -117,13 +145,11 @@ package enum CacheLayout {
 
     /// What there is for a key when everything else is well.
     private static func envelope(_ key: String, under mark: UInt64, tags: [String] = []) -> [UInt8] {
-        var envelope = Envelope(codec: 1)
-        (envelope.generation, envelope.tags, envelope.payload) = (mark, tags, [0x31])
-        return envelope.encoded(for: key, in: "n")
+        CacheBench.entry(key, under: mark, tags: tags).payload
     }
 
     /// Whether an entry is valid, by what an operator sees and by what services go by.
-    private static func isValid(_ key: String, _ bench: CacheBench) async throws -> Bool {
+    static func isValid(_ key: String, _ bench: CacheBench) async throws -> Bool {
         let seen = try await TierInspector(bench.tier, namespace: "n").inspect([key])[0]
         let reading = try await bench.tier.read([key], in: "n")
         guard case .entry(let envelope, _) = seen.content else { return false }

@@ -49,10 +49,19 @@ package struct CacheExplainCommand: AsyncParsableCommand {
         guard case .redis(let url) = try self.target.storage.url() else {
             return .unknown("the locks are in another store")
         }
+        // Services without a lock service can keep their locks in the tier.
+        if tier is any LateLoadLockTier {
+            let status = try await TierReadPurpose.$current.withValue(.inspection) {
+                try await TierLockStore(tier).status(of: resource)
+            }
+            if !status.holders.isEmpty { return .seen(status) }
+        }
         // Several servers keep locks by majority.
-        let configuration =
+        var configuration =
             RedisQuorumConfiguration.names(severalIn: url)
             ? nil : try CacheParts.configuration(url: url, timeout: CacheParts.operatorTimeout)
+        // The command takes no lock.
+        configuration?.allowsEviction = true
         do {
             let store =
                 try configuration.map { try RedisLockStore(configuration: $0) } ?? StoreFactory.make(.redis(url: url))
