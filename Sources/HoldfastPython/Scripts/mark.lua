@@ -26,6 +26,8 @@ end
 if scope == 'tag' then current = math.max(current, tonumber(redis.call('GET', KEYS[2]) or 0)) end
 local mark = math.max(current + 1, now)
 local life = math.max(keep, redis.call('PTTL', KEYS[1]))
+-- A server without free memory runs all commands of a script after its first write.
+redis.call('PEXPIRE', KEYS[1], life)
 if scope == 'prefix' and (prefix == '' or count >= MAXIMUM_PREFIXES) then scope = 'all' end
 if scope == 'all' then
   redis.call('DEL', KEYS[1])

@@ -21,7 +21,15 @@ if condition ~= 'always' and entry.version > 0 then
     base = entry.base
   end
 end
-if has_value and ARGV[4] < (redis.call('HGET', KEYS[3], 'current') or ZERO) then is_refused = true end
+local current = redis.call('HGET', KEYS[3], 'current')
+if has_value and ARGV[4] < (current or ZERO) then is_refused = true end
+-- The note or the marks that the writer has read are gone. The server may have evicted a removal or an invalidation.
+local is_lost = (condition ~= 'always' and condition ~= ZERO and entry.version == 0) or (ARGV[4] ~= ZERO and not current)
+if is_lost and head ~= '' and tonumber(ARGV[4]) < 2 ^ 53 then
+  -- This reports a server that could not store the note.
+  redis.call('SET', KEYS[2], '', 'XX')
+  is_refused, entry.is_changed = true, true
+end
 if is_refused then
   if entry.is_changed then save(entry) end
   return { 0, entry.version }
@@ -32,7 +40,12 @@ entry.token, entry.head, entry.ends, entry.digest = token, head, now + life * 10
 if has_value then
   local value = ARGV[7]
   if ARGV[6] == 'dated' then value = string.format('{"ct": %.6f, "v": 2}|', now / 1000000) .. value end
-  redis.call('SET', KEYS[1], value, 'PX', life)
+  local reply = redis.pcall('SET', KEYS[1], value, 'PX', life)
+  if reply.err then
+    -- A server without free memory must not keep the value that the writer has declared outdated.
+    if condition == 'always' then redis.pcall('DEL', KEYS[1]) end
+    return reply
+  end
   entry.digest = digest_of_value(#value, entry.ends)
 else
   redis.call('DEL', KEYS[1])

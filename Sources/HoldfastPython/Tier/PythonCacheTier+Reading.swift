@@ -12,7 +12,8 @@ extension PythonCacheTier {
     /// Reads entries and marks; see `CacheTier/read(_:in:)`.
     ///
     /// Takes one round trip, and another one for values that the partner has changed since the last read. A value that the
-    /// partner has written is fresh until it ends on the server.
+    /// partner has written is fresh until it ends on the server. A load takes another one to reserve a key that is missing or
+    /// about to expire.
     ///
     /// - Parameters:
     ///   - keys: The keys.
@@ -22,7 +23,14 @@ extension PythonCacheTier {
     public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
         try CacheLimits.check(keys, in: namespace)
         return try await withCacheErrors { () async throws(LockError) in
-            try await self.reading(of: keys, in: namespace)
+            let reading = try await self.reading(of: keys, in: namespace)
+            guard reading.marks.current == 0, TierReadPurpose.current?.reservation != nil else { return reading }
+            let marks = self.keys(namespace).marks
+            _ = try await self.client.send(to: .any) { encoder, isKnown in
+                PythonTierScripts.begin.begin(&encoder, keys: 1, arguments: 0, isKnown: isKnown)
+                encoder.part(marks)
+            }
+            return try await self.reading(of: keys, in: namespace)
         }
     }
 
@@ -44,9 +52,19 @@ extension PythonCacheTier {
             let value = replies[2 + 2 * keys.count + index]
             return Self.entry(note: note, life: life, value: value, now: seconds * 1_000_000 + rest)
         }
-        let unknown = known.indices.filter { known[$0] == nil }
+        let reservation = TierReadPurpose.current?.reservation
+        let unknown = known.indices.filter { index in
+            guard let entry = known[index] else { return true }
+            guard reservation != nil else { return false }
+            let envelope = try? Envelope(entry.head, for: keys[index], in: namespace, limit: 0)
+            guard entry.value != nil else { return envelope?.generation != marks.current }
+            return envelope.map {
+                TierReadPurpose.endsSoon(.milliseconds(entry.life), loadTime: .nanoseconds($0.loadTime))
+            }
+                ?? false
+        }
         let found = try await self.client.concurrently(unknown) { index throws(LockError) in
-            try await self.compare(valueKeys[index], names: names)
+            try await self.compare(valueKeys[index], names: names, reservation: reservation)
         }
         for (index, entry) in zip(unknown, found) { known[index] = entry }
         let entries = zip(keys, known).map { key, entry in
@@ -71,10 +89,13 @@ extension PythonCacheTier {
     }
 
     /// Compares a value with its note on the server, and writes a new note if the partner has changed the value.
-    private func compare(_ valueKey: String, names: PythonKeys) async throws(LockError) -> StoredEntry {
+    private func compare(_ valueKey: String, names: PythonKeys, reservation: Duration?) async throws(LockError)
+        -> StoredEntry
+    {
         let answer = try await self.client.send(to: .any) { encoder, isKnown in
-            PythonTierScripts.read.begin(&encoder, keys: 2, arguments: 0, isKnown: isKnown)
+            PythonTierScripts.read.begin(&encoder, keys: 2, arguments: 1, isKnown: isKnown)
             for key in [valueKey, names.note(valueKey)] { encoder.part(key) }
+            encoder.part(reservation?.redisMilliseconds ?? 0)
         }
         guard let parts = answer.reply.elements, parts.count == 5, let version = parts[0].version,
             case .string(let head) = parts[1], let age = parts[2].number, let life = parts[3].number
@@ -97,8 +118,9 @@ extension PythonCacheTier {
         var entry = TierEntry(payload: nil, version: stored.version, age: .microseconds(stored.age))
         let known = try? Envelope(stored.head, for: key, in: namespace, limit: 0)
         guard let value = stored.value else {
-            // The head says that the source has no value.
-            entry.payload = known.flatMap { $0.isNotFound ? stored.head : nil }
+            // The head says that the source has no value. No invalidation deletes it and marks can be lost, so it ends with
+            // any change of the marks.
+            entry.payload = known.flatMap { $0.isNotFound && $0.generation == generation ? stored.head : nil }
             return entry
         }
         let valueKey = self.keys(namespace).value(key)
@@ -194,16 +216,29 @@ extension PythonCacheTier {
     }
 
     /// Those of some keys whose entries have a tag.
+    ///
+    /// If the server has evicted keys, a value without an envelope may have lost its note, and counts as tagged.
     private func keys(_ keys: [String], with tag: String, in namespace: String) async throws(LockError) -> [String] {
         let names = self.keys(namespace)
         let heads = try await self.client.concurrently(keys) { key throws(LockError) in
             try await self.client.run(["GETRANGE", names.note(names.value(key)), String(StoredNote.headStart), "-1"])
         }
+        let hasEvicted = heads.contains(.string([])) ? try await self.hasEvicted() : false
         return zip(keys, heads).filter { key, head in
             guard case .string(let bytes) = head,
                 let envelope = try? Envelope(bytes, for: key, in: namespace, limit: 0)
-            else { return false }
+            else { return hasEvicted }
             return envelope.tags.contains { $0.utf8.elementsEqual(tag.utf8) }
         }.map(\.0)
+    }
+
+    /// Whether the server has evicted keys, or does not tell.
+    private func hasEvicted() async throws(LockError) -> Bool {
+        do throws(LockError) {
+            return Handshake.field("evicted_keys", of: try await self.client.run(["INFO", "stats"]).text ?? "") != "0"
+        } catch {
+            guard error.isLastingRefusal else { throw error }
+            return true
+        }
     }
 }

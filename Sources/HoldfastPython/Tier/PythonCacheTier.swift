@@ -23,9 +23,12 @@ import NIOPosix
 /// A value is on the server only while it is fresh, because the partner knows no stale values. Stale ones stay in the memory
 /// of each process.
 ///
-/// A note needs about 300 bytes. Servers that may evict keys are refused unless `RedisConfiguration/allowsEviction` is set.
-/// Values that are being loaded while the server loses the notes are stored, whatever was removed meanwhile: after an
-/// eviction, and after `FLUSHDB`, which `cache.clear()` of Django sends. Clusters are not supported.
+/// A note needs about 300 bytes. Clusters are not supported.
+///
+/// **Eviction.** A value that is being loaded is not stored if the server loses its note or the marks meanwhile: by
+/// eviction, or by `FLUSHDB`, which `cache.clear()` of Django sends. A value whose note was evicted looks like one of the
+/// partner, so on a server that has evicted keys, the invalidation of a tag also deletes the values of the partner. Without
+/// ``deletesInvalidated``, a server that may evict keys is refused unless `RedisConfiguration/allowsEviction` is set.
 public final class PythonCacheTier: CacheTier {
     /// What a tier guarantees about the changes of a program.
     public struct Guarantees: OptionSet, Sendable, Hashable {
@@ -96,9 +99,12 @@ public final class PythonCacheTier: CacheTier {
         self.partner = partner
         self.deletesInvalidated = deletesInvalidated
         self.seal = ValueSeal(rule: partner.values)
+        var configuration = connection.configuration
+        // An invalidated value that stays on the server is valid again when its note is evicted.
+        if deletesInvalidated { configuration.allowsEviction = true }
         do throws(LockError) {
             self.access = try RedisConnections(
-                self.configuration,
+                configuration,
                 loop: MultiThreadedEventLoopGroup.singleton.any(),
                 channel: connection.channel,
                 tracksKeys: false
@@ -129,11 +135,11 @@ public final class PythonCacheTier: CacheTier {
     /// Checks once whether the server accepts commands, and returns; see `CacheTier/run()`.
     ///
     /// - Throws: `CacheError` with code `tierRefused` if the server refuses the connection. A server that cannot be reached
-    ///   is no error, because it may start later.
+    ///   or accepts no writes for now is no error.
     public func run() async throws {
         do throws(LockError) {
             _ = try await self.client.run(["PING"])
-        } catch  where error.code == .storeRefused {
+        } catch  where error.isLastingRefusal {
             throw error.cacheError
         } catch {
             // Each call reports an unreachable server by itself.

@@ -12,14 +12,16 @@ enum PythonTierScripts {
     private static let constants = """
         local MAXIMUM_VALUE, MAXIMUM_PREFIXES = \(PythonCacheTier.maximumValue), \(CacheLimits.maximumPrefixes)
         local TOMBSTONE_LIFE = \(CacheLimits.tombstoneLife.millisecondsRoundedUp)
+        local MARK_LIFE = \(CacheLimits.markLife.millisecondsRoundedUp)
 
         """
     private static let common = constants + text(PackageResources.common_lua)
     private static let entry = common + text(PackageResources.entry_lua)
 
-    static let read = RedisScript(entry + text(PackageResources.read_lua), keys: 2, arguments: 0)
+    static let read = RedisScript(entry + text(PackageResources.read_lua), keys: 2, arguments: 1)
     static let write = RedisScript(entry + text(PackageResources.write_lua), keys: 3, arguments: 7)
     static let remove = RedisScript(entry + text(PackageResources.remove_lua), keys: 2, arguments: 1)
+    static let begin = RedisScript(common + text(PackageResources.begin_lua), keys: 1, arguments: 0)
     static let mark = RedisScript(common + text(PackageResources.mark_lua), keys: 1, arguments: 3)
 
     private static func text(_ file: [UInt8]) -> String { String(decoding: file, as: UTF8.self) }

@@ -22,8 +22,8 @@ struct SharingTests {
         let caches: [SharedCache<Int, Int>]
         let locks: LockService
 
-        init(_ partner: PythonPartner = .django()) async throws {
-            let server = try await SharedServers.redis.value
+        init(_ partner: PythonPartner = .django(), server own: RedisServer? = nil) async throws {
+            let server = if let own { own } else { try await SharedServers.redis.value }
             let redis = try RedisCacheConnection(url: server.url + "?timeout=20s")
             let (tier, name) = (try PythonCacheTier(redis, partner: partner), self.name)
             let locks = try LockService(store: MemoryStore())
@@ -98,6 +98,57 @@ struct SharingTests {
         }
         #expect(version > seen.version)
         #expect(try bench.partner("GET", 1) == (command == "SET" ? "2" : "(nil)"))
+    }
+
+    @Test(arguments: ["remove", "set", "tag", "all"])
+    func `a load is not stored after a change whose keys were lost`(_ change: String) async throws {
+        let bench = try await Bench()
+        let tagged = bench.caches[0].options.with { $0.tags = ["t"] }
+        try await bench.running {
+            _ = try await bench.caches[0].value(for: 1, options: tagged) {
+                switch change {
+                case "remove": try await bench.caches[1].remove(1)
+                case "set": try await bench.caches[1].set(2, for: 1)
+                case "tag": try await bench.caches[1].invalidate(tag: "t")
+                default: try await bench.caches[1].invalidateAll()
+                }
+                let start = ":1:\(bench.name):"
+                let isOfKey = ["remove", "set"].contains(change)
+                let lost = isOfKey ? ["\(start)1", "hfp:n:\(start)1"] : ["hfp:m:\(start)", "hfp:t:\(start)t"]
+                _ = try bench.server.execute(["DEL"] + lost)
+                return 1
+            }
+            #expect(try bench.partner("EXISTS", 1) == "0")
+            #expect(try await bench.caches[0].value(for: 1) { 3 } == 3)
+            #expect(try bench.partner("EXISTS", 1) == "1")
+        }
+    }
+
+    @Test func `an invalidated absence does not come back when the marks are lost`() async throws {
+        let bench = try await Bench()
+        let options = bench.caches[0].options.with { $0.negativeTimeToLive = .seconds(600) }
+        try await bench.running {
+            _ = try? await bench.caches[0].value(for: 1, options: options) { throw NotFound() }
+            try await bench.caches[0].invalidateAll()
+            try bench.server.execute("DEL", "hfp:m::1:\(bench.name):")
+            #expect(try await bench.caches[1].value(for: 1) { 3 } == 3)
+        }
+    }
+
+    @Test func `a server that evicts or is full forgets invalidated values, also without their notes`() async throws {
+        let bench = try await Bench(server: RedisServer(arguments: ["--maxmemory-policy", "volatile-lru"]))
+        let (server, cache) = (bench.server, bench.caches[0])
+        try server.execute("SET", "other", "1", "EX", "600")
+        for limit in ["1", "0"] { try server.execute("CONFIG", "SET", "maxmemory", limit) }
+        for key in 0..<3 { try await cache.set(1, for: key, options: cache.options.with { $0.tags = ["t\(key)"] }) }
+        try server.execute("DEL", "hfp:n::1:\(bench.name):0")
+        try server.execute("CONFIG", "SET", "maxmemory-policy", "noeviction")
+        try server.execute("CONFIG", "SET", "maxmemory", "1")
+        try await cache.invalidate(tag: "t0")
+        _ = await #expect(throws: CacheError.self) { try await cache.set(2, for: 1) }
+        #expect(try (0..<3).map { try bench.partner("EXISTS", $0) } == ["0", "0", "1"])
+        try await cache.invalidateAll()
+        #expect(try bench.partner("EXISTS", 2) == "0")
     }
 
     @Test func `an update works on the value that the partner has changed`() async throws {
