@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Synchronization
-
-/// A shard other than the first one is down, so the rest of the tier still works.
+/// One of several servers is down, and the rest of the tier still works.
 ///
 /// It is the cause of an error with code ``CacheError/Code/tierUnavailable``, which does not count as an outage of the
 /// tier.
@@ -13,7 +11,7 @@ struct ShardOutage: Error {
 
 extension CacheError {
     /// Whether the whole tier is unavailable, and not only one of its shards.
-    var isTierOutage: Bool { self.code == .tierUnavailable && !(self.underlying is ShardOutage) }
+    package var isTierOutage: Bool { self.code == .tierUnavailable && !(self.underlying is ShardOutage) }
 }
 
 /// Calls of one or several shards.
@@ -35,40 +33,9 @@ extension ShardedTier {
         _ place: Int,
         _ body: (any CacheTier) async throws -> Reply
     ) async throws -> Reply {
-        let shard = self.shards[place]
-        guard place > 0 else { return try await body(shard.tier) }
-        let start = self.clock.now
-        guard self.breakers.withLock({ $0[place].admits(at: start) }) else {
-            throw CacheError(
-                .tierUnavailable,
-                "shard '\(shard.name)' is not used for a moment, because it did not respond",
-                underlying: ShardOutage(cause: nil)
-            )
-        }
-        do {
-            let reply = try await body(shard.tier)
-            self.breakers.withLock { $0[place].succeeded(at: self.clock.now) }
-            return reply
-        } catch let error as CacheError where error.code == .tierUnavailable {
-            let now = self.clock.now
-            _ = self.breakers.withLock { $0[place].failed(at: now, after: now - start) }
-            throw CacheError(
-                .tierUnavailable,
-                "shard '\(shard.name)': \(error.message)",
-                underlying: ShardOutage(cause: error)
-            )
-        } catch {
-            let now = self.clock.now
-            self.breakers.withLock { breakers in
-                // Any other error is a response.
-                if error is CancellationError {
-                    breakers[place].withdrew(at: now)
-                } else {
-                    breakers[place].succeeded(at: now)
-                }
-            }
-            throw error
-        }
+        let tier = self.shards[place].tier
+        guard place > 0 else { return try await body(tier) }
+        return try await self.breakers.call(place) { try await body(tier) }
     }
 
     /// Calls several shards at the same time.

@@ -10,6 +10,8 @@ struct KnownMarks: Sendable, Hashable {
     /// The mark from which on entries count: those from before are of another list of shards, or older than a loss of
     /// the marks.
     var start: UInt64
+    /// The highest mark that this process has set since.
+    var highest: UInt64 = 0
 }
 
 /// Reading entries.
@@ -39,7 +41,7 @@ extension ShardedTier {
     ///   - keys: The keys.
     ///   - namespace: The namespace.
     /// - Returns: An entry for each key, in order, and marks that are not newer than the entries. Keys of a shard that is
-    ///   down have no entry, if other keys do.
+    ///   down or refuses the call have no entry, if other keys do.
     /// - Throws: ``CacheError`` if the first shard is down, or all those with the keys.
     public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
         try CacheLimits.check(keys, in: namespace)
@@ -53,8 +55,8 @@ extension ShardedTier {
         var readings = await self.callAll([0] + others, ask)
         guard var marks = try readings[0]?.get().marks else { throw CancellationError() }
         var known = KnownMarks(current: marks.current, start: before?.start ?? 0)
-        if before?.current != marks.current {
-            known = try await self.start(of: namespace, at: marks, isFirstRead: before == nil)
+        if before?.current != marks.current || marks.current < before?.highest ?? 0 {
+            known = try await self.start(of: namespace, at: marks, after: before)
             self.known.withLock { all in
                 if all.count >= Self.namespaces { all = [:] }
                 all[name] = known
@@ -73,18 +75,20 @@ extension ShardedTier {
         if !self.mayBegin { _ = try await self.read([], in: namespace) }
     }
 
-    /// Reads from which mark on entries count, and begins anew after a loss of the marks or with another list of shards.
+    /// Reads from which mark on entries count, and begins anew after a loss of marks or with another list of shards.
     private func start(
         of namespace: String,
         at marks: TierMarks,
-        isFirstRead: Bool
+        after before: KnownMarks?
     ) async throws -> KnownMarks {
         let tier = self.shards[0].tier
         let tags = [Self.startTag, self.listTag]
         let found = try await tier.marks(of: tags, in: namespace)
         guard found.count == tags.count else { throw CacheError(.undecodable, "the first shard has sent no marks") }
+        // The first shard has come back with older data, in which invalidations are missing.
+        let isRolledBack = marks.current < before.map { max($0.current, $0.highest) } ?? 0
         // A process that runs with another list does not begin anew each time, or two lists would never come to rest.
-        if found[0] != 0, !isFirstRead || found[1] > found[0] {
+        if found[0] != 0, !(isRolledBack && self.mayBegin), before != nil || found[1] > found[0] {
             return KnownMarks(current: marks.current, start: found[0])
         }
         guard self.mayBegin else {
@@ -122,7 +126,7 @@ extension ShardedTier {
                         entries[position].payload = nil
                     }
                 }
-            } catch let error as CacheError where error.underlying is ShardOutage {
+            } catch let error as CacheError where error.underlying is ShardOutage || error.code == .tierRefused {
                 outage = error
             }
         }

@@ -50,9 +50,8 @@ public final class ShardedTier: CacheTier {
 
     /// The shards, sorted by name.
     public let shards: [Shard]
-    let clock: CacheClock
-    /// Which shards are down; the first one is not in it, because the cache itself watches over the whole tier.
-    let breakers: Mutex<[CircuitBreaker]>
+    /// Which shards are down; that of the first one stays closed, because the cache itself watches over the whole tier.
+    let breakers: ShardBreakers
     /// The marks of each namespace at its last read.
     let known = Mutex<[[UInt8]: KnownMarks]>([:])
     /// Whether the tier may begin anew with its list of shards.
@@ -99,16 +98,18 @@ public final class ShardedTier: CacheTier {
         // Processes that name the same shards in another order share the entries all the same.
         self.shards = shards.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
         self.mayBegin = mayBegin
-        self.clock = CacheClock(clock)
-        self.breakers = Mutex(shards.map { _ in CircuitBreaker() })
+        self.breakers = ShardBreakers(self.shards.map { "shard '\($0.name)'" }, clock: clock)
         self.ring = ServerRing(self.shards.map { ServerRing.Node($0.name, weight: $0.weight) })
     }
 
     /// The name of the first shard's tier, such as `redis`.
     public var name: String { self.shards[0].tier.name }
 
-    /// The keyspace of the first shard, which all lists of shards have in common.
-    public var keyspace: String { self.shards[0].tier.keyspace }
+    /// The keyspace that all shards have; empty if they differ, because any of them is the first in some list.
+    public var keyspace: String {
+        let first = self.shards[0].tier.keyspace
+        return self.shards.allSatisfy { $0.tier.keyspace == first } ? first : ""
+    }
 
     /// The longest timeout of a shard; `nil` if one is unknown.
     public var timeout: Duration? {
@@ -123,10 +124,12 @@ public final class ShardedTier: CacheTier {
     public var switches: UInt64 { self.shards.reduce(0) { $0 &+ $1.tier.switches } }
 
     /// Runs all shards.
+    ///
+    /// - Throws: The error of a shard as soon as it has one, so that the service reports it and runs all shards again.
     public func run() async throws {
         try await withThrowingTaskGroup(of: Void.self) { group in
             for shard in self.shards { group.addTask { try await shard.tier.run() } }
-            try await group.waitForAll()
+            for try await _ in group {}
         }
     }
 
@@ -192,7 +195,12 @@ public final class ShardedTier: CacheTier {
         // The mark must be higher than those that the first read sets.
         let isKnown = self.known.withLock { $0[Array(namespace.utf8)] != nil }
         if !isKnown { _ = try await self.read([], in: namespace) }
-        return try await self.shards[0].tier.invalidate(scope, in: namespace, keepFor: keepFor)
+        let mark = try await self.shards[0].tier.invalidate(scope, in: namespace, keepFor: keepFor)
+        self.known.withLock { known in
+            let name = Array(namespace.utf8)
+            if mark > known[name]?.highest ?? .max { known[name]?.highest = mark }
+        }
+        return mark
     }
 
     /// Reads the marks of tags in the first shard; see ``CacheTier/marks(of:in:)``.

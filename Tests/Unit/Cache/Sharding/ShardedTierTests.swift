@@ -3,6 +3,7 @@
 import HoldfastCache
 import HoldfastCore
 import HoldfastTesting
+import Synchronization
 import Testing
 
 /// Servers by name, and processes that use lists of them.
@@ -42,6 +43,53 @@ private final class Servers: Sendable {
     func key(on name: String, of names: String = "abc") throws -> String {
         let tier = try self.tier(names)
         return try #require((0..<1000).map { "k\($0)" }.first { tier.shard(of: $0, in: "test") == name })
+    }
+}
+
+/// A shard that can refuse all calls, and whose data can be replaced.
+private final class Replaceable: CacheTier {
+    let name = "replaceable"
+    let keyspace: String
+    /// The data; `nil` to refuse.
+    let data: Mutex<MemoryCacheTier?>
+
+    init(_ data: MemoryCacheTier?, keyspace: String = "") {
+        self.keyspace = keyspace
+        self.data = Mutex(data)
+    }
+
+    private func base() throws -> MemoryCacheTier {
+        guard let data = self.data.withLock({ $0 }) else { throw CacheError(.tierRefused, "wrong password") }
+        return data
+    }
+
+    func run() async throws {
+        _ = try self.base()
+        try await Task.sleep(for: .seconds(3600))
+    }
+
+    func read(_ keys: [String], in namespace: String) async throws -> TierReading {
+        try await self.base().read(keys, in: namespace)
+    }
+
+    func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
+        try await self.base().write(writes, in: namespace)
+    }
+
+    func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
+        try await self.base().remove(keys, in: namespace, keepFor: keepFor)
+    }
+
+    func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64 {
+        try await self.base().invalidate(scope, in: namespace, keepFor: keepFor)
+    }
+
+    func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {
+        try await self.base().marks(of: tags, in: namespace)
+    }
+
+    func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage {
+        try await self.base().keys(in: namespace, prefix: prefix, after: cursor)
     }
 }
 
@@ -104,6 +152,43 @@ struct ShardedTierTests {
         _ = try await self.servers.tier().invalidate(.tag("other"), in: "test", keepFor: .seconds(60))
         #expect(try await self.servers.loads([key]) == [key])
         #expect(try await self.servers.loads([key]) == [])
+    }
+
+    private func tier(of shards: any CacheTier...) throws -> ShardedTier {
+        try ShardedTier(zip("abc", shards).map { ShardedTier.Shard(String($0), tier: $1) }, clock: self.servers.clock)
+    }
+
+    @Test("use no entry whose invalidation is missing because the first server came back with older data")
+    func marksRolledBack() async throws {
+        let (older, newer, second) = (MemoryCacheTier(), MemoryCacheTier(), MemoryCacheTier())
+        _ = try await self.tier(of: older, second).read([], in: "test")
+        let (first, key) = (Replaceable(newer), try self.servers.key(on: "b", of: "ab"))
+        let tier = try self.tier(of: first, second)
+        var envelope = Envelope(codec: 1)
+        envelope.generation = try await tier.read([], in: "test").marks.current
+        envelope.tags = ["t"]
+        let write = TierWrite(key: key, payload: envelope.encoded(for: key, in: "test"), timeToLive: .seconds(600))
+        _ = try await tier.write([write], in: "test")
+        _ = try await tier.invalidate(.tag("t"), in: "test", keepFor: .seconds(600))
+        first.data.withLock { $0 = older }
+        #expect(try await tier.read([key], in: "test").entries[0].payload == nil)
+    }
+
+    @Test("report a server that refuses the client at once, and go on using the others")
+    func serverRefuses() async throws {
+        let tier = try self.tier(of: Replaceable(MemoryCacheTier()), Replaceable(nil))
+        let error = await #expect(throws: CacheError.self) { try await tier.run() }
+        #expect(error?.code == .tierRefused)
+        let key = try self.servers.key(on: "a", of: "ab")
+        _ = try await tier.write([TierWrite(key: key, payload: [1], timeToLive: .seconds(600))], in: "test")
+        #expect(try await tier.read(self.keys, in: "test").entries.compactMap(\.payload) == [[1]])
+    }
+
+    @Test("ignore no message of a list that has another first server")
+    func keyspaces() throws {
+        let (one, other) = (Replaceable(nil, keyspace: "0/x"), Replaceable(nil, keyspace: "1/x"))
+        #expect(try self.tier(of: one, one).keyspace == "0/x")
+        #expect(try self.tier(of: one, other).keyspace == "")
     }
 
     @Test("begin anew when a server is added, and when it is taken away again")
