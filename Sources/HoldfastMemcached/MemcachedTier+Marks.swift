@@ -222,30 +222,20 @@ extension MemcachedTier {
             condition: .unchanged(known.cas)
         )
         let server = self.client.ring.index(of: names.table)
-        do throws(MemcachedError) {
-            let answer = try await self.client.pools[server].send([.set(command)], only: known.process)
-            guard let reply = answer.replies.first, reply.status == .done else {
-                if let reply = answer.replies.first, reply.status == .failed { throw reply.failure }
-                return nil
-            }
-            return KnownTable(table: known.table, cas: reply.cas, process: answer.process, seenAt: now)
-        } catch {
-            if error.code == .restarted { return nil }
-            throw CacheFailure.error(error)
-        }
+        guard let answer = try await self.send([.set(command)], to: server, only: known.process),
+            let reply = answer.replies.first
+        else { return nil }
+        if reply.status == .failed { throw self.failure(ofCommand: reply.failure) }
+        guard reply.status == .done else { return nil }
+        return KnownTable(table: known.table, cas: reply.cas, process: answer.process, seenAt: now)
     }
 
     /// Marks the item of a mark table for programs that list items.
     private static let tableFlags: UInt32 = 0xEF << 24
 
     private func ask(_ command: MemcachedCommand, about name: String) async throws(CacheError) -> MemcachedAnswer {
-        let server = self.client.ring.index(of: name)
-        let answer = try await CacheFailure.converted { () async throws(MemcachedError) in
-            let answer = try await self.client.pools[server].send([command])
-            if let reply = answer.replies.first, reply.status == .failed { throw reply.failure }
-            return answer
-        }
-        self.note(answer.process, of: server)
+        let answer = try await self.send([command], to: self.client.ring.index(of: name))
+        if let reply = answer.replies.first, reply.status == .failed { throw self.failure(ofCommand: reply.failure) }
         return answer
     }
 }

@@ -17,10 +17,10 @@ extension MemcachedTier {
     /// After an invalidation it needs a second one with servers before 1.6.40, and up to two more with several servers.
     ///
     /// - Parameters:
-    ///   - keys: The keys. Those on a server that cannot be reached count as missing.
+    ///   - keys: The keys. Those on a server that is down have no entry, if other keys do.
     ///   - namespace: The namespace.
     /// - Returns: An entry for each key, in order, and marks that are not newer than the entries.
-    /// - Throws: `CacheError`.
+    /// - Throws: `CacheError` if the server of the marks is down, or all those with the keys.
     public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
         try CacheLimits.check(keys, in: namespace)
         let names = self.names(namespace)
@@ -38,7 +38,8 @@ extension MemcachedTier {
             var asked = parts
             asked[home, default: Part(server: home)].table = self.tableCommand(names, known: known)
             let results = try await self.ask(Array(asked.values), home: home)
-            if let result = results.first(where: { $0.part.server == home }), let answer = result.answer,
+            if let result = results.first(where: { $0.part.server == home }),
+                case .success(let answer) = result.answer,
                 let reply = answer.replies.first,
                 let table = self.table(reply, from: answer.process, known: known, in: namespace),
                 // Entries of other servers may be older than marks that have just changed.
@@ -72,8 +73,7 @@ extension MemcachedTier {
 
     private struct PartResult: Sendable {
         let part: Part
-        /// The answer; `nil` if the server cannot be reached.
-        let answer: MemcachedAnswer?
+        let answer: Result<MemcachedAnswer, CacheError>
     }
 
     /// Asks servers at the same time.
@@ -82,27 +82,28 @@ extension MemcachedTier {
     ///   - parts: The reads on each server.
     ///   - home: The server of the mark table, which must answer.
     /// - Returns: The answers.
-    /// - Throws: `CacheError`.
+    /// - Throws: `CacheError` if the server of the mark table has failed, or all those with keys.
     private func ask(_ parts: [Part], home: Int) async throws(CacheError) -> [PartResult] {
-        if let part = parts.first, parts.count == 1 { return [try await self.ask(part, home: home).get()] }
-        let results = await withTaskGroup(of: Result<PartResult, CacheError>.self) { group in
-            for part in parts { group.addTask { await self.ask(part, home: home) } }
-            return await group.reduce(into: []) { $0.append($1) }
+        let results: [PartResult]
+        if let part = parts.first, parts.count == 1 {
+            results = [await self.ask(part)]
+        } else {
+            results = await withTaskGroup(of: PartResult.self) { group in
+                for part in parts { group.addTask { await self.ask(part) } }
+                return await group.reduce(into: []) { $0.append($1) }
+            }
         }
-        var answers: [PartResult] = []
-        for result in results { answers.append(try result.get()) }
-        return answers
+        let hasEntries = results.contains { !$0.part.indices.isEmpty && (try? $0.answer.get()) != nil }
+        for result in results where result.part.server == home || !hasEntries { _ = try result.answer.get() }
+        return results
     }
 
-    private func ask(_ part: Part, home: Int) async -> Result<PartResult, CacheError> {
-        do throws(MemcachedError) {
-            let answer = try await self.client.pools[part.server].send(part.commands)
-            self.note(answer.process, of: part.server)
-            return .success(PartResult(part: part, answer: answer))
+    private func ask(_ part: Part) async -> PartResult {
+        do throws(CacheError) {
+            let answer = try await self.send(part.commands, to: part.server)
+            return PartResult(part: part, answer: .success(answer))
         } catch {
-            let error = CacheFailure.error(error)
-            let isAway = error.code == .tierUnavailable && part.server != home
-            return isAway ? .success(PartResult(part: part, answer: nil)) : .failure(error)
+            return PartResult(part: part, answer: .failure(error))
         }
     }
 
@@ -110,7 +111,7 @@ extension MemcachedTier {
     private func reading(_ results: [PartResult], of items: [ItemNames.Name], table: MarkTable) -> TierReading {
         var entries = [TierEntry](repeating: .absent, count: items.count)
         for result in results {
-            guard let answer = result.answer else { continue }
+            guard case .success(let answer) = result.answer else { continue }
             let replies = answer.replies.dropFirst(result.part.table == nil ? 0 : 1)
             for (index, reply) in zip(result.part.indices, replies) {
                 entries[index] = self.entry(reply, name: items[index], epoch: table.epoch, process: answer.process)

@@ -23,8 +23,8 @@ import Synchronization
 /// server that has never evicted an item.
 ///
 /// **Several servers** have the keys that ``MemcachedConfiguration/placement`` gives them. All processes need the same
-/// list. If a server cannot be reached, its keys count as missing, and writes to it fail. The marks of a namespace are on
-/// one server, and without it the whole namespace is unavailable.
+/// list. While a server is down, calls for its keys fail, and the other keys are not affected. The marks of a namespace
+/// are on one server; without it, keys of the namespace can only be removed.
 ///
 /// **Times** have the resolution of the server, one second. An entry that should live for less than a second is not
 /// stored, and none lives longer than 30 days.
@@ -62,14 +62,16 @@ public final class MemcachedTier: CacheTier {
     public var timeUncertainty: Duration { .seconds(2) }
     /// The prefix of all keys.
     public let prefix: String
-    /// The layout of the servers, and the prefix.
-    public let keyspace: String
+    /// Empty, so that no message is ignored: processes that share entries may spell and order their servers differently.
+    public let keyspace = ""
     /// The connections.
     public let client: MemcachedClient
 
     let clock = ContinuousClock()
     let state = Mutex(State())
     let looks = Mutex(Looks())
+    /// Which servers are down; `nil` with one server, which the cache itself watches over.
+    let breakers: ShardBreakers?
 
     /// Creates a tier with connections that others can use too.
     ///
@@ -79,9 +81,8 @@ public final class MemcachedTier: CacheTier {
     public init(_ client: MemcachedClient) {
         self.client = client
         self.prefix = client.configuration.prefix + Self.defaultPrefix
-        let nodes = client.ring.nodes.map { "\($0.weight) \($0.name)" }
-        let layout = ([client.ring.placement.rawValue] + nodes).joined(separator: "\n")
-        self.keyspace = "\(Hex.text(of: PlacementHash.mixed(FNV1a.hash(layout.utf8))))/\(self.prefix)"
+        let names = client.ring.nodes.map { "server '\($0.name)'" }
+        self.breakers = names.count > 1 ? ShardBreakers(names, clock: self.clock) : nil
     }
 
     /// Creates a tier with its own connections, without connecting yet.
@@ -167,13 +168,20 @@ public final class MemcachedTier: CacheTier {
     }
 
     /// Carries out changes of different items, all at the same time.
+    ///
+    /// The error of one server is thrown after the changes on the others have ended.
     private func carryOut(_ changes: [ItemChange]) async throws(CacheError) -> [TierWriteReply] {
         var changes = changes
+        var failure: CacheError?
+        var failed: Set<Int> = []
         var pauses = RetrySchedule(base: .milliseconds(1), cap: .milliseconds(20))
         var generator = SystemRandomNumberGenerator()
         for attempt in 0..<(Self.maximumAttempts * 3) {
-            let open = changes.indices.filter { changes[$0].reply == nil }
-            if open.isEmpty { return changes.compactMap(\.reply) }
+            let open = changes.indices.filter { changes[$0].reply == nil && !failed.contains($0) }
+            if open.isEmpty {
+                if let failure { throw failure }
+                return changes.compactMap(\.reply)
+            }
             if attempt > 8 {
                 do {
                     try await self.clock.sleep(for: pauses.next(using: &generator))
@@ -207,7 +215,12 @@ public final class MemcachedTier: CacheTier {
                 return await group.reduce(into: []) { $0.append($1) }
             }
             for advance in results {
-                for (index, change) in zip(advance.indices, try advance.result.get()) { changes[index] = change }
+                switch advance.result {
+                case .success(let next): for (index, change) in zip(advance.indices, next) { changes[index] = change }
+                case .failure(let error):
+                    failure = failure ?? error
+                    failed.formUnion(advance.indices)
+                }
             }
         }
         throw CacheError(.conflict, "others changed an entry during each attempt to write it")
@@ -235,13 +248,14 @@ public final class MemcachedTier: CacheTier {
         }
         let open = changes.indices.filter { changes[$0].command != nil }
         guard !open.isEmpty else { return changes }
+        guard let answer = try await self.send(open.compactMap { changes[$0].command }, to: server, only: latest) else {
+            for index in open { changes[index].restart() }
+            return changes
+        }
         do throws(MemcachedError) {
-            let answer = try await self.client.pools[server].send(open.compactMap { changes[$0].command }, only: latest)
-            self.note(answer.process, of: server)
             for (index, reply) in zip(open, answer.replies) { try changes[index].receive(reply, from: answer.process) }
         } catch {
-            guard error.code == .restarted else { throw CacheFailure.error(error) }
-            for index in open { changes[index].restart() }
+            throw self.failure(ofCommand: error)
         }
         return changes
     }
@@ -268,10 +282,7 @@ public final class MemcachedTier: CacheTier {
     /// - Throws: `CacheError` if the server does not answer.
     private func hasLostNothing(_ server: Int, process: MemcachedProcess?) async throws(CacheError) -> Bool {
         if self.state.withLock({ $0.lossy.contains(server) }) { return false }
-        let answer = try await CacheFailure.converted { () async throws(MemcachedError) in
-            try await self.client.pools[server].send([.statistics("")])
-        }
-        self.note(answer.process, of: server)
+        let answer = try await self.send([.statistics("")], to: server)
         let counts = answer.replies.first?.statistics ?? [:]
         let losses = ["evictions", "cmd_flush", "slab_reassign_evictions_nomem", "slab_reassign_busy_deletes"]
         // A count that is missing is unknown, apart from those of options.
