@@ -11,12 +11,17 @@ import Synchronization
 final class CacheDatabase: Sendable {
     private let connection: CacheConnection
     private let queue: CommandQueue<CacheConnection.Job>
+    /// The large values.
+    let files: ValueFiles
 
     /// How long a transaction waits for those of other processes.
     static let busyLimit: Duration = .seconds(2)
 
     /// The file; `nil` if the path is relative and the working directory was deleted.
     var path: String? { self.connection.path.file }
+
+    /// The size of entries for which the file system has room beside the indexes and the log, once the file is open.
+    var capacity: Int { Int(clamping: self.connection.volumeSize.load(ordering: .relaxed) / 3 * 2) }
 
     /// Creates a database without opening the file.
     ///
@@ -26,6 +31,7 @@ final class CacheDatabase: Sendable {
     init(directory: String, time: FileCacheTime) {
         let connection = CacheConnection(directory: directory, time: time)
         self.connection = connection
+        self.files = ValueFiles(directory: directory)
         self.queue = CommandQueue(spins: false) { connection.run($0, on: $1) }
     }
 
@@ -70,6 +76,15 @@ final class CacheDatabase: Sendable {
         self.queue.submit(job)
     }
 
+    /// Deletes the database and the large values, so that all processes begin with an empty cache.
+    func discard() async {
+        guard let path = self.path else { return }
+        await self.files.removeAll {
+            let files = DatabaseFiles(path: path)
+            try? files.withLock(until: BusyTimeout(limit: Self.busyLimit)) { files.discard() }
+        }
+    }
+
     @concurrent
     private func perform<Result: Sendable>(
         isReading: Bool,
@@ -101,14 +116,15 @@ private final class CacheConnection: Sendable {
     }
 
     private struct Open {
+        /// Before the database, so that it ends before the connection closes and deletes the log.
+        let files: DatabaseFiles.InUse
         let database: SQLiteDatabase
         let clock: BootClock
-        let file: FileIdentity?
-        /// When the file was last compared with the one at its path.
+        /// When the files were last compared with those at their paths.
         var checked: Timestamp
     }
 
-    /// The interval at which the connection checks that the file was not deleted or replaced.
+    /// The interval at which reads check that no file was deleted or replaced; changes always do.
     private static let checkInterval: Duration = .milliseconds(5)
     /// A lock that is held while the file is created.
     ///
@@ -116,6 +132,7 @@ private final class CacheConnection: Sendable {
     private static let preparing = Mutex(())
 
     let path: StorePath
+    let volumeSize = Atomic(Int64.max)
     private let time: FileCacheTime
     private let busyTimeout = BusyTimeout(limit: CacheDatabase.busyLimit)
     private let open = Mutex<Open?>(nil)
@@ -129,22 +146,33 @@ private final class CacheConnection: Sendable {
     func run(_ jobs: [Job], on thread: CommandQueue<Job>.Thread) -> Bool {
         if thread == .caller {
             // Opening the file can wait for the disk.
-            guard let database = self.open.withLock({ $0?.database }), let job = jobs.first else { return false }
-            return database.runWithoutSleep { try self.complete(job) }
+            guard let job = jobs.first, let open = self.current(for: job) else { return false }
+            return open.database.runWithoutSleep { try self.complete(job, on: open) }
         }
         for job in jobs {
-            do { try self.complete(job) } catch { job.fail(FileCacheFailure.error(error, path: self.path.file ?? "")) }
+            do {
+                try self.complete(job, on: try self.current(for: job) ?? self.reopened())
+            } catch {
+                let failure = FileCacheFailure.error(error, path: self.path.file ?? "")
+                // The next transaction can then use the log from its start.
+                if failure.isDiskFull {
+                    _ = try? self.open.withLock { $0?.database }?.run("PRAGMA wal_checkpoint(RESTART)")
+                }
+                job.fail(failure)
+            }
         }
         return true
     }
 
-    private func complete(_ job: Job) throws {
-        let open = try self.opened()
+    private func complete(_ job: Job, on open: Open) throws {
         let database = open.database
         try database.run(job.isReading ? "BEGIN" : "BEGIN IMMEDIATE")
         let completion: @Sendable () -> Void
         do {
-            completion = try job.work(CacheTransaction(database: database, now: self.time.now(open.clock).nanoseconds))
+            let now = self.time.now(open.clock).nanoseconds
+            completion = try job.work(
+                CacheTransaction(database: database, now: now, file: open.files.identities.database)
+            )
             try database.run("COMMIT")
         } catch {
             if database.isInsideTransaction { _ = try? database.run("ROLLBACK") }
@@ -154,25 +182,32 @@ private final class CacheConnection: Sendable {
         completion()
     }
 
-    /// Returns the open file, and opens it first if it is not open or was replaced.
-    private func opened() throws -> Open {
-        if let open = self.open.withLock({ $0 }) {
-            let now = open.clock.now
-            if open.checked.duration(to: now) < Self.checkInterval { return open }
-            if self.path.file.flatMap(StorePath.identity(of:)) == open.file {
-                self.open.withLock { $0?.checked = now }
-                return open
-            }
-            open.database.keepLogApart()
-            self.open.withLock { $0 = nil }
-        }
-        let path = try Self.preparing.withLock { _ in try self.path.prepared() }
-        let clock = try BootClock()
-        let file = StorePath.identity(of: path)
-        let database = try CacheSchema.open(path, clock: clock, busyTimeout: self.busyTimeout)
-        let open = Open(database: database, clock: clock, file: file, checked: clock.now)
-        self.open.withLock { $0 = open }
+    /// Returns the open database; `nil` if there is none, or if one of its files was deleted or replaced.
+    private func current(for job: Job) -> Open? {
+        guard let open = self.open.withLock({ $0 }), let path = self.path.file else { return nil }
+        let now = open.clock.now
+        if job.isReading, open.checked.duration(to: now) < Self.checkInterval { return open }
+        guard DatabaseFiles(path: path).identities == open.files.identities else { return nil }
+        self.open.withLock { $0?.checked = now }
         return open
+    }
+
+    /// Opens the database at the path.
+    ///
+    /// The one before stays open until then, so that the new file cannot get its identity.
+    private func reopened() throws -> Open {
+        let files = DatabaseFiles(path: try self.path.file ?? self.path.prepared())
+        self.open.withLock { $0?.database }?.keepLogApart()
+        return try files.withLock(until: self.busyTimeout) {
+            files.discardIfIncomplete()
+            let path = try Self.preparing.withLock { _ in try self.path.prepared() }
+            let (clock, volumeSize) = (try BootClock(), files.volumeSize)
+            self.volumeSize.store(volumeSize, ordering: .relaxed)
+            let database = try CacheSchema.open(path, clock: clock, busyTimeout: self.busyTimeout, room: volumeSize)
+            let open = Open(files: .init(files.identities), database: database, clock: clock, checked: clock.now)
+            self.open.withLock { $0 = open }
+            return open
+        }
     }
 }
 

@@ -16,8 +16,8 @@ enum CacheSchema {
     static let version: Int64 = 1
     /// The application ID, "HCac" in ASCII, which distinguishes the file from other SQLite databases.
     static let applicationID: Int64 = 0x4843_6163
-    /// The size of the write-ahead log, in pages, at which it is copied into the file.
-    private static let checkpointPages = 2000
+    /// The size of the write-ahead log, in pages of 4 KiB, at which it is copied into the file.
+    private static let checkpointPages: ClosedRange<Int64> = 64...2000
 
     /// Opens a database, creates missing tables, and empties the tables of another boot.
     ///
@@ -27,9 +27,10 @@ enum CacheSchema {
     ///   - path: The file, which must exist.
     ///   - clock: The clock of the present boot.
     ///   - busyTimeout: The limit for waiting until other processes unlock the file.
+    ///   - room: The size of the file system, of which the log takes about a sixteenth at most.
     /// - Returns: The open database.
     /// - Throws: `CacheError` if the file is not a cache, or an error of the database.
-    static func open(_ path: String, clock: BootClock, busyTimeout: BusyTimeout) throws -> SQLiteDatabase {
+    static func open(_ path: String, clock: BootClock, busyTimeout: BusyTimeout, room: Int64) throws -> SQLiteDatabase {
         let database = try SQLiteDatabase(path: path, busyTimeout: busyTimeout)
         let isNew = try database.integer("SELECT count(*) FROM sqlite_master") == 0
         if try !isNew && database.integer("PRAGMA application_id") != Self.applicationID {
@@ -38,7 +39,8 @@ enum CacheSchema {
         try database.enterWAL(busyTimeout: busyTimeout)
         try database.run("PRAGMA synchronous=NORMAL")
         try database.run("PRAGMA trusted_schema=OFF")
-        database.copyLog(atPages: Self.checkpointPages)
+        let pages = min(max(room / 16 / 4096, Self.checkpointPages.lowerBound), Self.checkpointPages.upperBound)
+        database.copyLog(atPages: Int(pages))
         try database.transaction {
             let found = try database.integer("PRAGMA user_version") ?? 0
             guard found <= Self.version else {

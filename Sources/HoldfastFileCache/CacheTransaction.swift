@@ -9,6 +9,8 @@ struct CacheTransaction {
     let database: SQLiteDatabase
     /// The time since boot, in nanoseconds.
     let now: Int64
+    /// The database file; another one has none of the entries, marks and messages of this one.
+    let file: FileIdentity?
 
     // MARK: - Reading
 
@@ -86,6 +88,8 @@ struct CacheTransaction {
     private static let overhead = 100
     /// How many entries that have ended are removed with each change.
     private static let sweep = 8
+    /// How many entries are removed in one transaction that makes room.
+    static let evictions = 100
 
     /// Writes entries; see `CacheTier`.
     func write(_ changes: [Change], in namespace: [UInt8]) throws -> Outcome<TierWriteReply> {
@@ -215,13 +219,15 @@ struct CacheTransaction {
 
     /// Removes some entries and tombstones whose time is over.
     ///
-    /// - Parameter unused: The list to which their files are added.
+    /// - Parameters:
+    ///   - unused: The list to which their files are added.
+    ///   - count: The maximum number of entries.
     /// - Returns: By how much the size of all entries changed.
     /// - Throws: An error of the database.
-    private func removeEnded(_ unused: inout [String]) throws -> Int64 {
+    private func removeEnded(_ unused: inout [String], atMost count: Int = Self.sweep) throws -> Int64 {
         let ended = try self.database.rows(
             """
-            DELETE FROM entries WHERE id IN (SELECT id FROM entries WHERE max(ends, blocked) <= ? LIMIT \(Self.sweep))
+            DELETE FROM entries WHERE id IN (SELECT id FROM entries WHERE max(ends, blocked) <= ? LIMIT \(count))
             RETURNING size, file
             """,
             binding: [self.now]
@@ -261,6 +267,16 @@ struct CacheTransaction {
         }
         outcome.size = try self.grow(by: -freed)
         return outcome
+    }
+
+    /// Removes entries that have ended, and others until some bytes and a twentieth of all entries are free.
+    ///
+    /// - Returns: The files that no entry needs any more.
+    func shrink(by bytes: Int64) throws -> [String] {
+        let size = try self.database.integer("SELECT size FROM meta") ?? 0
+        var unused: [String] = []
+        _ = try self.grow(by: try self.removeEnded(&unused, atMost: Self.evictions))
+        return try unused + self.evict(downTo: size - size / 20 - bytes, atMost: Self.evictions).unused
     }
 
     /// Returns the files among some that belong to an entry.

@@ -14,7 +14,7 @@ public final class FileCacheBus: CacheBus {
     private static let messageLife: Duration = .seconds(60)
     /// How often to look for messages without a signal.
     private static let interval: Duration = .seconds(1)
-    /// After how many failures in a row subscribers are told that messages are delayed.
+    /// After how many failures in a row the bus stops listening, and reports the error.
     private static let toleratedFailures = 3
     /// How many messages are read at once, and how many old ones are removed with each new one.
     private static let batch = 64
@@ -24,11 +24,17 @@ public final class FileCacheBus: CacheBus {
         var onSignal: AsyncStream<Void>.Continuation?
     }
 
+    /// The last message that was read.
+    private struct Position: Sendable {
+        /// The database file, because each one numbers its messages from 1.
+        let file: FileIdentity?
+        let number: Int64
+    }
+
     /// What a look at the messages has found.
     private struct Look: Sendable {
         var messages: [[UInt8]] = []
-        /// The number of the last message that was read.
-        var last: Int64
+        var last: Position
         /// Whether there may be more.
         var isComplete = true
         /// Whether messages were removed before they were read.
@@ -55,11 +61,14 @@ public final class FileCacheBus: CacheBus {
 
     /// Delivers messages until the task is cancelled; see ``CacheBus/run()``.
     ///
-    /// - Throws: `CacheError` with code `tierRefused` if the directory cannot be used.
+    /// - Throws: `CacheError` if the directory cannot be used. The bus can be run again then.
     public func run() async throws {
         let (signals, onSignal) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
         self.state.withLock { $0.onSignal = onSignal }
-        defer { self.state.withLock { $0.onSignal = nil } }
+        defer {
+            self.state.withLock { $0.onSignal = nil }
+            self.subscribers.tell(.interrupted)
+        }
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask {
                 while !Task.isCancelled {
@@ -67,26 +76,23 @@ public final class FileCacheBus: CacheBus {
                     try? await Task.sleep(for: Self.interval)
                 }
             }
-            var last: Int64?
+            var last: Position?
             var failures = 0
             for await _ in signals {
                 do {
-                    // The socket is beside the database, which this creates.
-                    if last == nil { try await self.database.read { _ in } }
+                    // The socket is beside the database, which this creates again if the directory was deleted.
+                    if self.state.withLock({ $0.socket })?.isReachable != true { try await self.database.read { _ in } }
                     try self.openSocket()
                     last = try await self.deliver(after: last)
                     failures = 0
                 } catch let error as CacheError where error.code != .tierRefused {
                     // After a short failure the messages are still there, and nobody has to know.
                     failures += 1
-                    guard failures == Self.toleratedFailures, last != nil else { continue }
-                    self.subscribers.tell(.interrupted)
-                    last = nil
+                    guard failures < Self.toleratedFailures else { throw error }
                 }
             }
             group.cancelAll()
         }
-        self.subscribers.tell(.interrupted)
     }
 
     /// Sends a message to all subscribers; see ``CacheBus/publish(_:)``.
@@ -95,6 +101,13 @@ public final class FileCacheBus: CacheBus {
     /// - Throws: `CacheError`; then nobody receives it.
     public func publish(_ message: [UInt8]) async throws {
         try CacheLimits.check(message: message)
+        try await self.database.withRoom { try await self.store(message) }
+        // Subscribers that get no signal look for messages themselves, but later.
+        guard let socket = try? self.openSocket() else { return }
+        for channel in socket.channels { socket.send([.doubted], to: channel) }
+    }
+
+    private func store(_ message: [UInt8]) async throws {
         let life = Self.messageLife.nanoseconds
         try await self.database.change { transaction in
             try transaction.database.run(
@@ -109,9 +122,6 @@ public final class FileCacheBus: CacheBus {
                 binding: [message, transaction.now]
             )
         }
-        // Subscribers that get no signal look for messages themselves, but later.
-        guard let socket = try? self.openSocket() else { return }
-        for channel in socket.channels { socket.send([.doubted], to: channel) }
     }
 
     /// Subscribes to messages; see ``CacheBus/subscribe(_:)``.
@@ -126,8 +136,8 @@ public final class FileCacheBus: CacheBus {
 
     // MARK: - Delivery
 
-    /// Delivers all messages after one, and returns the number of the last.
-    private func deliver(after last: Int64?) async throws -> Int64 {
+    /// Delivers all messages after one, and returns the last.
+    private func deliver(after last: Position?) async throws -> Position {
         var position = last
         while true {
             let start = position
@@ -143,19 +153,23 @@ public final class FileCacheBus: CacheBus {
     }
 
     /// Reads the messages after one; without one, only the number of the last.
-    private static func look(at transaction: CacheTransaction, after start: Int64?) throws -> Look {
+    private static func look(at transaction: CacheTransaction, after position: Position?) throws -> Look {
         let database = transaction.database
         let end = try database.integer("SELECT seq FROM sqlite_sequence WHERE name = 'messages'") ?? 0
-        guard let start, start <= end else { return Look(last: end, hasGap: start != nil) }
-        guard start < end else { return Look(last: end) }
+        let newest = Position(file: transaction.file, number: end)
+        guard let start = position?.number, start <= end, position?.file == transaction.file else {
+            return Look(last: newest, hasGap: position != nil)
+        }
+        guard start < end else { return Look(last: newest) }
         let found = try database.rows(
             "SELECT id, body FROM messages WHERE id > ? ORDER BY id LIMIT \(Self.batch)",
             binding: [start]
         ) { (id: $0.integer(0), body: $0.optionalBytes(1) ?? []) }
         guard let first = found.first, let last = found.last, first.id == start + 1 else {
-            return Look(last: end, hasGap: true)
+            return Look(last: newest, hasGap: true)
         }
-        return Look(messages: found.map(\.body), last: last.id, isComplete: last.id >= end)
+        let reached = Position(file: transaction.file, number: last.id)
+        return Look(messages: found.map(\.body), last: reached, isComplete: last.id >= end)
     }
 
     // MARK: - Signals

@@ -15,7 +15,7 @@ public struct FileCacheConfiguration: Sendable, Hashable {
     /// The size that all entries may have together, in bytes; 1 GiB by default.
     ///
     /// Beyond it, the entries that were not read for the longest time are removed. All processes should have the same
-    /// limit.
+    /// limit. A limit above two thirds of the file system counts as that.
     public var maximumSize = 1 << 30
     /// The size from which a value is kept in a file of its own, in bytes; 32 KiB by default.
     public var largeValue = 32 * 1024

@@ -4,6 +4,18 @@ import HoldfastCache
 import HoldfastCore
 import HoldfastSQLiteLocks
 
+/// The cause of an error when the file system has no room.
+struct DiskFull: Error {}
+
+extension CacheError {
+    /// Whether the file system has no room.
+    var isDiskFull: Bool {
+        guard let error = self.underlying as? SQLiteError else { return self.underlying is DiskFull }
+        // SQLITE_IOERR_SHMSIZE: the index of the log cannot grow.
+        return error.kind == .full || error.extendedCode == 4874
+    }
+}
+
 /// The conversion of errors of the file system and of SQLite to errors of a cache.
 enum FileCacheFailure {
     /// Returns the error to throw to the caller.

@@ -19,9 +19,9 @@ import Synchronization
 /// Entries are in an SQLite database, and large values in files beside it. A read takes some 20 µs and runs on the thread
 /// of its caller. Files, and everything else that can wait for the disk, have threads of their own.
 ///
-/// The size is limited by ``FileCacheConfiguration/maximumSize``. Beyond it, the tier removes the entries that were not
-/// read for the longest time. It refuses a directory of another user, and one on a network file system, where processes
-/// of different machines could not agree.
+/// The size is limited by ``FileCacheConfiguration/maximumSize`` and by the disk. Beyond that, the tier removes the entries
+/// that were not read for the longest time. If one of the database's files is deleted, the tier begins empty. It refuses a
+/// directory of another user, and one on a network file system, where processes of different machines could not agree.
 public final class FileCacheTier: CacheTier {
     /// What a tier contains.
     public struct Usage: Sendable, Hashable {
@@ -46,8 +46,6 @@ public final class FileCacheTier: CacheTier {
     /// How many uses are written together, and after which time at the latest.
     private static let usesPerWrite = 64
     private static let useDelay: Duration = .seconds(60)
-    /// How many entries are removed in one transaction.
-    private static let evictionsPerTransaction = 100
     /// The interval at which files without an entry are removed.
     private static let cleaningInterval: Duration = .seconds(3600)
 
@@ -63,7 +61,9 @@ public final class FileCacheTier: CacheTier {
     /// Reads do not wait for writes.
     let reader: CacheDatabase
     private let writer: CacheDatabase
-    private let files: ValueFiles
+    private var files: ValueFiles { self.writer.files }
+    /// The database file in which this process has last used each namespace.
+    private let lastFiles = Mutex<[[UInt8]: FileIdentity]>([:])
     private let uses = Mutex(Uses())
     private let isMakingRoom = Atomic(false)
     private let evictions = Atomic(0)
@@ -91,25 +91,20 @@ public final class FileCacheTier: CacheTier {
         self.keyspace = "file/\((try? BootClock().bootID) ?? "")"
         self.reader = CacheDatabase(directory: configuration.directory, time: time)
         self.writer = CacheDatabase(directory: configuration.directory, time: time)
-        self.files = ValueFiles(directory: configuration.directory)
     }
 
     /// Removes files that ended processes have left, until the task is cancelled; see ``CacheTier/run()``.
     ///
-    /// - Throws: `CacheError` with code `tierRefused` if the directory cannot be used.
+    /// - Throws: `CacheError` if the directory cannot be used. The tier can be run again then.
     public func run() async throws {
         while !Task.isCancelled {
-            do {
-                // Opens the database, so that a directory that cannot be used is reported at once.
-                try await self.reader.read { _ in }
-                for part in UInt8.min...UInt8.max {
-                    let old = await self.files.old(in: part)
-                    guard !old.isEmpty else { continue }
-                    let used = try await self.reader.read { try $0.used(old) }
-                    self.files.remove(old.filter { !used.contains($0) })
-                }
-            } catch let error as CacheError where error.code != .tierRefused {
-                // The next round tries again.
+            // Opens the database, so that a directory that cannot be used is reported at once.
+            try await self.reader.withRoom { try await self.reader.read { _ in } }
+            for part in UInt8.min...UInt8.max {
+                let old = await self.files.old(in: part)
+                guard !old.isEmpty else { continue }
+                let used = try await self.reader.read { try $0.used(old) }
+                self.files.remove(old.filter { !used.contains($0) })
             }
             try? await Task.sleep(for: Self.cleaningInterval)
         }
@@ -143,7 +138,7 @@ public final class FileCacheTier: CacheTier {
         func look() async throws -> (
             entries: [CacheTransaction.StoredEntry?], marks: TierMarks, values: [String: [UInt8]]
         ) {
-            let (entries, marks) = try await self.reader.read { transaction in
+            let (entries, marks) = try await self.read(space) { transaction in
                 (try keys.map { try transaction.entry($0, in: space) }, try transaction.marks(of: space))
             }
             let names = entries.compactMap { $0?.file }
@@ -174,7 +169,7 @@ public final class FileCacheTier: CacheTier {
         try CacheLimits.check(tags: tags, in: namespace)
         guard !tags.isEmpty else { return [] }
         let space = Array(namespace.utf8)
-        return try await self.reader.read { transaction in try tags.map { try transaction.mark(of: $0, in: space) } }
+        return try await self.read(space) { transaction in try tags.map { try transaction.mark(of: $0, in: space) } }
     }
 
     /// Lists keys in the order of their bytes; see ``CacheTier/keys(in:prefix:after:)``.
@@ -216,15 +211,20 @@ public final class FileCacheTier: CacheTier {
     public func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
         try CacheLimits.check(writes.map(\.key), in: namespace)
         guard !writes.isEmpty else { return [] }
+        let bytes = writes.reduce(0) { $0 + $1.payload.count + 1 }
+        return try await self.writer.withRoom(for: bytes) { try await self.store(writes, in: Array(namespace.utf8)) }
+    }
+
+    private func store(_ writes: [TierWrite], in space: [UInt8]) async throws -> [TierWriteReply] {
         var changes = writes.map { CacheTransaction.Change(write: $0) }
         do {
             for index in changes.indices where writes[index].payload.count >= self.configuration.largeValue {
                 changes[index].file = try await self.files.write(writes[index].payload)
             }
             let size = changes.reduce(0) { $0 + ($1.file == nil ? $1.write.payload.count : 0) + 1024 }
-            let (complete, space) = (changes, Array(namespace.utf8))
+            let complete = changes
             return self.finish(
-                try await self.writer.change(isShort: size <= Self.shortWrite) { try $0.write(complete, in: space) }
+                try await self.change(space, isShort: size <= Self.shortWrite) { try $0.write(complete, in: space) }
             )
         } catch {
             self.files.remove(changes.compactMap(\.file))
@@ -245,8 +245,10 @@ public final class FileCacheTier: CacheTier {
         guard !keys.isEmpty else { return [] }
         let space = Array(namespace.utf8)
         return self.finish(
-            try await self.writer.change(isShort: keys.count <= 16) {
-                try $0.remove(keys, in: space, keepFor: keepFor)
+            try await self.writer.withRoom {
+                try await self.change(space, isShort: keys.count <= 16) {
+                    try $0.remove(keys, in: space, keepFor: keepFor)
+                }
             }
         )
     }
@@ -266,15 +268,58 @@ public final class FileCacheTier: CacheTier {
     ) async throws -> UInt64 {
         try CacheLimits.check(scope, in: namespace)
         let space = Array(namespace.utf8)
-        return try await self.writer.change { try $0.invalidate(scope, in: space, keepFor: keepFor) }
+        return try await self.writer.withRoom {
+            try await self.change(space) { try $0.invalidate(scope, in: space, keepFor: keepFor) }
+        }
+    }
+
+    // MARK: - A database that was replaced
+
+    /// Changes a namespace, and first invalidates it if this process has used it in another database.
+    ///
+    /// The removals and invalidations of that one are lost, and loads that began before them may still be running.
+    private func change<Result: Sendable>(
+        _ space: [UInt8],
+        isShort: Bool = true,
+        work: @escaping @Sendable (CacheTransaction) throws -> Result
+    ) async throws -> Result {
+        let (result, file) = try await self.writer.change(isShort: isShort) { transaction in
+            if self.isReplaced(space, by: transaction.file) {
+                _ = try transaction.invalidate(.all, in: space, keepFor: CacheLimits.markLife)
+            }
+            return (try work(transaction), transaction.file)
+        }
+        self.lastFiles.withLock { $0[space] = file }
+        return result
+    }
+
+    /// Reads a namespace, after the invalidation of ``change(_:isShort:work:)`` if that is due.
+    private func read<Result: Sendable>(
+        _ space: [UInt8],
+        work: @escaping @Sendable (CacheTransaction) throws -> Result
+    ) async throws -> Result {
+        let result = try await self.reader.read { self.isReplaced(space, by: $0.file) ? nil : try work($0) }
+        if let result { return result }
+        return try await self.writer.withRoom { try await self.change(space, work: work) }
+    }
+
+    private func isReplaced(_ space: [UInt8], by file: FileIdentity?) -> Bool {
+        self.lastFiles.withLock { files in
+            if let last = files[space] { return last != file }
+            files[space] = file
+            return false
+        }
     }
 
     // MARK: - Room
 
+    /// The size that all entries may have.
+    private var limit: Int { min(self.configuration.maximumSize, self.writer.capacity) }
+
     /// Removes the files that a transaction has made superfluous, and makes room if the tier is too large.
     private func finish<Reply>(_ outcome: CacheTransaction.Outcome<Reply>) -> [Reply] {
         self.files.remove(outcome.unused)
-        if outcome.size > self.configuration.maximumSize, !self.isMakingRoom.exchange(true, ordering: .acquiring) {
+        if outcome.size > self.limit, !self.isMakingRoom.exchange(true, ordering: .acquiring) {
             self.makeRoom()
         }
         return outcome.replies
@@ -282,11 +327,11 @@ public final class FileCacheTier: CacheTier {
 
     /// Removes entries, some in each transaction, until the tier has a twentieth of its limit to spare.
     private func makeRoom() {
-        let goal = Int64(self.configuration.maximumSize / 20 * 19)
+        let goal = Int64(self.limit / 20 * 19)
         let ids = self.takeUses()
         self.writer.submit { transaction in
             try transaction.note(uses: ids)
-            return try transaction.evict(downTo: goal, atMost: Self.evictionsPerTransaction)
+            return try transaction.evict(downTo: goal, atMost: CacheTransaction.evictions)
         } completion: { outcome in
             self.files.remove(outcome?.unused ?? [])
             self.evictions.add(outcome?.replies.count ?? 0, ordering: .relaxed)

@@ -31,16 +31,19 @@ final class ValueFiles: Sendable {
     func write(_ payload: [UInt8]) async throws(CacheError) -> String {
         var generator = SystemRandomNumberGenerator()
         let name = Hex.text(of: generator.next(), generator.next())
-        let reason = await self.perform {
-            // If this fails, so does the next step, which tells why.
-            try? StorePath.makeDirectory(self.part(of: name))
+        let reason: Int32 = await self.perform {
+            do { try StorePath.makeDirectory(self.part(of: name)) } catch {
+                // Another attempt tells why.
+                if mkdir(self.part(of: name), 0o700) != 0, errno != EEXIST { return errno }
+            }
             return Self.write(payload, to: self.path(of: name))
         }
         guard reason == 0 else {
             self.remove([name])
             throw CacheError(
                 .tierUnavailable,
-                "a value could not be written to \(self.directory): \(String(cString: strerror(reason)))"
+                "a value could not be written to \(self.directory): \(String(cString: strerror(reason)))",
+                underlying: reason == ENOSPC || reason == EDQUOT ? DiskFull() : nil
             )
         }
         return name
@@ -56,7 +59,18 @@ final class ValueFiles: Sendable {
     /// Removes files, later.
     func remove(_ names: [String]) {
         guard !names.isEmpty else { return }
-        self.queue.async { for name in names { unlink(self.path(of: name)) } }
+        self.queue.async { self.removeNow(names) }
+    }
+
+    /// Removes files on this thread.
+    func removeNow(_ names: [String]) { for name in names { unlink(self.path(of: name)) } }
+
+    /// Removes all files, after work that can wait for the disk.
+    func removeAll(after work: @escaping @Sendable () -> Void) async {
+        await self.perform {
+            work()
+            for part in UInt8.min...UInt8.max { self.removeNow(self.names(in: part)) }
+        }
     }
 
     /// Lists the files that are so old that their writers have ended.
@@ -65,13 +79,15 @@ final class ValueFiles: Sendable {
     /// - Returns: The names.
     func old(in part: UInt8) async -> [String] {
         await self.perform {
-            let directory = self.part(of: Hex.text(of: [part]))
-            let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
-            return names.filter { name in
+            self.names(in: part).filter { name in
                 var info = stat()
-                return stat("\(directory)/\(name)", &info) == 0 && time(nil) - info.st_mtim.tv_sec > Self.orphanAge
+                return stat(self.path(of: name), &info) == 0 && time(nil) - info.st_mtim.tv_sec > Self.orphanAge
             }
         }
+    }
+
+    private func names(in part: UInt8) -> [String] {
+        (try? FileManager.default.contentsOfDirectory(atPath: self.part(of: Hex.text(of: [part])))) ?? []
     }
 
     /// The directory of a file, which has the first two digits of its name.
