@@ -32,27 +32,39 @@ struct HazelcastMap: KeyValueStore {
     }
 
     /// Writes the item `clock` and reads when it expires, because members keep the time of a write only on request.
+    ///
+    /// Also checks the settings of the map. The item `probe` is for that, because a replacement would change the time to
+    /// live of `clock` while another client reads it.
     func time() async throws -> Duration {
-        let key = Self.key("clock")
-        _ = try await self.send([
-            self.requests.set(key, value: SerializedData.byteArray.encode([]), timeToLive: Self.clockLife)
+        let (key, probe, empty) = (Self.key("clock"), Self.key("probe"), SerializedData.byteArray.encode([]))
+        _ = try await self.send([key, probe].map { self.requests.set($0, value: empty, timeToLive: Self.clockLife) })
+        let replies = try await self.send([
+            self.requests.getEntryView(key), self.requests.replaceIfSame(probe, expected: empty, value: empty),
         ])
-        guard let view = try await self.send([self.requests.getEntryView(key)])[0].entryView(),
-            view.timeToLive == Self.clockLife, (Self.clockLife..<Int64.max).contains(view.expiration)
-        else {
+        // The item may also have been evicted.
+        if try !replies[1].boolean(), try await self.send([self.requests.get(probe)])[0].data() == empty {
+            throw self.refusal("cannot compare values; set its in-memory-format to BINARY instead of OBJECT")
+        }
+        let view = try replies[0].entryView()
+        if view?.timeToLive == Self.clockLife, view?.expiration == -1 {
+            throw self.refusal("does not tell when items expire; set its statistics-enabled to true")
+        }
+        guard let view, view.timeToLive == Self.clockLife, (Self.clockLife..<Int64.max).contains(view.expiration) else {
             throw CacheError(
                 .tierUnavailable,
                 "the Hazelcast map \(self.requests.name) did not keep an item with a time to live"
             )
         }
         guard view.maximumIdle <= 0 || .milliseconds(view.maximumIdle) >= CacheLimits.tombstoneLife else {
-            throw CacheError(
-                .tierRefused,
-                "the Hazelcast map \(self.requests.name) must remember removals for \(CacheLimits.tombstoneLife.brief); "
-                    + "raise its max-idle-seconds"
+            throw self.refusal(
+                "must remember removals for \(CacheLimits.tombstoneLife.brief); raise its max-idle-seconds"
             )
         }
         return .milliseconds(view.expiration - Self.clockLife)
+    }
+
+    private func refusal(_ reason: String) -> CacheError {
+        CacheError(.tierRefused, "the Hazelcast map \(self.requests.name) \(reason)")
     }
 
     func get(_ names: [String]) async throws -> [KeyValueItem] {

@@ -3,7 +3,7 @@
 public import HoldfastCache
 package import HoldfastKeyValue
 
-/// A cache tier in a map of Hazelcast 4 or 5.
+/// An experimental cache tier in a map of Hazelcast 4 or 5.
 ///
 /// ```swift
 /// let tier = try HazelcastTier(url: "hazelcast://member-1.internal,member-2.internal?cluster=shop&map=cache")
@@ -15,7 +15,9 @@ package import HoldfastKeyValue
 ///
 /// The client talks to one member at a time, which passes requests on. Times have the resolution of Hazelcast, one
 /// second. The loss of the whole map costs loads, and never makes a removed or invalidated value valid again. A
-/// tombstone that is evicted or lost during a load no longer refuses the value of that load.
+/// tombstone that is evicted or lost during the load of a key without an entry no longer refuses the value of that load.
+///
+/// Give the map split-brain protection: when a cluster that was split merges, removals of one half can be undone.
 public final class HazelcastTier: CacheTier, CountingTier {
     /// The address and options of the cluster.
     public let configuration: HazelcastConfiguration
@@ -54,8 +56,8 @@ public final class HazelcastTier: CacheTier, CountingTier {
 
     /// Checks once whether the servers accept this client, and returns.
     ///
-    /// - Throws: `CacheError` with code `tierRefused`, for example for a wrong password. Servers that cannot be reached
-    ///   are no error.
+    /// - Throws: `CacheError` with code `tierRefused`, for example for a wrong password or a map whose settings cannot
+    ///   work. Servers that cannot be reached are no error.
     public func run() async throws { try await self.tier.check() }
 
     /// Reads entries and marks in one round trip, or two after an invalidation.

@@ -11,8 +11,14 @@ package protocol KeyValueStore: Sendable {
     /// By how much ``time()`` can be behind the clock of the server.
     var timeResolution: Duration { get }
 
+    /// How often ``get(_:)`` has found that the server came back with older data, so that removals may be missing.
+    var rollbacks: Int { get }
+
     /// Reads the clock of the server, as the time since 1970.
     func time() async throws -> Duration
+
+    /// Returns the time from which on no item was evicted, if the server evicts in the order of the writes; else zero.
+    func keptSince() async throws -> Duration
 
     /// Reads items, never from a replica that is behind.
     ///
@@ -32,6 +38,14 @@ package protocol KeyValueStore: Sendable {
     /// - Returns: The items, possibly none, and the cursor of the next page; `nil` after the last one.
     /// - Throws: `CacheError` with code `invalidArgument` for any other cursor.
     func scan(prefix: String, after cursor: String?) async throws -> (items: [KeyValueItem], next: String?)
+}
+
+extension KeyValueStore {
+    /// The store cannot tell.
+    package var rollbacks: Int { 0 }
+
+    /// The store cannot tell.
+    package func keptSince() async throws -> Duration { .zero }
 }
 
 /// What a server has under a name.

@@ -10,6 +10,7 @@ package struct KeyValueTier: Sendable {
     private let store: any KeyValueStore
     private let clock: ServerClock
     private let storedMarks: StoredMarks
+    private let misses = Misses()
 
     package init(_ store: any KeyValueStore, clock: ServerClock) {
         self.store = store
@@ -27,7 +28,8 @@ package struct KeyValueTier: Sendable {
     package func read(_ keys: [String], in namespace: String) async throws -> TierReading {
         try CacheLimits.check(keys, in: namespace)
         let names = keys.map { ItemName(.entry(key: $0), in: namespace).text }
-        let reading = try await self.storedMarks.read(namespace, with: names, at: self.now())
+        let start = try await self.now()
+        let reading = try await self.storedMarks.read(namespace, with: names, at: start)
         // The items of one call are read in any order, so they can be older than marks that have just changed.
         let items = reading.wasKnown ? reading.items : try await self.store.get(names)
         let now = try await self.now()
@@ -35,6 +37,8 @@ package struct KeyValueTier: Sendable {
             // Caches count a payload that is no envelope as unreadable, and replace it.
             EntryRecord(item.value)?.entry(in: reading.table.epoch, at: now) ?? TierEntry(payload: [], version: 0)
         }
+        let miss = Misses.Miss(time: .microseconds(start.earliest), tableRevision: reading.tableRevision)
+        for (name, entry) in zip(names, entries) where entry.version == 0 { self.misses.note(miss, at: name) }
         return TierReading(entries: entries, marks: reading.table.marks)
     }
 
@@ -45,8 +49,19 @@ package struct KeyValueTier: Sendable {
         let now = try await self.now()
         let reading = try await self.storedMarks.read(namespace, with: names, at: now)
         try await self.storedMarks.refresh(reading, at: now)
+        // A server that evicts in the order of the writes still has all tombstones that are newer than the table.
+        let missedAt = names.map(self.misses.take).map { $0?.tableRevision == reading.tableRevision ? nil : $0?.time }
+        let keptSince = missedAt.contains { $0 != nil } ? try await self.store.keptSince() : .zero
+        // Versions are times, so a lower one is not that of a record which the writer has read.
+        let oldestVersion = max(1, (.microseconds(now.earliest) - CacheLimits.markLife * 2).microseconds)
         return try await self.change(reading.items) { index, record, now in
-            record.applying(writes[index], in: reading.table.epoch, at: now)
+            // Without a record, a tombstone may have been evicted since the writer's read.
+            if record.version == 0, case .version(let seen) = writes[index].condition,
+                seen >= oldestVersion || missedAt[index] ?? keptSince < keptSince
+            {
+                return .reply(.refused(version: max(now.earliest, seen &+ 1)))
+            }
+            return record.applying(writes[index], in: reading.table.epoch, at: now)
         }
     }
 

@@ -12,6 +12,8 @@ import Synchronization
 /// - A new table has another epoch, which ends all entries. A process that knew the old one may still have loads under
 ///   way, and invalidates everything once more.
 /// - Without the archive, every tag has the highest mark that was moved there.
+///
+/// A process that finds older data on the server than it has seen also invalidates everything.
 final class StoredMarks: Sendable {
     /// An item with a mark table: the time of its write (8 bytes), and the table with the seconds since 1970 as lives.
     struct Record: Sendable {
@@ -55,6 +57,7 @@ final class StoredMarks: Sendable {
         let wasKnown: Bool
 
         var table: MarkTable { self.record.table }
+        var tableRevision: [UInt8]? { self.item.revision }
     }
 
     /// The number of tags from which they are moved to the archive.
@@ -65,6 +68,8 @@ final class StoredMarks: Sendable {
     private let store: any KeyValueStore
     /// The newest tables and archives that this process has read, by the names of their items.
     private let known = Mutex<[String: MarkTable]>([:])
+    /// The rollbacks of the store that each table covers, by the name of its item.
+    private let covered = Mutex<[String: Int]>([:])
 
     init(in store: any KeyValueStore) { self.store = store }
 
@@ -77,7 +82,9 @@ final class StoredMarks: Sendable {
             var items = try await self.store.get(names + [name])
             let item = items.removeLast()
             let record = Record(item.value)
-            if let record, record.table.includes(before) {
+            let rollbacks = self.store.rollbacks
+            let isCovered = rollbacks <= self.covered.withLock { $0[name] ?? 0 }
+            if let record, isCovered, record.table.includes(before) {
                 self.remember(record.table, as: name)
                 return Reading(
                     record: record,
@@ -87,8 +94,10 @@ final class StoredMarks: Sendable {
                 )
             }
             var table = record?.table ?? MarkTable(epoch: now.earliest, isFirst: item.revision == nil)
-            if let before { table.invalidateAll(above: before.current) }
-            _ = try await self.replace(item, with: table, at: now)
+            if before != nil || !isCovered { table.invalidateAll(above: before?.current ?? 0) }
+            if try await self.replace(item, with: table, at: now), !isCovered {
+                self.covered.withLock { $0[name] = rollbacks }
+            }
             try await attempts.pause()
         }
     }

@@ -16,6 +16,10 @@ struct JetStreamReply: Decodable {
         let number: Int?
         let description: String?
 
+        private static let adviceOnRoom =
+            "in the URL, set storage=file for a bucket on disk or a lower size=, or raise max_memory_store or "
+            + "max_file_store of the servers"
+
         var isMissingMessage: Bool { self.number == 10037 }
         var isMissingStream: Bool { self.number == 10059 }
         var isExistingStream: Bool { self.number == 10058 }
@@ -27,12 +31,13 @@ struct JetStreamReply: Decodable {
             let words = "NATS cannot use the bucket \(bucket): \(self.description ?? "error \(self.status)")"
             return switch self.number {
             case 10054: CacheError(.invalidArgument, "\(words); raise the largest size of its values")
-            case 10002, 10023, 10028, 10047: CacheError(.tierRefused, "\(words); choose a lower size= in the URL")
+            case 10002, 10023, 10028, 10047: CacheError(.tierRefused, "\(words); \(Self.adviceOnRoom)")
             case 10039, 10076: CacheError(.tierRefused, "\(words); start the server with --jetstream")
             case 10074: CacheError(.tierRefused, "\(words); remove replicas= from the URL")
             case 10077: CacheError(.tierUnavailable, "\(words); a full bucket needs the discard policy `old`")
             // Too few servers for the replicas, which passes when they are back.
-            case 10005: CacheError(.tierUnavailable, words)
+            case 10005:
+                CacheError(.tierUnavailable, words.contains("storage") ? "\(words); \(Self.adviceOnRoom)" : words)
             default: CacheError(self.status == 400 ? .tierRefused : .tierUnavailable, words)
             }
         }
@@ -44,15 +49,8 @@ struct JetStreamReply: Decodable {
         let data: Data?
         let time: String
 
-        /// When the server stored the message, since 1970; the text has up to nine decimal places.
-        var storedAt: Duration? {
-            let rest = self.time.dropFirst(19).trimmingPrefix(".")
-            let fraction = rest.prefix(while: \.isNumber)
-            guard let date = try? Date("\(self.time.prefix(19))\(rest.dropFirst(fraction.count))", strategy: .iso8601),
-                let nanoseconds = Int("\(fraction)000000000".prefix(9))
-            else { return nil }
-            return .seconds(Int64(date.timeIntervalSince1970)) + .nanoseconds(nanoseconds)
-        }
+        /// When the server stored the message, since 1970.
+        var storedAt: Duration? { JetStreamReply.time(self.time) }
     }
 
     /// The configuration of a stream.
@@ -72,9 +70,12 @@ struct JetStreamReply: Decodable {
     struct State: Decodable {
         enum CodingKeys: String, CodingKey {
             case lastSequence = "last_seq"
+            case firstTime = "first_ts"
         }
 
         let lastSequence: UInt64
+        /// When the oldest message was stored.
+        let firstTime: String?
     }
 
     let error: Failure?
@@ -85,15 +86,24 @@ struct JetStreamReply: Decodable {
     let state: State?
 
     static let unreadable = CacheError(.tierUnavailable, "the NATS server sent a reply that is not one of JetStream")
+    static let unanswered = CacheError(
+        .tierUnavailable,
+        "JetStream does not answer; check that the NATS server runs with --jetstream"
+    )
+
+    /// Reads a time with up to nine decimal places, and returns it as the time since 1970.
+    static func time(_ text: String) -> Duration? {
+        let rest = text.dropFirst(19).trimmingPrefix(".")
+        let fraction = rest.prefix(while: \.isNumber)
+        guard let date = try? Date("\(text.prefix(19))\(rest.dropFirst(fraction.count))", strategy: .iso8601),
+            let nanoseconds = Int("\(fraction)000000000".prefix(9))
+        else { return nil }
+        return .seconds(Int64(date.timeIntervalSince1970)) + .nanoseconds(nanoseconds)
+    }
 
     /// Reads a reply.
     init(_ reply: NATSMessage) throws(CacheError) {
-        guard !reply.isUnanswered else {
-            throw CacheError(
-                .tierUnavailable,
-                "JetStream does not answer; check that the NATS server runs with --jetstream"
-            )
-        }
+        guard !reply.isUnanswered else { throw Self.unanswered }
         do { self = try JSONDecoder().decode(Self.self, from: Data(reply.payload)) } catch { throw Self.unreadable }
     }
 }

@@ -13,6 +13,15 @@ import Synchronization
 final class NATSBucket: KeyValueStore {
     private typealias Request = NATSRequests.Request
 
+    /// What this process knows about the sequence numbers of the stream.
+    private struct Progress {
+        /// The highest one that it has read or written.
+        var sequence: UInt64 = 0
+        /// The number of the last connection on which the stream was compared with that.
+        var connection = 0
+        var rollbacks = 0
+    }
+
     /// The number of messages that a page of a scan looks at, and that it asks for at once.
     private static let messagesPerPage = 512
     private static let messagesPerCall = 32
@@ -23,8 +32,10 @@ final class NATSBucket: KeyValueStore {
     private let start: String
     /// Whether messages have times to live of their own, as from server 2.11.
     private let expiresMessages = Mutex(false)
+    private let progress = Mutex(Progress())
 
     var timeResolution: Duration { .milliseconds(1) }
+    var rollbacks: Int { self.progress.withLock { $0.rollbacks } }
 
     init(_ configuration: NATSConfiguration) {
         self.configuration = configuration
@@ -43,6 +54,13 @@ final class NATSBucket: KeyValueStore {
         try await self.open()
         try self.check(await self.send([Request(subject: self.start + "clock")])[0])
         guard let time = try await self.messages([self.query(lastOf: "clock")])[0]?.storedAt else {
+            throw JetStreamReply.unreadable
+        }
+        return time
+    }
+
+    func keptSince() async throws -> Duration {
+        guard let time = try await self.open().firstTime.flatMap(JetStreamReply.time) else {
             throw JetStreamReply.unreadable
         }
         return time
@@ -107,11 +125,12 @@ final class NATSBucket: KeyValueStore {
         )
     }
 
-    /// Reads messages, and creates the bucket again if the servers have lost it.
+    /// Reads messages, and opens the bucket again if the servers have lost it or may have been restarted.
     private func messages(_ queries: [String]) async throws -> [JetStreamReply.Message?] {
         let requests = queries.map { self.request("MSG.GET", json: $0) }
         var replies = try await self.send(requests)
-        if replies.contains(where: { $0.error?.isMissingStream == true }) {
+        let isChecked = self.progress.withLock { $0.connection } == self.client.connections
+        if !isChecked || replies.contains(where: { $0.error?.isMissingStream == true }) {
             try await self.open()
             replies = try await self.send(requests)
         }
@@ -125,11 +144,13 @@ final class NATSBucket: KeyValueStore {
 
     // MARK: - The stream
 
-    /// Creates the bucket if it is missing, and checks its settings.
+    /// Creates the bucket if it is missing, and checks its settings and that it has not lost its last messages.
     @discardableResult
     private func open() async throws -> JetStreamReply.State {
         let bucket = self.configuration.bucket
+        let before = self.progress.withLock { $0 }
         var reply = try await self.send([self.request("INFO")])[0]
+        let connection = self.client.connections
         if reply.error?.isMissingStream == true {
             guard self.configuration.createsBucket else {
                 throw CacheError(
@@ -151,13 +172,19 @@ final class NATSBucket: KeyValueStore {
         }
         // With a history, the end of a message would bring back the one before.
         self.expiresMessages.withLock { $0 = settings.allowsTimeToLive == true && settings.history == 1 }
+        self.progress.withLock { progress in
+            progress.connection = connection
+            guard state.lastSequence < before.sequence, progress.rollbacks == before.rollbacks else { return }
+            (progress.sequence, progress.rollbacks) = (state.lastSequence, progress.rollbacks + 1)
+        }
         return state
     }
 
     /// The settings of a new stream; servers before 2.11 ignore the last one.
     private var settings: String {
         """
-        {"name":"KV_\(self.configuration.bucket)","subjects":["\(self.start)>"],"storage":"memory","discard":"old",\
+        {"name":"KV_\(self.configuration.bucket)","subjects":["\(self.start)>"],"discard":"old",\
+        "storage":"\(self.configuration.storesOnDisk ? "file" : "memory")",\
         "max_bytes":\(self.configuration.bucketSize),"num_replicas":\(self.configuration.replicas),\
         "max_age":\(CacheLimits.markLife.nanoseconds),"max_msgs_per_subject":1,"allow_rollup_hdrs":true,\
         "deny_delete":true,"allow_direct":true,"allow_msg_ttl":true}
@@ -169,7 +196,10 @@ final class NATSBucket: KeyValueStore {
     }
 
     private func send(_ requests: [Request]) async throws -> [JetStreamReply] {
-        try await self.client.send(requests).map { try JetStreamReply($0) }
+        let replies = try await self.client.send(requests).map { try JetStreamReply($0) }
+        let highest = replies.lazy.compactMap { $0.seq ?? $0.message?.seq }.max() ?? 0
+        self.progress.withLock { $0.sequence = max($0.sequence, highest) }
+        return replies
     }
 
     private func check(_ reply: JetStreamReply) throws(CacheError) {

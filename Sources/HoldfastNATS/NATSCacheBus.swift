@@ -27,8 +27,14 @@ public final class NATSCacheBus: CacheBus {
         var attempt = 0
         var channel: (any Channel)?
         var host = ""
+        /// Whether the subscription has worked on this connection.
+        var hasListened = false
         /// Why the connection was closed.
         var reason: CacheError?
+        /// Why the last connection that has ended was closed.
+        var lastReason: CacheError?
+        /// The error with which ``NATSCacheBus/run()`` has ended, until it is called again.
+        var refusal: CacheError?
     }
 
     /// How often to look for messages without an answer.
@@ -61,35 +67,54 @@ public final class NATSCacheBus: CacheBus {
 
     /// Stays connected until the task is cancelled; see `CacheBus.run()`.
     ///
-    /// If no server can be reached, the bus keeps trying.
+    /// If no server can be reached, the bus keeps trying. It can be run again after an error.
     ///
-    /// - Throws: `CacheError` with code `tierRefused`, for example for a wrong password or a user without permission to
-    ///   use the subject.
+    /// - Throws: `CacheError` with code `tierRefused` if one server refuses the client and no other accepts it, for
+    ///   example for a wrong password or a user without permission to subscribe to the subject.
     public func run() async throws {
         var pauses = RetrySchedule(base: .milliseconds(50), cap: .seconds(2))
         var generator = SystemRandomNumberGenerator()
         var servers = self.configuration.servers.shuffled()
+        var limit = LoginLimit(timeout: self.configuration.timeout, servers: servers.count)
+        // The outcomes since the last subscription or pause.
+        var failures: [CacheError] = []
+        self.state.withLock { $0.refusal = nil }
         while !Task.isCancelled {
-            let wasListening = await self.serve(servers[0])
-            if let reason = self.state.withLock({ $0.reason }), reason.code == .tierRefused { throw reason }
-            if wasListening { pauses.reset() }
+            let reason = await self.serve(servers[0], loginLimit: limit.next())
             servers.append(servers.removeFirst())
+            let hasListened = self.state.withLock { state in
+                state.lastReason = reason
+                return state.hasListened
+            }
+            if hasListened {
+                pauses.reset()
+                limit.reset()
+            } else {
+                failures.append(reason)
+                guard failures.count == servers.count else { continue }
+                if let refusal = failures.first(where: { $0.code == .tierRefused }) {
+                    self.state.withLock { $0.refusal = refusal }
+                    throw refusal
+                }
+            }
+            failures = []
             try? await Task.sleep(for: pauses.next(using: &generator))
         }
     }
 
     /// Connects to a server, and returns when the connection has ended.
     ///
-    /// - Returns: Whether the subscription has worked.
-    private func serve(_ server: NATSConfiguration.Server) async -> Bool {
+    /// - Returns: Why it has ended.
+    private func serve(_ server: NATSConfiguration.Server, loginLimit: Duration) async -> CacheError {
+        let start = NIODeadline.now()
         let attempt = self.state.withLock { state in
             state.attempt += 1
-            state.session = Session(self.configuration, now: .now())
-            (state.host, state.reason) = (server.host, nil)
+            state.session = Session(self.configuration, now: start, loginLimit: loginLimit)
+            (state.host, state.hasListened, state.reason) = (server.host, false, nil)
             return state.attempt
         }
         let bootstrap = ClientBootstrap(group: self.loop)
-            .connectTimeout(.nanoseconds(self.configuration.timeout.nanoseconds))
+            .connectTimeout(.nanoseconds(loginLimit.nanoseconds))
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -97,10 +122,11 @@ public final class NATSCacheBus: CacheBus {
                 }
             }
         guard let channel = try? await bootstrap.connect(host: server.host, port: server.port).get() else {
-            return false
+            return CacheError(.tierUnavailable, "there is no connection to NATS at \(server)")
         }
         self.state.withLock { $0.channel = channel }
-        let timer = self.loop.scheduleRepeatedTask(initialDelay: Self.tick, delay: Self.tick) { _ in
+        let firstTick = min(Self.tick, start + .nanoseconds(loginLimit.nanoseconds) - .now())
+        let timer = self.loop.scheduleRepeatedTask(initialDelay: firstTick, delay: Self.tick) { _ in
             self.handle(.time(.now()), attempt: attempt)
         }
         await withTaskCancellationHandler {
@@ -109,33 +135,38 @@ public final class NATSCacheBus: CacheBus {
             channel.close(promise: nil)
         }
         timer.cancel()
+        let lost = CacheError(.tierUnavailable, "the connection to \(self.configuration) was lost")
         let end = self.loop.submit {
-            let (wasListening, reason) = self.state.withLock { state in
+            let reason = self.state.withLock { state in
                 state.channel = nil
-                return (state.session.isListening, state.reason)
+                return state.reason ?? lost
             }
-            let error = CacheError(.tierUnavailable, "the connection to \(self.configuration) was lost")
-            self.handle(.lost(reason ?? error), attempt: attempt)
+            self.handle(.lost(reason), attempt: attempt)
             self.subscribers.tell(.interrupted)
-            return wasListening
+            return reason
         }
-        return (try? await end.get()) ?? false
+        return (try? await end.get()) ?? lost
     }
 
     /// Sends a message to all subscribers; see `CacheBus.publish(_:)`.
     ///
-    /// Takes one round trip. While there is no connection, it waits for one, for the timeout at most.
+    /// Returns when the server has confirmed the message, after one round trip. While there is no connection, it first
+    /// waits for one, for the timeout at most.
     ///
     /// - Parameter message: The message, at most `CacheLimits.maximumMessage` bytes.
     /// - Throws: `CacheError`; it is unknown then whether the message was delivered.
     public func publish(_ message: [UInt8]) async throws {
         try CacheLimits.check(message: message)
-        let deadline = NIODeadline.now() + .nanoseconds(self.configuration.timeout.nanoseconds)
-        while !self.state.withLock({ $0.session.isListening }), .now() < deadline {
+        let timeout = TimeAmount.nanoseconds(self.configuration.timeout.nanoseconds)
+        let end = NIODeadline.now() + timeout
+        while !self.state.withLock({ $0.session.isListening }) {
+            let isLate = NIODeadline.now() >= end
+            if let error = self.state.withLock({ $0.refusal ?? (isLate ? $0.lastReason : nil) }) { throw error }
+            if isLate { break }
             try await Task.sleep(for: Self.look)
         }
         try await withCheckedContinuation { (promise: Promise) in
-            self.loop.execute { self.handle(.publish(message, promise, deadline: deadline)) }
+            self.loop.execute { self.handle(.publish(message, promise, deadline: .now() + timeout)) }
         }.get()
     }
 
@@ -170,7 +201,9 @@ public final class NATSCacheBus: CacheBus {
             switch effect {
             case .secure: self.secure(channel)
             case .write(let bytes): channel?.writeAndFlush(bytes, promise: nil)
-            case .listen: self.subscribers.welcome(everybody: true)
+            case .listen:
+                self.state.withLock { $0.hasListened = true }
+                self.subscribers.welcome(everybody: true)
             case .deliver(let message): self.subscribers.tell(.message(message.payload))
             case .resume(let promise, let result): promise.resume(returning: result)
             case .close(let error):

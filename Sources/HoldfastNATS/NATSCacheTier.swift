@@ -10,9 +10,9 @@ package import HoldfastKeyValue
 /// let caches = try CacheService(tier: try NATSCacheTier(url: url), bus: try NATSCacheBus(url: url))
 /// ```
 ///
-/// A missing bucket is created in the memory of the servers. When it is full, it drops the items that were written
-/// first, also tombstones: it must hold what is written during the longest load. The loss of the bucket costs loads,
-/// and never makes a removed or invalidated value valid again.
+/// A missing bucket is created in the memory of the servers, unless ``NATSConfiguration/storesOnDisk`` is set. When it is
+/// full, it drops the items that were written first, and a value whose load began before those is not stored. The
+/// loss of the bucket costs loads, and never makes a removed or invalidated value valid again.
 public final class NATSCacheTier: CacheTier, CountingTier {
     /// The address and options of the servers.
     public let configuration: NATSConfiguration

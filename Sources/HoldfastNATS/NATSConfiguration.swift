@@ -52,6 +52,10 @@ public struct NATSConfiguration: Sendable {
     public var bucketSize = 256 << 20
     /// The number of servers that keep the bucket, if the tier has to create it: 1 to 5.
     public var replicas = 1
+    /// Whether the bucket is on disk instead of in memory, if the tier has to create it.
+    ///
+    /// A power failure of the servers can then undo the last removals.
+    public var storesOnDisk = false
     /// Whether the tier creates a bucket that is missing.
     public var createsBucket = true
     /// The timeout for a connection and for a message.
@@ -80,7 +84,7 @@ public struct NATSConfiguration: Sendable {
     ///
     /// The form is `nats://[user:password@]host[:port][,host[:port]…][?setting=value&…]`, or `nats://token@host`. All parts
     /// are percent-decoded. The settings are `subject`, `bucket`, `size` in bytes or as in `512MB` and `2GB`, `replicas`,
-    /// and `timeout` in seconds or with a unit as in `500ms`.
+    /// `storage` (`memory` or `file`), and `timeout` in seconds or with a unit as in `500ms`.
     ///
     /// - Parameter url: The URL. Errors never quote it, because it may contain a password.
     /// - Throws: `CacheError` with code `invalidArgument` if the URL is invalid.
@@ -108,13 +112,20 @@ public struct NATSConfiguration: Sendable {
             case "bucket": self.bucket = setting.value
             case "size": self.bucketSize = Self.bytes(setting.value) ?? 0
             case "replicas": self.replicas = Int(setting.value) ?? 0
+            case "storage":
+                guard ["memory", "file"].contains(setting.value) else {
+                    throw Self.invalid("storage must be memory or file")
+                }
+                self.storesOnDisk = setting.value == "file"
             case "timeout":
                 guard let duration = URLText.duration(setting.value) else {
                     throw Self.invalid("timeout must be a number of seconds, or have a unit like 500ms or 2s")
                 }
                 self.timeout = duration
             default:
-                throw Self.invalid("it has an unknown setting; there are subject, bucket, size, replicas and timeout")
+                throw Self.invalid(
+                    "it has an unknown setting; there are subject, bucket, size, replicas, storage and timeout"
+                )
             }
         }
         try self.check()

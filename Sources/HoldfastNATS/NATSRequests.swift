@@ -19,8 +19,10 @@ struct NATSRequests: ClientProtocol {
 
     private let inbox = "_INBOX.\(Hex.text(of: .random(in: 0 ... .max), .random(in: 0 ... .max)))."
     private var session: NATSSession<Never>
+    private let hasOtherServers: Bool
 
     init(_ configuration: NATSConfiguration) {
+        self.hasOtherServers = configuration.servers.count > 1
         var configuration = configuration
         configuration.subject = self.inbox + "*"
         self.session = NATSSession(configuration, now: .now())
@@ -35,6 +37,9 @@ struct NATSRequests: ClientProtocol {
             case .secure: .secure
             case .write(let bytes): .write(bytes)
             case .listen: .ready
+            // This server may be cut off from the cluster, or be shutting down.
+            case .deliver(let message) where message.isUnanswered && self.hasOtherServers:
+                .close(JetStreamReply.unanswered)
             case .deliver(let message):
                 Int64(Substring(message.subject.utf8.dropFirst(self.inbox.utf8.count))).map {
                     .reply(message, number: $0)

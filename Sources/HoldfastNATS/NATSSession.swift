@@ -107,12 +107,12 @@ struct NATSSession<Promise: Sendable>: Sendable {
     /// The largest message that the server accepts, with its headers.
     private(set) var maximumPayload = Int.max
 
-    /// Creates the session of a new connection.
-    init(_ configuration: NATSConfiguration, now: NIODeadline) {
+    /// Creates the session of a new connection, whose login may take the timeout unless there is another limit.
+    init(_ configuration: NATSConfiguration, now: NIODeadline, loginLimit: Duration? = nil) {
         self.configuration = configuration
         self.nextHeartbeat = now + Self.heartbeat
         // The greeting of the server has a deadline too.
-        self.questions = [Question(deadline: now + .nanoseconds(configuration.timeout.nanoseconds))]
+        self.questions = [Question(deadline: now + .nanoseconds((loginLimit ?? configuration.timeout).nanoseconds))]
     }
 
     /// Whether the subscription works.
@@ -144,6 +144,9 @@ struct NATSSession<Promise: Sendable>: Sendable {
             )
             return [.resume(promise, .failure(error))]
         }
+        // A change of caches that does not fit would block all later ones. Caches that receive an empty message check
+        // their memory against the tier.
+        let message = message.count > self.maximumPayload && BusMessage(message) != nil ? [] : message
         guard message.count <= self.maximumPayload else {
             let error = CacheError(
                 .tierRefused,
@@ -260,12 +263,19 @@ struct NATSSession<Promise: Sendable>: Sendable {
         return [.listen]
     }
 
-    /// An error line, after which the server may close the connection.
+    /// Handles an error line, after which the server may close the connection.
     private mutating func refused(_ line: String) -> Effect {
         let reason = line.dropFirst(5).trimmingPrefix("'").prefix { $0 != "'" }
-        let isFinal = ["authorization", "authentication", "permissions", "invalid subject"].contains {
-            reason.lowercased().contains($0)
+        let (words, message) = (reason.lowercased(), "the NATS server refuses: \(reason)")
+        // The subscription still works. The server has answered all questions before that of the message.
+        if words.contains("violation for publish"), let promise = self.questions.first?.promise {
+            self.questions[0].promise = nil
+            return .resume(promise, .failure(CacheError(.tierRefused, "\(message) (\(self.configuration))")))
         }
-        return self.close(as: isFinal ? .tierRefused : .tierUnavailable, message: "the NATS server refuses: \(reason)")
+        // "Authentication Timeout" is about a slow network, and not about the login.
+        let isRefusal =
+            !words.contains("timeout")
+            && ["authorization", "authentication", "permissions", "invalid subject"].contains(where: words.contains)
+        return self.close(as: isRefusal ? .tierRefused : .tierUnavailable, message: message)
     }
 }

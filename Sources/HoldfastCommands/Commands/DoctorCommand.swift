@@ -48,6 +48,7 @@ package struct DoctorCommand: AsyncParsableCommand {
         case .directory, .cacheServer: findings.append(try await Self.checkTier(at: url))
         case .memory, .sqlite, .redis, .zookeeper: findings += try await Self.checkLocks(at: url)
         }
+        if case .cacheServer(let server) = url, server.kind == .hazelcast { findings.append(Self.hazelcastWarning) }
         findings.append(Finding(name: "holdfast", value: HoldfastProgram.version))
         findings += StoreFactory.libraries.map { Finding(name: $0.name, value: $0.version) }
         try self.write(findings)
@@ -69,14 +70,23 @@ package struct DoctorCommand: AsyncParsableCommand {
         }
     }
 
-    /// Reads from a store that keeps only caches.
+    /// A client cannot read whether a map has split-brain protection.
+    private static let hazelcastWarning = Finding(
+        name: "hazelcast",
+        value: "the tier is experimental",
+        severity: .warning,
+        advice: "give the map split-brain-protection; without it, a cluster that was split can undo removals"
+    )
+
+    /// Reads from a store that keeps only caches, which also checks the settings of a bucket or a map.
     private static func checkTier(at url: StoreURL) async throws -> Finding {
         do {
             let tier = try CacheParts.make(url, timeout: CacheParts.operatorTimeout, mayCreate: false).tier
             _ = try await tier.read([], in: TierLockStore.namespace)
             return Finding(name: "reachable", value: "yes, for caches")
         } catch let error as CacheError {
-            return Finding(name: "reachable", value: "no", severity: .problem, advice: error.message)
+            let name = error.code == .tierRefused ? "usable" : "reachable"
+            return Finding(name: name, value: "no", severity: .problem, advice: error.message)
         }
     }
 

@@ -14,6 +14,8 @@ struct HazelcastReply: Sendable {
         "AccessControlException", "AuthenticationException", "SecurityException", "SerializationException",
         "IllegalArgumentException", "UnsupportedOperationException", "MaxMessageSizeExceeded",
     ]
+    /// Those of a member that is shutting down, or is in the smaller part of a split cluster.
+    private static let memberFailures = ["HazelcastInstanceNotActiveException", "SplitBrainProtectionException"]
 
     /// The frames, at least one.
     let frames: [Frame]
@@ -27,14 +29,20 @@ struct HazelcastReply: Sendable {
     func check(answers request: HazelcastRequest) throws(CacheError) {
         let type: Int32 = try self.frames[0].integer(at: 0)
         if type == request.type + 1 { return }
-        guard type == 0 else { throw MessageReader.unreadable }
+        throw try self.exception()?.error ?? MessageReader.unreadable
+    }
+
+    /// Returns the exception that the reply reports, and whether another member may carry out the request.
+    func exception() throws(CacheError) -> (error: CacheError, concernsMember: Bool)? {
+        guard try self.frames[0].integer(at: 0, as: Int32.self) == 0 else { return nil }
         // A list of causes, each a structure of a code, a class, a message and a stack trace.
         let (name, message) = (String(buffer: try self.frame(4).content), String(buffer: try self.frame(5).content))
         let isPermanent = Self.permanentFailures.contains(where: name.hasSuffix)
-        throw CacheError(
+        let error = CacheError(
             isPermanent ? .tierRefused : .tierUnavailable,
             "Hazelcast reports \(name.prefix(200)): \(message.prefix(300))"
         )
+        return (error, Self.memberFailures.contains(where: name.hasSuffix))
     }
 
     /// Reads the reply to an authentication; the status 0 means success.

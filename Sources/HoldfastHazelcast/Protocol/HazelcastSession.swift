@@ -41,6 +41,7 @@ struct HazelcastSession: ClientProtocol {
                 if frames[0].flags.contains(.event) { continue }
                 if let partitions = self.partitions {
                     let reply = HazelcastReply(frames: frames, partitions: partitions)
+                    if let exception = try reply.exception(), exception.concernsMember { throw exception.error }
                     effects.append(.reply(reply, number: try reply.number()))
                 } else {
                     self.partitions = try self.authenticated(by: HazelcastReply(frames: frames))
@@ -61,7 +62,9 @@ struct HazelcastSession: ClientProtocol {
         switch status {
         case 0 where partitions > 0: return partitions
         case 1:
-            reason = "the cluster is not named \(self.login.cluster), or the login is wrong; set ?cluster= in the URL"
+            reason =
+                "the cluster is not named \(self.login.cluster), or the login is wrong; set ?cluster= in the URL, and "
+                + "give a user and a password only if the cluster has security enabled"
         case 2: reason = "the cluster uses another version of the serialization"
         case 3: reason = "the client filter of the cluster does not allow it"
         default: throw MessageReader.unreadable

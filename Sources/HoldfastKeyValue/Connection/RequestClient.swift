@@ -4,6 +4,7 @@ import HoldfastCache
 import HoldfastCore
 package import NIOCore
 import NIOPosix
+import Synchronization
 
 /// Where a ``RequestClient`` connects to, and how.
 package struct ClientOptions: Sendable {
@@ -35,6 +36,11 @@ package final class RequestClient<Machine: ClientProtocol>: Sendable {
     private let makeMachine: @Sendable () -> Machine
     private let loop: any EventLoop
     private let connection: NIOLoopBoundBox<RequestConnection<Machine>?>
+    private let loginLimit: Mutex<LoginLimit>
+    private let opened = Atomic(0)
+
+    /// The number of connections that were opened so far.
+    package var connections: Int { self.opened.load(ordering: .relaxed) }
 
     /// Creates a client without connecting yet.
     package init(_ options: ClientOptions, makeMachine: @escaping @Sendable () -> Machine) {
@@ -42,6 +48,7 @@ package final class RequestClient<Machine: ClientProtocol>: Sendable {
         self.makeMachine = makeMachine
         self.loop = MultiThreadedEventLoopGroup.singleton.next()
         self.connection = .makeEmptyBox(eventLoop: self.loop)
+        self.loginLimit = Mutex(LoginLimit(timeout: options.timeout, servers: options.servers.count))
     }
 
     deinit { self.loop.execute { [connection] in connection.value?.close(because: "the client was released") } }
@@ -56,12 +63,15 @@ package final class RequestClient<Machine: ClientProtocol>: Sendable {
         guard !requests.isEmpty else { return [] }
         let deadline = NIODeadline.now() + .nanoseconds(self.options.timeout.nanoseconds)
         var untried = self.options.servers.count
+        var refusal: CacheError?
         while true {
             do {
                 return try await self.loop.flatSubmit { self.openConnection().send(requests, by: deadline) }.get()
             } catch let unsent as UnsentCall {
                 untried -= 1
-                guard untried > 0, unsent.error.code == .tierUnavailable, .now() < deadline else { throw unsent.error }
+                // Another server may accept the login, for example while a password is being replaced.
+                if unsent.error.code == .tierRefused { refusal = unsent.error }
+                guard untried > 0, .now() < deadline else { throw refusal ?? unsent.error }
             }
         }
     }
@@ -69,9 +79,14 @@ package final class RequestClient<Machine: ClientProtocol>: Sendable {
     private func openConnection() -> RequestConnection<Machine> {
         if let connection = self.connection.value, !connection.isClosed { return connection }
         let server = self.connection.value.map { ($0.server + 1) % self.options.servers.count } ?? 0
+        let limit = self.loginLimit.withLock { limit in
+            if self.connection.value?.wasReady == true { limit.reset() }
+            return limit.next()
+        }
         let connection = RequestConnection(self.makeMachine(), to: server, options: self.options, on: self.loop)
         self.connection.value = connection
-        connection.open()
+        self.opened.add(1, ordering: .relaxed)
+        connection.open(within: limit)
         return connection
     }
 }

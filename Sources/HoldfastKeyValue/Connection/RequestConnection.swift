@@ -23,6 +23,10 @@ final class RequestConnection<Machine: ClientProtocol> {
     private var lastNumber: Int64 = 0
     private var heartbeat: Scheduled<Void>?
     private var failure: CacheError?
+    /// How often bytes have arrived after the login.
+    private var arrivals = 0
+    /// Whether the server has accepted the login.
+    private(set) var wasReady = false
     /// The place of the server in the options.
     let server: Int
 
@@ -38,8 +42,12 @@ final class RequestConnection<Machine: ClientProtocol> {
         self.ready = loop.makePromise()
     }
 
-    /// Connects and logs in.
-    func open() {
+    /// Connects and logs in, and closes the connection if that takes longer than a limit.
+    func open(within limit: Duration) {
+        let timer = self.loop.assumeIsolated().scheduleTask(in: TimeAmount(limit)) {
+            self.close(because: "it did not answer within \(limit.brief)")
+        }
+        self.ready.futureResult.whenComplete { _ in timer.cancel() }
         let (host, port) = self.options.servers[self.server]
         ClientBootstrap(group: self.loop)
             .connectTimeout(.nanoseconds(self.options.timeout.nanoseconds))
@@ -59,26 +67,38 @@ final class RequestConnection<Machine: ClientProtocol> {
         channel.closeFuture.assumeIsolated().whenComplete { _ in self.close(because: "it closed the connection") }
         let handler = ByteHandler(
             onError: { self.close(because: Self.reason($0)) },
-            onBytes: { bytes, _ in self.perform(self.machine.receive(bytes)) }
+            onBytes: { bytes, _ in
+                if self.wasReady { self.arrivals += 1 }
+                self.perform(self.machine.receive(bytes))
+            }
         )
         try channel.pipeline.syncOperations.addHandler(handler)
         self.perform(self.machine.start())
         try channel.syncOptions?.setOption(.autoRead, value: true)
     }
 
-    /// Sends requests after the login; a deadline that passes closes the connection.
+    /// Sends requests after the login.
+    ///
+    /// At the deadline the connection is closed, unless the server has answered others meanwhile. Then only this call
+    /// fails: it may wait for another server of the cluster.
     func send(_ requests: [Machine.Request], by deadline: NIODeadline) -> EventLoopFuture<[Machine.Reply]> {
+        let arrivals = self.arrivals
+        var numbers: Range<Int64> = 0..<0
         let timer = self.loop.assumeIsolated().scheduleTask(deadline: deadline) {
-            self.close(because: "it did not answer within \(self.options.timeout.brief)")
+            let error = self.error(because: "it did not answer within \(self.options.timeout.brief)")
+            guard self.arrivals > arrivals else { return self.close(error) }
+            for number in numbers { self.pending.removeValue(forKey: number)?.fail(error) }
         }
-        let replies = self.ready.futureResult.assumeIsolated().flatMap { self.write(requests) }.nonisolated()
+        let replies = self.ready.futureResult.assumeIsolated().flatMap {
+            numbers = (self.lastNumber + 1)..<(self.lastNumber + 1 + Int64(requests.count))
+            return self.write(requests, numbers: numbers)
+        }.nonisolated()
         replies.whenComplete { _ in timer.cancel() }
         return replies
     }
 
-    private func write(_ requests: [Machine.Request]) -> EventLoopFuture<[Machine.Reply]> {
+    private func write(_ requests: [Machine.Request], numbers: Range<Int64>) -> EventLoopFuture<[Machine.Reply]> {
         if let failure = self.failure { return self.loop.makeFailedFuture(UnsentCall(error: failure)) }
-        let numbers = (self.lastNumber + 1)...(self.lastNumber + Int64(requests.count))
         var buffer = ByteBuffer()
         do {
             for (request, number) in zip(requests, numbers) {
@@ -87,7 +107,7 @@ final class RequestConnection<Machine: ClientProtocol> {
         } catch {
             return self.loop.makeFailedFuture(error)
         }
-        self.lastNumber = numbers.upperBound
+        self.lastNumber = numbers.upperBound - 1
         let replies = numbers.map { number in
             let promise = self.loop.makePromise(of: Machine.Reply.self)
             self.pending[number] = promise
@@ -104,6 +124,7 @@ final class RequestConnection<Machine: ClientProtocol> {
             case .secure: self.secure(channel)
             case .write(let bytes): channel.writeAndFlush(bytes, promise: nil)
             case .ready:
+                self.wasReady = true
                 self.scheduleHeartbeat()
                 self.ready.succeed()
             case .reply(let reply, let number): self.pending.removeValue(forKey: number)?.succeed(reply)
@@ -133,11 +154,11 @@ final class RequestConnection<Machine: ClientProtocol> {
     // MARK: - The end
 
     /// Closes the connection, and fails the calls that wait.
-    func close(because reason: String) {
+    func close(because reason: String) { self.close(self.error(because: reason)) }
+
+    private func error(because reason: String) -> CacheError {
         let (host, port) = self.options.servers[self.server]
-        self.close(
-            CacheError(.tierUnavailable, "no connection to \(self.options.product) at \(host):\(port): \(reason)")
-        )
+        return CacheError(.tierUnavailable, "no connection to \(self.options.product) at \(host):\(port): \(reason)")
     }
 
     private func close(_ error: CacheError) {

@@ -2,6 +2,7 @@
 
 import CommandTestSupport
 import HoldfastCache
+import HoldfastNATS
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing
@@ -143,6 +144,57 @@ struct ServerFaultTests {
         }
     }
 
+    @Test(arguments: [TierKind.nats, .hazelcast])
+    func `the first call passes over a silent server of the list`(_ kind: TierKind) async throws {
+        let silent = try await kind.start()
+        defer { silent.kill() }
+        silent.pause()
+        let url = try await kind.shared.url(as: "127.0.0.1:\(silent.port),", timeout: "4s")
+        try await withThrowingDiscardingTaskGroup { group in
+            for _ in 0..<12 {
+                group.addTask { @Sendable in _ = try await kind.tier(url).read(["k"], in: "silent") }
+                guard kind == .nats else { continue }
+                group.addTask { @Sendable in
+                    let bus = try NATSCacheBus(url: url + "&subject=silent")
+                    let running = Task { try await bus.run() }
+                    defer { running.cancel() }
+                    try await bus.publish([1])
+                }
+            }
+        }
+    }
+
+    @Test func `a Hazelcast partition that is silent fails only the calls of its keys`() async throws {
+        let member = try await TierKind.hazelcast.start(["--silent-key", "n.e.silent"])
+        defer { member.kill() }
+        let tier = try TierKind.hazelcast.tier(member.url(timeout: "2s"))
+        _ = try await tier.read(["k"], in: "n")
+        let start = self.clock.now
+        async let first = try? await tier.read(["silent"], in: "n")
+        try await Task.sleep(for: .seconds(1))
+        // Without its own timeout, this call would end with the connection of the first.
+        async let second = try? await tier.read(["silent"], in: "n")
+        _ = try await tier.read(["k"], in: "n")
+        #expect(await [first, second].allSatisfy { $0 == nil })
+        #expect(start.duration(to: self.clock.now) >= .seconds(3))
+    }
+
+    @Test func `a bus names a NATS server that has no connection left, and uses it when it has`() async throws {
+        let directory = try TestDirectory()
+        try directory.write("max_connections: 1", to: "nats.conf")
+        let server = try await TestServer.nats(["--config", "\(directory.path)/nats.conf"])
+        defer { server.kill() }
+        let (first, second) = (try NATSCacheBus(url: server.url()), try NATSCacheBus(url: server.url(timeout: "1s")))
+        var running = [Task { try await first.run() }]
+        defer { for task in running { task.cancel() } }
+        try await first.publish([1])
+        running.append(Task { try await second.run() })
+        let error = await #expect(throws: CacheError.self) { try await second.publish([1]) }
+        #expect(error?.message.contains("maximum connections") == true, "\(error as Any)")
+        running[0].cancel()
+        try await eventually { (try? await second.publish([1])) != nil }
+    }
+
     @Test func `a NATS server without JetStream is named`() async throws {
         let server = try await TestServer.nats()
         defer { server.kill() }
@@ -153,7 +205,7 @@ struct ServerFaultTests {
     }
 
     @Test(arguments: [(TierKind.nats, ["--user", "u", "--pass", "p"]), (.hazelcast, ["--login", "u:p"])])
-    func `a wrong password is refused and not repeated`(_ kind: TierKind, arguments: [String]) async throws {
+    func `a wrong password is refused and not quoted`(_ kind: TierKind, arguments: [String]) async throws {
         let server = try await kind.start(arguments)
         defer { server.kill() }
         #expect(try await kind.tier(server.url(as: "u:p@")).read(["k"], in: "n").entries == [.absent])

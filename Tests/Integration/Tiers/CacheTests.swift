@@ -46,7 +46,7 @@ struct CacheTests {
         (TierKind.nats, "&bucket=huge&size=999999GB", "size="), (.nats, "&bucket=many&replicas=3", "replicas="),
         (.hazelcast, "&cluster=other", "cluster="), (.hazelcast, "&map=forbidden", "AccessControlException"),
     ])
-    func `a refusal ends the service with its reason`(_ kind: TierKind, setting: String, reason: String) async throws {
+    func `a refusal names its reason`(_ kind: TierKind, setting: String, reason: String) async throws {
         let tier = try kind.tier(await kind.shared.url() + setting)
         let error = try await #require(throws: CacheError.self) { try await tier.run() }
         #expect(error.code == .tierRefused && error.message.contains(reason), "\(error)")

@@ -2,7 +2,8 @@
 """A scripted Hazelcast member: the part of the Open Binary Client Protocol 2 that the tier and its partner use.
 
 Hazelcast's own Python client checks it in Tests/Faults/Tiers. It is as unhelpful as a real member may be: it carries
-out the requests of one packet in reverse order, counts whole seconds, and forgets a time to live on a replacement.
+out the requests of one packet in reverse order, counts whole seconds, and gives a replaced entry the time to live of
+the map. The options stand for settings and states of a member.
 """
 
 import argparse
@@ -12,7 +13,7 @@ import time
 
 WHOLE, FINAL, BEGIN, END, NULL, EVENT = 0xC000, 0x2000, 0x1000, 0x0800, 0x0400, 0x0200
 PARTITIONS, FOREVER, MASK = 271, 2**63 - 1, 2**32 - 1
-UUID = struct.pack("<bqq", 0, 1, 2)
+UUID, NULL_UUID = struct.pack("<bqq", 0, 1, 2), struct.pack("<bqq", 1, 0, 0)
 
 
 def rotated(number, bits):
@@ -34,6 +35,10 @@ def partition_of(key):
     return min(state, 2**32 - state) % PARTITIONS
 
 
+def text(string):
+    return struct.pack(">i", len(string.encode())) + string.encode()
+
+
 def plain(*contents):
     return [(NULL, b"") if content is None else (0, content) for content in contents]
 
@@ -52,64 +57,80 @@ class JavaError(Exception):
     """The name of an exception that the member reports."""
 
 
-class Map:
-    """Entries as (value, time to live, expiration), the one that was written first at the front."""
+class NoAnswer(Exception):
+    """The member waits for the owner of a partition, which is silent."""
 
-    def __init__(self, capacity):
-        self.entries, self.capacity = {}, capacity
+
+class Map:
+    """Entries as (value, time to live, expiration) by (partition, key), the one that was written first at the front.
+
+    The partition is the one that the client names: a member does not compare it with the key.
+    """
+
+    def __init__(self, options):
+        self.entries, self.options = {}, options
         self.partitions = [{} for _ in range(PARTITIONS)]
 
-    def get(self, key):
-        value, _, expiration = self.entries.get(key, (None, 0, 0))
+    def get(self, slot):
+        value, _, expiration = self.entries.get(slot, (None, 0, 0))
         return value if expiration > time.time() * 1000 else None
 
-    def put(self, key, value, life):
-        self.entries.pop(key, None)
-        self.partitions[partition_of(key)][key] = True
+    def put(self, slot, value, life):
+        """A negative time to live stands for that of the map, and 0 for none."""
+        life = life if life >= 0 else self.options.time_to_live * 1000
+        self.entries.pop(slot, None)
+        self.partitions[slot[0]][slot[1]] = True
         expiration = int(time.time() + life / 1000) * 1000
-        self.entries[key] = (value, life // 1000 * 1000, expiration) if life > 0 else (value, FOREVER, FOREVER)
-        if len(self.entries) > self.capacity:
+        self.entries[slot] = (value, life // 1000 * 1000, expiration) if life > 0 else (value, FOREVER, FOREVER)
+        if len(self.entries) > self.options.capacity:
             del self.entries[next(iter(self.entries))]
 
     def fetch_keys(self, partition, pointers):
-        """Gives two keys at a time, so that clients have to follow the pointers."""
+        """Gives two keys at a time, so that clients have to follow the pointers; a table that has grown adds a pair."""
         keys = list(self.partitions[partition])
-        index, found = min(struct.unpack("<ii", pointers[-8:])[0], len(keys) - 1), []
+        (index, size), earlier, found = struct.unpack("<ii", pointers[-8:]), pointers[:-8], []
+        if size not in (-1, len(keys)):
+            earlier = pointers
+        index = min(index, len(keys) - 1)
         while index >= 0 and len(found) < 2:
-            found += [keys[index]] if self.get(keys[index]) else []
+            found += [keys[index]] if self.get((partition, keys[index])) else []
             index -= 1
-        return b"", plain(struct.pack("<ii", index, len(keys))) + structure(plain(*found))
+        return b"", plain(earlier + struct.pack("<ii", index, len(keys))) + structure(plain(*found))
 
     def call(self, method, partition, fixed, key, *values):
         """Returns the parameters of the reply: those of a fixed size, and the frames."""
         if method == 0x37:
             return self.fetch_keys(partition, key)
-        if partition != partition_of(key):
-            raise JavaError("com.hazelcast.spi.exception.WrongTargetException")
-        old, (life,) = self.get(key), struct.unpack("<q", fixed[-8:])
+        if self.options.silent_key and partition == partition_of(bytes(8) + text(self.options.silent_key)):
+            raise NoAnswer
+        slot = partition, key
+        old, (life,) = self.get(slot), struct.unpack("<q", fixed[-8:])
         match method:
             case 0x02:  # get
                 return b"", plain(old)
-            case 0x05:  # replaceIfSame
-                if old == values[0]:
-                    self.put(key, values[1], 0)
-                return bytes([old == values[0]]), []
+            case 0x05:  # replaceIfSame; as objects, two byte arrays are never equal
+                is_same = old == values[0] and self.options.format == "BINARY"
+                if is_same:
+                    self.put(slot, values[1], -1)
+                return bytes([is_same]), []
             case 0x0E:  # putIfAbsent
                 if old is None:
-                    self.put(key, values[0], life)
+                    self.put(slot, values[0], life)
                 return b"", plain(old)
             case 0x0F:  # set
-                self.put(key, values[0], life)
+                self.put(slot, values[0], life)
                 return b"", []
             case 0x1D if old is None:  # getEntryView
                 return bytes(8), plain(None)
             case 0x1D:
-                _, life, expiration = self.entries[key]
-                numbers = struct.pack("<10q", 0, -1, expiration, -1, -1, -1, -1, 0, life, FOREVER)
-                return struct.pack("<q", FOREVER), structure(plain(numbers, key, old))
+                _, life, expiration = self.entries[slot]
+                expiration = -1 if self.options.no_statistics else expiration
+                idle = self.options.max_idle * 1000 or FOREVER
+                numbers = struct.pack("<10q", 0, -1, expiration, -1, -1, -1, -1, 0, life, idle)
+                return struct.pack("<q", idle), structure(plain(numbers, key, old))
             case 0x43:  # setTtl
                 if old is not None:
-                    self.put(key, old, life)
+                    self.put(slot, old, life)
                 return bytes([old is not None]), []
         raise JavaError("java.lang.UnsupportedOperationException")
 
@@ -144,6 +165,8 @@ class Connection(asyncio.Protocol):
         kind, number, partition = struct.unpack_from("<iqi", head)
         try:
             fixed, rest = self.call(kind, partition, head[16:], frames)
+        except NoAnswer:
+            return b""
         except JavaError as error:
             cause = structure(plain(bytes(4), str(error).encode(), b"scripted") + structure())
             return message(struct.pack("<iqb", 0, number, 0), structure(cause))
@@ -151,17 +174,23 @@ class Connection(asyncio.Protocol):
         return self.members_event(number) + reply if kind == 0x0300 else reply
 
     def call(self, kind, partition, fixed, frames):
+        if self.options.starting:
+            raise JavaError("com.hazelcast.core.HazelcastInstanceNotActiveException")
         if kind == 0x0100:  # authentication
             self.is_authenticated = frames[0] == b"dev" and b":".join(frames[1:3]).decode() == self.options.login
-            numbers = bytes([not self.is_authenticated]) + UUID + struct.pack("<bi", 1, PARTITIONS) + UUID + b"\0"
+            if not self.is_authenticated:
+                return b"\1" + NULL_UUID + struct.pack("<bi", 1, -1) + NULL_UUID + b"\0", plain(None, b"")
+            numbers = b"\0" + UUID + struct.pack("<bi", 1, PARTITIONS) + UUID + b"\0"
             return numbers, self.address + plain(b"5.5.0")
         assert self.is_authenticated
         if kind >> 16 == 0:  # ping, createProxy, addClusterViewListener
             return b"", []
         if frames[0] == b"forbidden":
             raise JavaError("java.security.AccessControlException")
+        if self.options.minority:
+            raise JavaError("com.hazelcast.splitbrainprotection.SplitBrainProtectionException")
         if frames[0] not in self.maps:
-            self.maps[frames[0]] = Map(self.options.capacity)
+            self.maps[frames[0]] = Map(self.options)
         return self.maps[frames[0]].call(kind >> 8 & 0xFF, partition, fixed, *frames[1:])
 
     def members_event(self, number):
@@ -174,6 +203,13 @@ async def main():
     parser.add_argument("port", type=int)
     parser.add_argument("--login", default=":", help="USER:PASSWORD")
     parser.add_argument("--capacity", type=int, default=FOREVER, help="the number of entries of a map")
+    parser.add_argument("--format", choices=["BINARY", "OBJECT"], default="BINARY", help="in-memory-format")
+    parser.add_argument("--no-statistics", action="store_true", help="statistics-enabled=false on a member 4.0")
+    parser.add_argument("--time-to-live", type=int, default=0, help="time-to-live-seconds")
+    parser.add_argument("--max-idle", type=int, default=0, help="max-idle-seconds; only reported")
+    parser.add_argument("--silent-key", help="a key whose partition gets no answers")
+    parser.add_argument("--starting", action="store_true", help="the member is not active yet")
+    parser.add_argument("--minority", action="store_true", help="split-brain protection refuses the member's calls")
     options, maps, loop = parser.parse_args(), {}, asyncio.get_running_loop()
     server = await loop.create_server(lambda: Connection(options, maps), "127.0.0.1", options.port)
     await server.serve_forever()

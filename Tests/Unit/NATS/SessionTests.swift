@@ -97,6 +97,11 @@ import Testing
     @Test(arguments: [
         ("HTTP/1.1 400 Bad Request\r\n", "tierUnavailable"), ("INFO nonsense\r\n", "tierUnavailable"),
         ("-ERR 'Authorization Violation'\r\n", "tierRefused"), ("-ERR 'Stale Connection'\r\n", "tierUnavailable"),
+        ("-ERR 'Authentication Timeout'\r\n", "tierUnavailable"), ("-ERR 'Slow Consumer'\r\n", "tierUnavailable"),
+        ("-ERR 'maximum connections exceeded'\r\n", "tierUnavailable"),
+        ("-ERR 'Maximum Payload Violation'\r\n", "tierUnavailable"),
+        ("-ERR 'User Authentication Expired'\r\n", "tierRefused"),
+        ("-ERR 'Permissions Violation for Subscription to \"a\"'\r\n", "tierRefused"),
         ("MSG a 1 -5\r\n", "tierUnavailable"), ("MSG a 1 99999999999\r\n", "tierUnavailable"),
         ("HMSG a 1 9 3\r\n", "tierUnavailable"), ("PONG\r\nPONG\r\nPONG\r\n", "tierUnavailable"),
         (#"INFO {"tls_required":true}"# + "\r\n", "tierRefused"),
@@ -106,6 +111,27 @@ import Testing
         var session = self.session()
         #expect(self.say(text, to: &session).last == "close \(code)")
         #expect(self.say("MSG a 1 1\r\nx\r\n", to: &session) == [])
+    }
+
+    @Test func `a message without permission fails, and the subscription goes on`() {
+        var session = self.session()
+        _ = self.say(Self.greeting + "PONG\r\n", to: &session)
+        for number in 1...2 { _ = session.handle(.publish([65], number, deadline: .distantFuture)) }
+        let lines = "-ERR 'Permissions Violation for Publish to \"a\"'\r\nPONG\r\nPONG\r\nMSG a 1 1\r\nx\r\n"
+        #expect(self.say(lines, to: &session) == ["failed 1 tierRefused", "sent 2", "deliver x"])
+    }
+
+    @Test func `changes beyond the limit of the server become a message that no cache can read`() {
+        var session = self.session()
+        _ = self.say(#"INFO {"max_payload":10}"# + "\r\nPONG\r\n", to: &session)
+        let changes = BusMessage(origin: 1, sequence: 1, namespace: "n", changes: [.changed(key: "k", version: 1)])
+        #expect(
+            self.words(session.handle(.publish(changes.encoded, 1, deadline: .distantFuture)))
+                == ["write PUB holdfast.cache 0\r\n\r\nPING\r\n"]
+        )
+        let other = [UInt8](repeating: 0, count: 11)
+        #expect(self.words(session.handle(.publish(other, 2, deadline: .distantFuture))) == ["failed 2 tierRefused"])
+        #expect(BusMessage([]) == nil)
     }
 
     @Test func `TLS begins after the greeting`() {
@@ -137,6 +163,7 @@ import Testing
         ("nats://a?subject=a.*", "wildcards"), ("nats://a?subject=", "words"), ("nats://a?timeout=1h", "60s"),
         ("nats://a?secret=1", "unknown"), ("nats://a:0", "port"), ("nats://a?bucket=a.b", "letters"),
         ("nats://a?size=1.5GB", "512MB"), ("nats://a?size=99999999999GB", "size"), ("nats://a?replicas=x", "1 to 5"),
+        ("nats://a?storage=disk", "memory or file"),
     ])
     func `an invalid URL is refused with the reason and without its text`(_ url: String, reason: String) {
         let error = #expect(throws: CacheError.self) { try NATSConfiguration(url: url) }

@@ -100,6 +100,17 @@ private final class MemoryItems: KeyValueStore {
         }
     }
 
+    @Test func `a refreshed value is refused after its entry was removed and the tombstone evicted`() async throws {
+        let tier = self.store.tier()
+        _ = try await tier.write([self.write], in: "n")
+        var late = self.write
+        late.condition = .version(try await tier.read(["k"], in: "n").entries[0].version)
+        _ = try await self.store.tier().remove(["k"], in: "n", keepFor: self.long)
+        self.store["n.e.k"] = nil
+        _ = try await tier.write([late], in: "n")
+        #expect(try await tier.read(["k"], in: "n").entries == [.absent])
+    }
+
     @Test func `a read takes one round trip while the marks are the same`() async throws {
         let tier = self.store.tier()
         _ = try await tier.write([self.write], in: "n")
