@@ -60,10 +60,10 @@ struct CleanerTests {
         let running = Task { while !Task.isCancelled { try? await bus.run() } }
         defer { running.cancel() }
         try await eventually { log.events == [.listening] }
-        // Moved, because the bus would create files in a directory that is being emptied.
+        // Moved, because the bus would create files in a directory that is being emptied. It may discard the second file.
         let trash = try CacheDirectory()
         for name in names {
-            try FileManager.default.moveItem(
+            try? FileManager.default.moveItem(
                 atPath: self.directory.path + name,
                 toPath: trash.path + "/old\(name.dropFirst())"
             )
