@@ -44,7 +44,7 @@ public final class CacheService: Sendable {
     typealias Job = @Sendable () async -> Void
 
     let configuration: CacheServiceConfiguration
-    let locks: GuardedLocks?
+    private let guardedLocks: GuardedLocks?
     /// The service behind ``locks`` if they are kept in the tier; this service runs it.
     let tierLocks: LockService?
     /// The name of this process in the entries that it writes to the tier.
@@ -99,7 +99,7 @@ public final class CacheService: Sendable {
         let host = GuardedService.Host(clock: time, timers: self.timers) { input.yield(Self.inContext($0)) }
         let limit = tier?.timeout ?? CacheLimits.longestWait
         self.tierLocks = locks == nil ? try TierLockStore.service(on: tier, clock: clock) : nil
-        self.locks = (locks ?? self.tierLocks).map { GuardedLocks($0, host: host, limit: limit) }
+        self.guardedLocks = (locks ?? self.tierLocks).map { GuardedLocks($0, host: host, limit: limit) }
         var generator = generator
         let origin = generator.next()
         self.name = (locks?.identity ?? .current(instance: origin)).name
@@ -212,6 +212,11 @@ public final class CacheService: Sendable {
     public var isListening: Bool { self.bus?.isListening ?? false }
 
     // MARK: - For caches
+
+    /// The locks of loads and writes; `nil` if there are none.
+    var locks: GuardedLocks? {
+        self.tierLocks == nil || self.tier?.tier.keepsLoadLocks == true ? self.guardedLocks : nil
+    }
 
     /// All caches.
     var caches: [any ServedCache] { self.state.withLock { Array($0.caches.values) } }

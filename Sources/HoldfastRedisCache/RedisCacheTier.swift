@@ -25,8 +25,9 @@ import Synchronization
 /// could not be replaced is removed.
 ///
 /// **Failovers and restarts.** A new master can lack the latest entries, tombstones and marks, because replication is
-/// asynchronous. So can a server that restarts from a snapshot. Entries that were removed or invalidated last can then
-/// become valid again. The bus reports `interrupted` in this case.
+/// asynchronous. Entries that were removed or invalidated last can then become valid again. The bus reports `interrupted`
+/// in this case. Caches do not use the entries that a server has read from a snapshot at its start, unless it keeps an
+/// append-only file.
 ///
 /// The Redis user needs only the permissions of ``RedisCachePermissions/rules(prefix:channel:isCluster:)``.
 public final class RedisCacheTier: CacheTier {
@@ -60,6 +61,7 @@ public final class RedisCacheTier: CacheTier {
 
     /// Whether the tier keeps the locks of loads; `nil` until the server has told its eviction policy.
     private let locksLoads: Mutex<Bool?>
+    let restored = RestoredEntries()
 
     /// The current marks of namespaces as of their last read.
     let seen = Mutex<[[UInt8]: UInt64]>([:])

@@ -164,7 +164,9 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// - Returns: The other keys.
     private func readTier(for items: [Item], in tierClient: Client) async -> [Item] {
         guard !items.isEmpty else { return [] }
-        let lookups = await tierClient.lookUp(items.compactMap(\.name), by: self.budget)
+        let lookups = await TierReadPurpose.$current.withValue(.load(timeout: self.options.hardTimeout)) {
+            await tierClient.lookUp(items.compactMap(\.name), by: self.budget)
+        }
         return zip(items, lookups).compactMap { item, found in
             let lookup = self.limitingAge(found, of: item, in: tierClient)
             self.cache.count(lookup)

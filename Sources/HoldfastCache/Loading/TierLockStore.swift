@@ -45,9 +45,9 @@ package struct TierLockStore: LockStore {
         )
     }
 
-    /// Returns a lock service on a tier; `nil` unless the tier keeps the locks of loads.
+    /// Returns a lock service on a tier; `nil` unless the tier may keep the locks of loads.
     static func service(on tier: (any CacheTier)?, clock: any LeaseClock) throws(CacheError) -> LockService? {
-        guard let tier, tier.keepsLoadLocks else { return nil }
+        guard let tier, tier.keepsLoadLocks || tier is any LateLoadLockTier else { return nil }
         do {
             return try LockService(store: TierLockStore(tier), clock: clock)
         } catch {

@@ -173,7 +173,9 @@ package struct TierInspector: Sendable {
             return Inspection.Invalidation(scope: .prefix(prefix), mark: generation)
         }
         for tag in envelope.tags {
-            if let generation = tagMarks[tag], envelope.generation < generation {
+            if let generation = tag == CacheLimits.anyTag ? marks.current : tagMarks[tag],
+                envelope.generation < generation
+            {
                 return Inspection.Invalidation(scope: .tag(tag), mark: generation)
             }
         }

@@ -88,12 +88,14 @@ extension ShardedTier {
         // The first shard has come back with older data, in which invalidations are missing.
         let isRolledBack = marks.current < before.map { max($0.current, $0.highest) } ?? 0
         // A process that runs with another list does not begin anew each time, or two lists would never come to rest.
-        if found[0] != 0, !(isRolledBack && self.mayBegin), before != nil || found[1] > found[0] {
+        // A shard that has lost its marks reports the same one for all tags.
+        let hasStart = found[0] != 0 && found[0] != found[1]
+        if hasStart, !(isRolledBack && self.mayBegin), before != nil || found[1] > found[0] {
             return KnownMarks(current: marks.current, start: found[0])
         }
         guard self.mayBegin else {
             // Without marks, no process has used the namespace, or the entries are about to become invalid.
-            guard found[0] != 0 else { return KnownMarks(current: marks.current, start: 0) }
+            guard hasStart else { return KnownMarks(current: marks.current, start: 0) }
             throw CacheError(
                 .invalidArgument,
                 "the services use another list of servers for this cache; name the same ones"

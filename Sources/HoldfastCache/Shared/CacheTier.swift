@@ -149,8 +149,7 @@ extension CacheTier {
     func steadily<Answer>(_ look: () async throws -> Answer) async throws -> Answer {
         for _ in 0..<CacheLimits.maximumLooks {
             let before = self.switches
-            let load = LoadPath.current.map { _ in TierReadPurpose.load(timeout: CacheLimits.longestLoad) }
-            let answer = try await TierReadPurpose.$current.withValue(TierReadPurpose.current ?? load, operation: look)
+            let answer = try await look()
             if self.switches == before { return answer }
         }
         throw CacheError(.tierUnavailable, "the \(self.name) tier switched to another store during each attempt")
@@ -165,6 +164,8 @@ package enum TierReadPurpose: Sendable, Hashable {
     ///
     /// A tier that can lose tombstones gives each of these keys a version that lasts that long.
     case load(timeout: Duration)
+    /// A cache looks for an entry, and no load follows.
+    case lookup
     /// An operator looks at entries, so the tier writes nothing.
     case inspection
 

@@ -24,6 +24,14 @@ struct TagMarks: Sendable {
     subscript(tag: String) -> UInt64? { self.marks[Array(tag.utf8)] }
 }
 
+extension TierMarks {
+    /// Whether an entry is valid, apart from the marks of its tags.
+    func admits(_ envelope: Envelope, for key: String) -> Bool {
+        self.admits(key, since: envelope.generation)
+            && (envelope.generation >= self.current || !envelope.tags.contains(CacheLimits.anyTag))
+    }
+}
+
 extension Array {
     /// The elements in groups that fit into one call of a tier, in order.
     package var batches: [[Element]] { self.chunked(by: CacheLimits.maximumBatch) }

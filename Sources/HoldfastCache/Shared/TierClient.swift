@@ -98,9 +98,13 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     private func lookUpOnce(_ names: [String], budget: TimeoutBudget?) async throws -> [Lookup] {
+        // The call may run in another task.
+        let purpose = TierReadPurpose.current ?? .lookup
         // Read before the tier, which may get a pending removal after it has answered.
         let pending = self.recovery.pending
-        let reading = try await self.ask(.read, by: budget) { try await $0.read(names, in: self.namespace) }
+        let reading = try await self.ask(.read, by: budget) { tier in
+            try await TierReadPurpose.$current.withValue(purpose) { try await tier.read(names, in: self.namespace) }
+        }
         let opened = zip(reading.entries, names).map { self.open($0, for: $1) }
         let envelopes = opened.compactMap { if case .envelope(let envelope) = $0 { envelope } else { nil } }
         let tagMarks = try await TagMarks(of: envelopes) { tags in
@@ -111,8 +115,8 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             guard case .envelope(let envelope) = pair.1 else {
                 return pair.1 == .unreadable ? .unreadable(place) : .nothing(place)
             }
-            guard reading.marks.admits(name, since: envelope.generation), !pending.covers(name, tags: envelope.tags),
-                envelope.generation >= reading.marks.current || !envelope.tags.contains(CacheLimits.anyTag),
+            guard reading.marks.admits(envelope, for: name), !pending.covers(name, tags: envelope.tags),
+
                 envelope.tags.allSatisfy({ tagMarks[$0] ?? 0 <= envelope.generation })
             else { return .nothing(place) }
             let content: Content<Value>

@@ -87,6 +87,9 @@ package final class CommandConnection: RedisConnectionDelegate {
     /// The known uptime of the last connected server.
     package var lastUptime: ServerUptime? { self.connection.lastUptime }
 
+    /// What the last connected server has reported about its run.
+    package var report: ServerUptime.Report { self.connection.report }
+
     /// Waits until commands can be sent, without sending one.
     ///
     /// - Parameter deadline: When to stop waiting. Cancellation ends the wait too.

@@ -38,6 +38,7 @@ final class RedisConnection: Sendable {
         /// The same for callers whose commands were not sent.
         var unsent: LockError?
         var uptime = ServerUptime()
+        var report = ServerUptime.Report()
         var isStandalone = false
         var openedAt = NIODeadline.distantPast
         /// The address that the connection leads to, if Sentinels reported it.
@@ -94,6 +95,9 @@ final class RedisConnection: Sendable {
     var lastUptime: ServerUptime? {
         self.state.withLock { state in state.uptime.startedBy == nil ? nil : state.uptime }
     }
+
+    /// What the last connected server has reported about its run.
+    var report: ServerUptime.Report { self.state.withLock { $0.report } }
 
     /// Whether the last connected server reported that it is neither a node of a cluster nor a proxy.
     var isStandalone: Bool { self.state.withLock { $0.isStandalone } }
@@ -245,6 +249,7 @@ final class RedisConnection: Sendable {
                         state.unsent = nil
                         self.mayBeDown.store(false, ordering: .releasing)
                         state.openedAt = .now()
+                        state.report = handshake.report
                         if self.configuration.asksUptime { state.uptime.observe(handshake.report, at: .now) }
                         warnings = handshake.warnings
                     }

@@ -140,9 +140,20 @@ public final class MemoryCacheTier: CacheTier {
         }
     }
 
-    /// Removes the entry or tombstone of a key, like a server that needs room.
+    /// Drops the entry of a key, like a server that needs room; loads that have begun before are not stored.
     public func evict(_ key: String, in namespace: String) {
-        self.state.withLock { $0.slots[Place(key, in: namespace)] = nil }
+        let (place, now) = (Place(key, in: namespace), self.clock.now)
+        self.state.withLock { state in
+            guard state.slots[place] != nil else { return }
+            state.slots[place] = Slot(
+                payload: nil,
+                version: state.next(),
+                writtenAt: now,
+                origin: EntryOrigin(token: 0, ground: nil),
+                entryEnd: now,
+                tombstoneEnd: now.advanced(by: CacheLimits.tombstoneLife)
+            )
+        }
     }
 
     // MARK: - CacheTier
