@@ -74,19 +74,14 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     public var readableCompressions: [any CacheCompression] = []
     /// Encrypts the values in the shared tier and in the journal of ``writing``; `nil`, the default, does not.
     ///
-    /// A cache with keys uses no value of the tier that is not encrypted, unless one of ``readsUnencryptedValues``,
-    /// ``encryptsValues`` and ``packsValues`` says so. Keys, tags and lifetimes are authenticated and not encrypted.
+    /// A cache that encrypts uses a value in clear only if a process with the keys has signed it; see
+    /// ``encryptsValues``. Keys, tags and lifetimes are authenticated and not encrypted.
     public var encryption: (any CacheEncryption)?
     /// Whether a cache with ``encryption`` writes encrypted values.
     ///
-    /// `true` by default. With `false`, the first step of introducing encryption, it writes values in clear and reads
+    /// `true` by default. With `false`, the first step of introducing encryption, it writes signed values in clear and reads
     /// both forms.
     public var encryptsValues = true
-    /// Whether a cache that writes encrypted values also uses values in clear.
-    ///
-    /// `false` by default. Set it only for the second step of introducing encryption: whoever can write to the tier can
-    /// replace values meanwhile.
-    public var readsUnencryptedValues = false
     /// Whether values are written compressed, encrypted and with their schema version, and not only read that way.
     ///
     /// `true` by default. With `false`, a process writes what a program without any of these settings reads, and reads

@@ -151,7 +151,8 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     /// Decrypts, decompresses, decodes and validates the value of an entry.
     func content(_ envelope: Envelope, for name: String) throws(ValueRejection) -> Content<Value> {
-        let bytes = try self.packing.unpack(envelope.payload, form: envelope.form, limit: self.maximumValue) {
+        let packing = self.packing.accepting(envelope, for: name, in: self.namespace)
+        let bytes = try packing.unpack(envelope.payload, form: envelope.form, limit: self.maximumValue) {
             envelope.context(for: name, in: self.namespace, form: $0)
         }
         if let keyID = envelope.form?.keyID { self.meter.countRead(encryptedBy: keyID) }
@@ -187,6 +188,10 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 envelope.context(for: name, in: self.namespace, form: $0)
             }
             (envelope.form, envelope.payload) = (packed.form, packed.bytes)
+            if let encryption = self.packing.encryption, packed.form?.keyID == nil {
+                // Without a signature, the entry is still of use to the processes of this step.
+                try? envelope.sign(for: name, in: self.namespace, with: encryption)
+            }
         }
         let life = min(Duration.nanoseconds(metadata.keptFor), CacheLimits.longestLife)
         return TierWrite(

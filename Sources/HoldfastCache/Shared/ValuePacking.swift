@@ -52,7 +52,7 @@ package struct ValuePacking: Sendable {
 
     private var compression: (any CacheCompression)?
     private let compressions: [UInt8: any CacheCompression]
-    private let encryption: (any CacheEncryption)?
+    let encryption: (any CacheEncryption)?
     private var encrypts = false
     private var readsUnencrypted = true
     private var schema: UInt32 = 0
@@ -72,7 +72,7 @@ package struct ValuePacking: Sendable {
         self.encrypts = configuration.packsValues && configuration.encryptsValues
         self.schema = configuration.packsValues ? configuration.schemaVersion : 0
         // A process always reads what it writes.
-        self.readsUnencrypted = !self.encrypts || configuration.readsUnencryptedValues
+        self.readsUnencrypted = !self.encrypts
         self.schemas = configuration.readableSchemaVersions.union([self.schema, configuration.schemaVersion])
     }
 
@@ -88,6 +88,14 @@ package struct ValuePacking: Sendable {
     var forJournal: ValuePacking {
         var packing = self
         (packing.compression, packing.schemas, packing.readsUnencrypted) = (nil, nil, true)
+        return packing
+    }
+
+    /// The packing for an entry, which is read in clear if it is signed.
+    func accepting(_ envelope: Envelope, for key: String, in namespace: String) -> ValuePacking {
+        guard let encryption, !self.readsUnencrypted, envelope.form?.keyID == nil else { return self }
+        var packing = self
+        packing.readsUnencrypted = envelope.isSigned(for: key, in: namespace, with: encryption)
         return packing
     }
 

@@ -169,6 +169,10 @@ struct PackedValueTests {
             return result.statistics.rejections
         }
         #expect(try await reasons({ _ in }, Self.encrypted(1)) == [.notEncrypted: 1])
+        let signedByAnotherKey: Configure = {
+            ($0.encryption, $0.encryptsValues) = (SumEncryption(writer: 2, keys: [2]), false)
+        }
+        #expect(try await reasons(signedByAnotherKey, Self.encrypted(1)) == [.notEncrypted: 1])
         #expect(try await reasons(Self.encrypted(1), { _ in }) == [.unknownKey: 1])
         #expect(try await reasons(Self.encrypted(1), Self.encrypted(2)) == [.unknownKey: 1])
         #expect(try await reasons({ $0.schemaVersion = 1 }, { $0.schemaVersion = 2 }) == [.schema: 1])

@@ -53,7 +53,7 @@ struct RollOutTests {
         { ($0.compression, $0.readableCompressions) = (otherRuns, [runs]) }, { $0.compression = otherRuns },
     ]
     private static let encryption: [Step] = [
-        { $0.encryption = nil }, { $0.encryptsValues = false }, { $0.readsUnencryptedValues = true }, { _ in },
+        { $0.encryption = nil }, { $0.encryptsValues = false }, { _ in },
     ]
     private static let rotation: [Step] = [
         { _ in }, { $0.encryption = keys(1, 2) }, { $0.encryption = keys(2, 1) }, { $0.encryption = keys(2) },
@@ -64,7 +64,7 @@ struct RollOutTests {
     ]
     private static let allAtOnce: [Step] = [
         { ($0.compression, $0.encryption, $0.schemaVersion) = (nil, nil, 0) }, { $0.packsValues = false },
-        { ($0.readsUnencryptedValues, $0.readableSchemaVersions) = (true, [0]) }, { _ in },
+        { $0.readableSchemaVersions = [0] }, { _ in },
     ]
 
     static let rollOuts = [
@@ -80,6 +80,11 @@ struct RollOutTests {
             testDescription: "first schema version",
             common: { $0.schemaVersion = 2 },
             steps: allAtOnce.prefix(2) + [{ $0.readableSchemaVersions = [0] }, { _ in }]
+        ),
+        RollOut(
+            testDescription: "encryption in two steps",
+            common: { $0.encryption = keys(1) },
+            steps: [{ $0.encryption = nil }, { $0.packsValues = false }, { _ in }]
         ),
         RollOut(testDescription: "all at once", common: everything, steps: allAtOnce),
     ]

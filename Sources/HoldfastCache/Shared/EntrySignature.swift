@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Shows that an entry in clear comes from a process with the keys of the cache.
+///
+/// While encryption is introduced, such a process still writes values in clear. The processes of the next step, which
+/// use no other value in clear, accept them by this signature: the encryption of no bytes that authenticates the entry.
+/// It follows the name of the writer, which programs without keys do not interpret.
+extension Envelope {
+    private static let separator: Character = "#"
+    /// The part of the name of a writer that leaves room for a signature, in bytes.
+    private static let longestSigner = 100
+
+    /// Signs the entry, which must be complete.
+    ///
+    /// - Throws: The error of the encryption.
+    mutating func sign(for key: String, in namespace: String, with encryption: any CacheEncryption) throws {
+        self.writer = String(decoding: self.writer.utf8.prefix(Self.longestSigner), as: UTF8.self)
+        let sealed = try encryption.seal([], authenticating: self.signedBytes(for: key, in: namespace))
+        var bytes: [UInt8] = []
+        bytes.append(UInt64(sealed.keyID), width: 4)
+        self.writer +=
+            " \(Self.separator)" + (bytes + sealed.bytes).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    }
+
+    /// Whether the entry has a valid signature.
+    func isSigned(for key: String, in namespace: String, with encryption: any CacheEncryption) -> Bool {
+        guard let mark = self.writer.lastIndex(of: Self.separator) else { return false }
+        let digits = self.writer[mark...].dropFirst().compactMap(\.hexDigitValue)
+        var reader = ByteReader(
+            stride(from: 1, to: digits.count, by: 2).map { UInt8(digits[$0 - 1] << 4 | digits[$0]) }[...]
+        )
+        guard let keyID = reader.number(4) else { return false }
+        var unsigned = self
+        unsigned.writer = String(self.writer[..<mark].dropLast())
+        let sealed = SealedValue(keyID: UInt32(keyID), bytes: reader.rest)
+        return (try? encryption.open(sealed, authenticating: unsigned.signedBytes(for: key, in: namespace))) != nil
+    }
+
+    /// All bytes of the entry, after a text with which nothing else begins that is authenticated.
+    private func signedBytes(for key: String, in namespace: String) -> [UInt8] {
+        "signature".utf8 + self.context(for: key, in: namespace, form: PackedForm())
+            + self.encoded(for: key, in: namespace)
+    }
+}
