@@ -16,11 +16,11 @@ struct SnapshotTests {
     func crash(hasAppendOnlyFile: Bool) async throws {
         let server = try await RedisServer(arguments: ["--appendonly", hasAppendOnlyFile ? "yes" : "no"])
         func withCache(_ body: (SharedCache<String, String>) async throws -> Void) async throws {
-            try await withCacheService(tier: try RedisCacheTier(url: server.url + "?timeout=20s")) {
+            try await withCacheService(tier: try RedisCacheTier(RedisCacheConnection(url: server.url + "?timeout=20s"))) {
                 try await body($0.sharedCache("rows"))
             }
         }
-        try await withCache { cache in
+        try await withCache { cache async throws in
             for key in ["removed", "tagged", "kept"] {
                 try await cache.set("old", for: key, options: cache.options.with { $0.tags = [key] })
             }
@@ -31,7 +31,7 @@ struct SnapshotTests {
         server.kill()
         try await server.start()
         try await eventually { (try? server.execute("EXISTS", "hfc:rows:kept"))?.contains("1") == true }
-        try await withCache { cache in
+        try await withCache { cache async throws in
             for key in ["removed", "tagged"] { #expect(try await cache.value(for: key) { "new" } == "new") }
             #expect(try await cache.get("kept") == (hasAppendOnlyFile ? "old" : nil))
         }

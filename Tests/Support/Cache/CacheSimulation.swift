@@ -101,9 +101,10 @@ package final class CacheSimulation: RowStorage {
             clock: self.clock,
             generator: self.simulation.makeGenerator()
         )
-        let host = CacheWorkload.Host(process: process, clock: self.clock, now: { self.clock.elapsed }) { event in
+        let record: @Sendable (CacheHistoryEvent) -> Void = { event in
             if !Task.isCancelled { self.state.withLock { $0.events.append(event) } }
         }
+        let host = CacheWorkload.Host(process: process, clock: self.clock, now: { self.clock.elapsed }, record: record)
         var generator = self.simulation.makeGenerator()
         let workload = CacheWorkload(self.plan, host: host, storage: self, seed: generator.next())
         return await withTaskGroup(of: Void.self) { group in

@@ -102,6 +102,16 @@ struct HealthCheckTests {
         #expect(report.checks["locks"]?.first?.output?.contains("notRunning") == true)
     }
 
+    @Test("A removal that has not reached the tier is a warning")
+    func pendingRemoval() async throws {
+        let tier = MemoryCacheTier()
+        let caches = try CacheService(tier: tier)
+        tier.fault = .fail
+        try? await caches.sharedCache("values", of: Int.self, keyedBy: Int.self).remove(1)
+        let check = await HealthCheck(caches: caches, clock: self.clock).report().checks["caches"]?.first
+        #expect(check?.status == .warn && check?.output == "removals have not reached the shared tier")
+    }
+
     @Test("An outage of the shared cache tier is a warning")
     func caches() async throws {
         let tier = MemoryCacheTier()
