@@ -16,7 +16,8 @@ struct SnapshotTests {
     func crash(hasAppendOnlyFile: Bool) async throws {
         let server = try await RedisServer(arguments: ["--appendonly", hasAppendOnlyFile ? "yes" : "no"])
         func withCache(_ body: (SharedCache<String, String>) async throws -> Void) async throws {
-            try await withCacheService(tier: try RedisCacheTier(RedisCacheConnection(url: server.url + "?timeout=20s"))) {
+            try await withCacheService(tier: try RedisCacheTier(RedisCacheConnection(url: server.url + "?timeout=20s")))
+            {
                 try await body($0.sharedCache("rows"))
             }
         }
