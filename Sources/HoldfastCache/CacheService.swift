@@ -116,13 +116,16 @@ public final class CacheService: Sendable {
     /// Handles a switch of a fallback tier, whose versions cannot be compared with those from before.
     private func tierSwitched(_ change: FallbackTier.Switch, named name: String) {
         if case .failed(let error) = change { return self.observe(.tierReturnFailed(tier: name, error: error)) }
+        if case .replayed = change { return self.requireRevalidation() }
         for cache in self.caches { cache.forgetVersions() }
         switch change {
         case .toSecondary(let error): self.observe(.tierFellBack(tier: name, error: error))
         case .toPrimary: self.observe(.tierReturned(tier: name))
-        case .failed: break
+        case .failed, .replayed: break
         }
     }
+
+    private func requireRevalidation() { for cache in self.caches { cache.requireRevalidation() } }
 
     /// Creates a cache in the memory of this process.
     ///
@@ -436,8 +439,7 @@ extension CacheService {
     private func listen(_ bus: BusPort) async {
         await bus.run { update in
             switch update {
-            case .messagesLost:
-                for cache in self.caches { cache.requireRevalidation() }
+            case .messagesLost: self.requireRevalidation()
             case .changes(let changes, let namespace):
                 self.state.withLock { $0.caches[namespace] }?.receive(changes)
             }

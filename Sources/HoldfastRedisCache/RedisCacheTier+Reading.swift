@@ -57,24 +57,9 @@ extension RedisCacheTier {
                 }
             }
             var reading = found.marks.reading(try await self.entries(found.values, at: entries, time: found.time))
-            // Other users of the tier, such as a store of sessions, cannot load their values again.
-            guard TierReadPurpose.current != nil else { return reading }
-            for (index, entry) in reading.entries.enumerated() where entry.payload != nil {
-                if try await self.isRestored(entries[index], version: entry.version) {
-                    reading.entries[index].payload = nil
-                }
-            }
+            reading.entries = try await self.removingRestored(reading.entries, at: entries)
             return reading
         }
-    }
-
-    private func isRestored(_ key: String, version: UInt64) async throws(LockError) -> Bool {
-        let master: RedisMaster =
-            switch self.connection.access.servers {
-            case .one(let master): master
-            case .cluster(let cluster): try await cluster.master(of: RedisSlot(of: key))
-            }
-        return try await self.restored.contains(version, of: master, client: self.client)
     }
 
     /// What the servers have for a read.

@@ -196,6 +196,10 @@ public final class RedisCacheTier: CacheTier {
     }
 
     private func write(_ write: TierWrite, at key: String) async throws(LockError) -> TierWriteReply {
+        // The server has restarted since the writer's read, and may have lost a removal.
+        if case .version(let seen) = write.condition, try await self.isRestored(seen, at: key) {
+            return .refused(version: seen)
+        }
         let condition =
             switch write.condition {
             case .always: "always"
@@ -241,19 +245,23 @@ public final class RedisCacheTier: CacheTier {
     public func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
         try CacheLimits.check(keys, in: namespace)
         let names = self.keys(namespace)
-        let life = Self.milliseconds(keepFor)
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             try await self.client.atOnce(keys) { key throws(LockError) in
-                let key = names.entry(key)
-                let answer = try await self.client.send(to: .slot(RedisSlot(of: key))) { encoder, isKnown in
-                    CacheScripts.remove.begin(&encoder, keys: 1, arguments: 1, isKnown: isKnown)
-                    encoder.part(key)
-                    encoder.part(life)
-                }
-                guard let version = answer.reply.version else { throw CacheFailure.unreadable }
-                return version
+                try await self.remove(at: names.entry(key), keepFor: keepFor)
             }
         }
+    }
+
+    /// Leaves a tombstone at a key of the server, and returns its version.
+    func remove(at key: String, keepFor: Duration) async throws(LockError) -> UInt64 {
+        let life = Self.milliseconds(keepFor)
+        let answer = try await self.client.send(to: .slot(RedisSlot(of: key))) { encoder, isKnown in
+            CacheScripts.remove.begin(&encoder, keys: 1, arguments: 1, isKnown: isKnown)
+            encoder.part(key)
+            encoder.part(life)
+        }
+        guard let version = answer.reply.version else { throw CacheFailure.unreadable }
+        return version
     }
 
     // MARK: - Marks

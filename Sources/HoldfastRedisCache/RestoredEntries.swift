@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCache
 import HoldfastCore
 import HoldfastRedisClient
 import Synchronization
@@ -19,6 +20,8 @@ final class RestoredEntries: Sendable {
     ///
     /// Takes one round trip for each run of a server that has entries from before its start.
     func contains(_ version: UInt64, of master: RedisMaster, client: RedisClient) async throws(LockError) -> Bool {
+        // A new connection may lead to another run of the server.
+        if master.connection.uptime == nil { _ = try await client.run(["TIME"], on: .master(master)) }
         let report = master.connection.report
         guard let run = report.id, let clock = report.clock, Duration.microseconds(version) < clock - report.uptime
         else { return false }
@@ -41,5 +44,33 @@ final class RestoredEntries: Sendable {
         // The start is known to the second. Versions before 7 do not tell whether they began empty, so they keep what
         // was written in that second.
         return (now / 1_000_000 - uptime + (restored == nil ? 0 : 1)) * 1_000_000
+    }
+}
+
+extension RedisCacheTier {
+    /// Whether a cache must not rely on a version of a key, because it is from a snapshot.
+    ///
+    /// Other users of the tier, such as a store of sessions, cannot load their values again, and keep them.
+    func isRestored(_ version: UInt64, at key: String) async throws(LockError) -> Bool {
+        guard version != 0, TierReadPurpose.current != nil else { return false }
+        let master: RedisMaster =
+            switch self.connection.access.servers {
+            case .one(let master): master
+            case .cluster(let cluster): try await cluster.master(of: RedisSlot(of: key))
+            }
+        return try await self.restored.contains(version, of: master, client: self.client)
+    }
+
+    /// Replaces the records of a snapshot by tombstones, whose versions a write can be based on.
+    func removingRestored(_ entries: [TierEntry], at keys: [String]) async throws(LockError) -> [TierEntry] {
+        var entries = entries
+        for (index, key) in keys.enumerated() where try await self.isRestored(entries[index].version, at: key) {
+            entries[index].payload = nil
+            guard let purpose = TierReadPurpose.current, purpose != .inspection else { continue }
+            // If the server accepts no writes, the read succeeds all the same.
+            let version = try? await self.remove(at: key, keepFor: purpose.reservation ?? .seconds(60))
+            if let version { entries[index] = TierEntry(payload: nil, version: version) }
+        }
+        return entries
     }
 }

@@ -59,6 +59,8 @@ public final class FallbackTier: CacheTier {
     enum Switch: Sendable {
         case toSecondary(any Error)
         case toPrimary
+        /// The primary has got changes that a process had recorded.
+        case replayed
         /// The primary could not be used again.
         ///
         /// The secondary stays in use.
@@ -157,12 +159,13 @@ public final class FallbackTier: CacheTier {
 
     // MARK: - CacheTier
 
-    /// Runs both tiers, each of them again after an error.
+    /// Runs both tiers, each of them again after an error, and replays the changes of outages.
     public func run() async throws {
         await withDiscardingTaskGroup { group in
             for tier in [self.primary, self.secondary] {
                 group.addTask { await self.clock.keepRunning(tier.run) { self.notify(.failed($0)) } }
             }
+            await self.keepReplaying()
         }
     }
 
@@ -369,7 +372,7 @@ extension FallbackTier {
 
     // MARK: - Switching
 
-    private func usesPrimary(_ namespace: String) async -> Bool {
+    func usesPrimary(_ namespace: String) async -> Bool {
         let route = self.state.withLock { state -> Route in
             state.namespaces.insert(namespace)
             guard state.isOut else { return state.unverifiedBefore == nil ? .primary : .replay }
@@ -551,6 +554,8 @@ extension FallbackTier {
             TierWrite(key: $0, payload: Self.pending, timeToLive: Self.logLife)
         }
         for batch in writes.batches { _ = try await self.secondary.write(batch, in: Self.logNamespace) }
+        let signal = TierWrite(key: Self.signal.key, payload: Self.pending, timeToLive: Self.logLife)
+        _ = try await self.secondary.write([signal], in: Self.signal.namespace)
     }
 
     /// Reads the changes that any process has recorded.
@@ -684,15 +689,10 @@ extension FallbackTier {
         let unverified = self.state.withLock { $0.unverifiedBefore }
         var failure: (any Error)?
         do {
-            let recorded = try await self.recordedChanges()
-            for (namespace, log) in recorded.logs { try await Self.replay(log, to: self.primary, in: namespace) }
-            self.state.withLock { state in
+            try await self.replayToPrimary(try await self.recordedChanges()) { state in
                 // Another outage may have ended meanwhile.
                 if state.unverifiedBefore == unverified { state.unverifiedBefore = nil }
-                state.staleNamespaces.formUnion(recorded.logs.keys)
-                for log in recorded.logs.values { state.counts.replayed += log.keys.count + log.scopes.count }
             }
-            if !recorded.acknowledgements.isEmpty { await self.acknowledge(recorded) }
         } catch {
             failure = error
         }

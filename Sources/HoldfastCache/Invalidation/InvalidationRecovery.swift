@@ -12,6 +12,8 @@ final class InvalidationRecovery: Sendable {
         var pending = PendingInvalidations()
         /// Why the last attempt failed; `nil` while nothing is pending.
         var error: (any Error)?
+        /// Whether something is pending of which no caller has got an error.
+        var isOwed = false
         /// The number of attempts that have begun, and that of the last one that has ended.
         var attempts = (begun: 0, ended: 0)
     }
@@ -54,9 +56,13 @@ final class InvalidationRecovery: Sendable {
     func add(_ scope: InvalidationScope, after error: (any Error)? = nil) {
         guard (try? CacheLimits.check(scope, in: self.namespace)) != nil else { return }
         self.change(after: error) { $0.add(scope) }
+        if error == nil { self.owe() }
         if error != nil { self.bus?.publish(.invalidated(scope, generation: .max), in: self.namespace) }
         self.wake.wake(.signal)
     }
+
+    /// Records that no caller knows of what is pending, so that the end of the service has to wait for it.
+    func owe() { self.state.withLock { $0.isOwed = $0.pending.count > 0 } }
 
     /// Records that keys were removed or replaced by a call that began after ``PendingInvalidations/last`` was read.
     func settle(keys: [String], upTo number: UInt64) { self.change { $0.settle(keys: keys, upTo: number) } }
@@ -68,6 +74,7 @@ final class InvalidationRecovery: Sendable {
         self.state.withLock { state in
             body(&state.pending)
             state.error = state.pending.count == 0 ? nil : error ?? state.error
+            if state.pending.count == 0 { state.isOwed = false }
         }
     }
 
@@ -131,8 +138,15 @@ final class InvalidationRecovery: Sendable {
     }
 
     private func remove(_ keys: [String], upTo number: UInt64) async throws {
-        let versions = try await self.tier.probe {
-            try await $0.remove(keys, in: self.namespace, keepFor: CacheLimits.tombstoneLife)
+        let versions: [UInt64]
+        do {
+            versions = try await self.tier.probe {
+                try await $0.remove(keys, in: self.namespace, keepFor: CacheLimits.tombstoneLife)
+            }
+        } catch let error as CacheError where error.isOutageOfOneServer && keys.count > 1 {
+            // The keys on other servers must not be removed again and again.
+            for key in keys { try? await self.remove([key], upTo: number) }
+            throw error
         }
         for (key, version) in zip(keys, versions) {
             self.bus?.publish(.changed(key: key, version: version), in: self.namespace)
@@ -144,13 +158,15 @@ final class InvalidationRecovery: Sendable {
     ///
     /// - Parameters:
     ///   - time: The time.
-    ///   - isLastAttempt: Whether to wait only for one more attempt.
+    ///   - isLastAttempt: Whether to wait only for one more attempt, if callers know of all failures.
     func drained(by time: Int64, isLastAttempt: Bool) async {
         let alarm = self.timers.schedule(at: time) { self.attemptEnded.wake(.timer) }
         defer { self.timers.cancel(alarm) }
         let begun = self.state.withLock { $0.attempts.begun }
         self.wake.wake(.timer)
-        while self.state.withLock({ $0.pending.count > 0 && !(isLastAttempt && $0.attempts.ended > begun) }) {
+        while self.state.withLock({
+            $0.pending.count > 0 && !(isLastAttempt && !$0.isOwed && $0.attempts.ended > begun)
+        }) {
             guard await self.attemptEnded.wait() == .signal else { return }
         }
     }

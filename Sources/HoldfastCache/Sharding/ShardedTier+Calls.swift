@@ -10,6 +10,9 @@ struct ShardOutage: Error {
 }
 
 extension CacheError {
+    /// Whether one of several servers is unavailable.
+    var isOutageOfOneServer: Bool { self.code == .tierUnavailable && !self.isTierOutage }
+
     /// Whether the whole tier is unavailable, and not only one of its shards.
     package var isTierOutage: Bool { self.code == .tierUnavailable && !(self.underlying is ShardOutage) }
 }

@@ -164,7 +164,7 @@ package enum TierReadPurpose: Sendable, Hashable {
     ///
     /// A tier that can lose tombstones gives each of these keys a version that lasts that long.
     case load(timeout: Duration)
-    /// A cache looks for an entry, and no load follows.
+    /// A cache calls the tier, and no load follows.
     case lookup
     /// An operator looks at entries, so the tier writes nothing.
     case inspection

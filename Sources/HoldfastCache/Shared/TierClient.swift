@@ -60,8 +60,12 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         by budget: TimeoutBudget? = nil,
         call: @escaping @Sendable (any CacheTier) async throws -> Answer
     ) async throws -> Answer {
-        try await self.tier.ask(kind, by: budget) { tier in
-            try await self.meter.measure(kind.step) { try await call(tier) }
+        // The call may run in another task.
+        let purpose = TierReadPurpose.current ?? .lookup
+        return try await self.tier.ask(kind, by: budget) { tier in
+            try await TierReadPurpose.$current.withValue(purpose) {
+                try await self.meter.measure(kind.step) { try await call(tier) }
+            }
         }
     }
 
@@ -98,13 +102,9 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     private func lookUpOnce(_ names: [String], budget: TimeoutBudget?) async throws -> [Lookup] {
-        // The call may run in another task.
-        let purpose = TierReadPurpose.current ?? .lookup
         // Read before the tier, which may get a pending removal after it has answered.
         let pending = self.recovery.pending
-        let reading = try await self.ask(.read, by: budget) { tier in
-            try await TierReadPurpose.$current.withValue(purpose) { try await tier.read(names, in: self.namespace) }
-        }
+        let reading = try await self.ask(.read, by: budget) { try await $0.read(names, in: self.namespace) }
         let opened = zip(reading.entries, names).map { self.open($0, for: $1) }
         let envelopes = opened.compactMap { if case .envelope(let envelope) = $0 { envelope } else { nil } }
         let tagMarks = try await TagMarks(of: envelopes) { tags in

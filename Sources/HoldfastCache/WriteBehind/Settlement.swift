@@ -86,7 +86,17 @@ extension WriteBehind {
                 if case .set(let value)? = change.value.written { current[change.key]?.append(.set(value)) }
             }
         }
-        let isDisplaced = (try? await TierChange(cache, tierClient: tierClient).displace(current)) != nil
+        var isDisplaced = true
+        do {
+            try await TierChange(cache, tierClient: tierClient).displace(current)
+        } catch let error as CacheError where error.isOutageOfOneServer && changes.count > 1 {
+            // The keys on other servers must not be displaced again and again.
+            var isDone = true
+            for change in changes where await !self.displace([change]) { isDone = false }
+            return isDone
+        } catch {
+            isDisplaced = false
+        }
         // The cache reports a removal that fails, repeats it, and does not read the old entry meanwhile.
         if !isDisplaced { await self.forget(changes.filter { !$0.value.isRepeated }.map(\.key)) }
         let isDone = isDisplaced || self.journal == nil

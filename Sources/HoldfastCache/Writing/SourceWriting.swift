@@ -97,6 +97,7 @@ extension Cache {
 
     /// Records that keys could not be removed from the cache of all processes.
     func invalidationFailed(_ error: any Error, count: Int = 1) {
+        self.recovery?.owe()
         self.counts.withLock { $0.invalidationFailures &+= UInt64(count) }
         self.service.observe(.invalidationFailed(cache: self.name, error: error))
     }

@@ -137,7 +137,7 @@ public final class HealthCheck: Sendable {
         var problems: [String] = []
         if let tier = report.tier, tier != .closed {
             problems.append("the shared tier does not respond")
-        } else if report.failing.contains(.tier) {
+        } else if report.failing.contains(.tier), report.hasFallenBack != true {
             problems.append("calls of the shared tier fail")
         }
         if report.hasFallenBack == true { problems.append("the secondary tier is in use") }

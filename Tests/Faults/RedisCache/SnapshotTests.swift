@@ -37,4 +37,21 @@ struct SnapshotTests {
             #expect(try await cache.get("kept") == (hasAppendOnlyFile ? "old" : nil))
         }
     }
+
+    @Test("a load that began before a crash is not stored, because the snapshot may lack its invalidation", .row("C10"))
+    func loadAcrossCrash() async throws {
+        let server = try await RedisServer()
+        try await withCacheService(tier: try RedisCacheTier(RedisCacheConnection(url: server.url + "?timeout=20s"))) {
+            let cache = try $0.sharedCache("rows", of: String.self, keyedBy: String.self)
+            _ = try await cache.value(for: "key") {
+                try server.execute("SAVE")
+                server.kill()
+                try await server.start()
+                try await eventually { (try? server.execute("EXISTS", "hfc:rows:key"))?.contains("1") == true }
+                return "old"
+            }
+            #expect(try await cache.value(for: "key") { "new" } == "new")
+            #expect(try server.execute("GET", "hfc:rows:key").contains("new"))
+        }
+    }
 }

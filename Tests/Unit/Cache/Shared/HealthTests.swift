@@ -137,6 +137,75 @@ struct HealthTests {
         }
     }
 
+    @Test("a job that writes behind without a journal waits for the tier")
+    func writeBehindInOutage() throws {
+        try simulateNodes(1) { shared, nodes in
+            #expect(try await nodes[0].value("key", "old") == "old")
+            shared.tier.fault = .fail
+            shared.clock.schedule(after: .seconds(4)) { shared.tier.fault = .none }
+            try await withCacheService(try CacheService(tier: shared.tier, bus: shared.bus, clock: shared.clock)) {
+                let cache = try $0.sharedCache("test", of: String.self, keyedBy: String.self) {
+                    $0.writing = .behind(Source())
+                }
+                try await cache.writeToSource("new", for: "key")
+            }
+            #expect(shared.tier.fault == .none)
+            #expect(try await nodes[0].value("key", "new") == "new")
+        }
+    }
+
+    @Test("what is repeated for a server that is down leaves the keys of the others alone", arguments: [false, true])
+    func oneShardDown(writesBehind: Bool) throws {
+        try simulate { clock in
+            let (up, down) = (MemoryCacheTier(clock: clock), MemoryCacheTier(clock: clock))
+            let shards = [ShardedTier.Shard("a", tier: up), ShardedTier.Shard("b", tier: down)]
+            let tier = try ShardedTier(shards, clock: clock)
+            let keys = (0..<20).map { "\($0)" }
+            let healthy = keys.filter { tier.shard(of: $0, in: "test") == "a" }
+            try await withCacheService(try CacheService(tier: tier, clock: clock)) { service in
+                let cache = try service.sharedCache("test", of: String.self, keyedBy: String.self) {
+                    $0.writing = .behind(Source(), journal: PaperJournal())
+                }
+                down.fault = .fail
+                if writesBehind {
+                    for key in keys { try await cache.writeToSource("value", for: key) }
+                } else {
+                    try? await cache.remove(keys)
+                }
+                try await clock.sleep(for: .seconds(3))
+                let before = try await up.read(healthy, in: "test").entries.map(\.version)
+                try await clock.sleep(for: .seconds(3))
+                #expect(try await up.read(healthy, in: "test").entries.map(\.version) == before && !healthy.isEmpty)
+                down.fault = .none
+            }
+        }
+    }
+
+    @Test("what a job has removed in the secondary reaches the primary by a process that noticed no outage")
+    func fallbackReplay() throws {
+        try simulate { clock in
+            let (primary, secondary) = (MemoryCacheTier(clock: clock), MemoryCacheTier(clock: clock))
+            func process(_ body: (CacheService, SharedCache<String, String>) async throws -> Void) async throws {
+                let tier = FallbackTier(primary: primary, secondary: secondary, clock: clock)
+                try await withCacheService(try CacheService(tier: tier, clock: clock)) {
+                    try await body($0, $0.sharedCache("test"))
+                }
+            }
+            try await process { _, cache async throws in
+                try await clock.sleep(for: .seconds(2))
+                #expect(try await cache.value(for: "key") { "old" } == "old")
+                primary.fault = .fail
+                try await process { service, job in
+                    while (try? await job.remove("key")) == nil {}
+                    #expect(service.report().failing == [.tier])
+                }
+                primary.fault = .none
+                try await clock.sleep(for: .seconds(2))
+                #expect(try await cache.value(for: "key") { "new" } == "new")
+            }
+        }
+    }
+
     @Test("removals and messages that are lost at the end are reported")
     func lostAtTheEnd() throws {
         try simulate { clock in
