@@ -94,12 +94,12 @@ groups:
           description: "Its caches check their memory against the shared tier instead, which is slower. Check the connection to the bus."
       - alert: HoldfastCachePartFailing
         expr: |-
-          holdfast_cache_part_failing == 1
+          holdfast_cache_part_failing > 0
         for: 2m
         labels:
           severity: warning
         annotations:
-          summary: "The cache service of {{ $labels.instance }} cannot use its {{ $labels.part }}."
+          summary: "A part of the cache service of {{ $labels.instance }} does not work ({{ $labels.part }})."
           description: "It keeps trying, and its log has the reason. Meanwhile processes may serve values that were removed, or the source may lack changes."
       - alert: HoldfastDeadLetters
         expr: |-

@@ -4,7 +4,7 @@ extension AlertRule {
     /// The rules for caches.
     public static let caches = [
         Self.cacheLoadErrors, Self.cacheLoadsSlow, Self.cacheHitRateFell, Self.cacheMemoryFull, Self.cacheBusSilent,
-        Self.cacheStoreUnavailable, Self.deadLetters,
+        Self.cacheStoreUnavailable, Self.cachePartFailing, Self.deadLetters,
     ]
 
     /// Loads fail.
@@ -117,6 +117,21 @@ extension AlertRule {
         "The store behind the caches does not answer ({service}).",
         advice: "tier: each process loads for itself. locks: several processes can load one entry at the same time.",
         nextStep: "holdfast doctor"
+    )
+
+    /// The tier, the bus, a journal or the source does not work, or removals have not reached the tier.
+    public static let cachePartFailing = AlertRule(
+        "HoldfastCachePartFailing",
+        when: .value(of: "holdfast_cache_part_failing"),
+        is: .above(0),
+        for: .seconds(120),
+        per: ["part"]
+    ).says(
+        "A part of the cache service does not work ({part}).",
+        advice:
+            "The service keeps trying. Meanwhile processes may serve values that were removed, or the source may lack "
+            + "changes.",
+        nextStep: "look for the reason in the log of the program"
     )
 
     /// Changes could not be written to the source.

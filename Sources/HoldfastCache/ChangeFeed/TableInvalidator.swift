@@ -42,7 +42,7 @@ package final class TableInvalidator: Sendable {
 
 /// A cache, and its invalidations that have not begun.
 ///
-/// A shared cache that does not run yet begins none. One invalidation of a tag is enough for any number of commits
+/// A cache may return invalidations that begin later. One invalidation of a tag is enough for any number of commits
 /// before it begins, and one of everything replaces many tags: the cache keeps a limited number.
 private final class Target: Sendable {
     /// The maximum number of tags that wait.

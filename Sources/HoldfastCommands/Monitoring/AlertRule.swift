@@ -145,8 +145,8 @@ extension AlertRule {
             name: "HoldfastCachePartFailing",
             severity: .warning,
             pending: "2m",
-            condition: "\(CacheNames.failing) == 1",
-            summary: "The cache service of {{ $labels.instance }} cannot use its {{ $labels.part }}.",
+            condition: "\(CacheNames.failing) > 0",
+            summary: "A part of the cache service of {{ $labels.instance }} does not work ({{ $labels.part }}).",
             description: "It keeps trying, and its log has the reason. Meanwhile processes may serve values that were "
                 + "removed, or the source may lack changes."
         ),

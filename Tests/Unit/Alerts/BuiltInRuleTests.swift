@@ -123,6 +123,11 @@ struct RuleCase: Sendable, CustomTestStringConvertible {
             let isTrying = $0.samples.contains { $0.name == "holdfast_cache_circuit_open" && $0.value == 1 }
             $0.set("holdfast_cache_circuit_open", ["service": "tier"], to: isTrying ? 0.5 : 1)
         },
+        RuleCase(.cachePartFailing, within: .seconds(135)) {
+            $0.set("holdfast_cache_part_failing", ["part": "bus"], to: 0)
+        } bad: {
+            $0.set("holdfast_cache_part_failing", ["part": "bus"], to: 1)
+        },
         RuleCase(.deadLetters, within: .seconds(315)) {
             $0.set("holdfast_cache_dead_letters", Self.shop, to: 0)
         } bad: {

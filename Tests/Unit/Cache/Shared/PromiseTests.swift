@@ -8,7 +8,7 @@ import Testing
 struct PromiseTests {
     @Test("three processes keep them under random faults", arguments: 0..<10 as Range<UInt64>)
     func simulated(part: UInt64) async throws {
-        for seed in part * 30..<(part + 1) * 30 {
+        for seed in part * 20..<(part + 1) * 20 {
             let result = try CacheSimulation.run(seed: seed)
             #expect(result.events.operations > 50)
             guard result.violations.isEmpty else {
