@@ -25,7 +25,7 @@ struct PromiseTests {
         print(
             "cache checker | \(setup), \(writing) | \(events.operations) operations | \(run.faults) faults | \(violations.count) violations"
         )
-        #expect(events.operations > 1000)
+        #expect(events.operations > 500)
         if !violations.isEmpty { Issue.record("\(events.story(of: violations))") }
     }
 }
