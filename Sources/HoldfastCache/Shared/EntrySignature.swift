@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCore
+
 /// Shows that an entry in clear comes from a process with the keys of the cache.
 ///
 /// While encryption is introduced, such a process still writes values in clear. The processes of the next step, which
@@ -18,17 +20,15 @@ extension Envelope {
         let sealed = try encryption.seal([], authenticating: self.signedBytes(for: key, in: namespace))
         var bytes: [UInt8] = []
         bytes.append(UInt64(sealed.keyID), width: 4)
-        self.writer +=
-            " \(Self.separator)" + (bytes + sealed.bytes).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        self.writer += " \(Self.separator)" + Hex.text(of: bytes + sealed.bytes)
     }
 
     /// Whether the entry has a valid signature.
     func isSigned(for key: String, in namespace: String, with encryption: any CacheEncryption) -> Bool {
-        guard let mark = self.writer.lastIndex(of: Self.separator) else { return false }
-        let digits = self.writer[mark...].dropFirst().compactMap(\.hexDigitValue)
-        var reader = ByteReader(
-            stride(from: 1, to: digits.count, by: 2).map { UInt8(digits[$0 - 1] << 4 | digits[$0]) }[...]
-        )
+        guard let mark = self.writer.lastIndex(of: Self.separator),
+            let bytes = Hex.bytes(of: self.writer[mark...].dropFirst())
+        else { return false }
+        var reader = ByteReader(bytes[...])
         guard let keyID = reader.number(4) else { return false }
         var unsigned = self
         unsigned.writer = String(self.writer[..<mark].dropLast())
