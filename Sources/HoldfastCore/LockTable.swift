@@ -15,7 +15,7 @@
 ///   front of the queue until the first one that is incompatible.
 /// - A barging request does not keep its place in the queue. It is granted whenever it asks and its mode is
 ///   compatible with the holders, even if others wait. Other requests can overtake it. When it reaches the front of the
-///   queue, it is notified to ask again.
+///   queue, it is notified to ask again, and leaves the queue unless it does so within its claim timeout.
 /// - A request leaves the queue at its wait limit, which starts again whenever the request is sent again.
 /// - A holder in update mode can upgrade to exclusive. While there are other holders, it waits together with them. No
 ///   new holders are admitted, and the upgrade is complete when the others have left.
@@ -391,6 +391,7 @@ public struct LockTable: Sendable {
         while let next = entry.queue.first, entry.fits(next.request.mode) {
             claimTimeout = max(claimTimeout ?? .zero, next.request.claimTimeout)
             if next.request.fairness == .barging {
+                entry.queue.limit(next.request.id, to: min(next.until, now.advanced(by: next.request.claimTimeout)))
                 signals.append(.check(next.request.id, after: .zero))
                 break
             }

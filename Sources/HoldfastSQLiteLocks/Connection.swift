@@ -150,7 +150,7 @@ final class Connection: Sendable {
             )
             if open.isFresh {
                 try transaction.raiseTokens(above: BootClock.wallMicroseconds)
-                try transaction.sweep()
+                transaction.isSweepDue = true
                 self.state.withLock { $0.open?.isFresh = false }
             }
             let completions = try jobs.map { job -> @Sendable () -> Void in
@@ -161,6 +161,7 @@ final class Connection: Sendable {
                     return { job.fail(error) }
                 }
             }
+            if transaction.isSweepDue { try transaction.sweep() }
             try database.run("COMMIT")
             return (completions, transaction.signals)
         } catch {

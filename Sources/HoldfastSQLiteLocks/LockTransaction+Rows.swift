@@ -175,22 +175,6 @@ extension LockTransaction {
             """,
             binding: [Limits.rememberedRequests]
         )
-        try self.sweep()
-    }
-
-    /// The maximum number of resources in one sweep, which takes about a millisecond.
-    private static let sweepSize = 64
-
-    /// Removes expired entries of resources that are no longer requested, so that the file does not grow forever.
-    func sweep() throws {
-        let names = try self.database.rows(
-            """
-            SELECT resource FROM grants WHERE expires <= ?1 UNION SELECT resource FROM waiters WHERE until <= ?1
-            UNION SELECT resource FROM rests WHERE until <= ?1 LIMIT ?2
-            """,
-            binding: [self.now.nanoseconds, Self.sweepSize]
-        ) { $0.text(0) }
-        for name in names { _ = try self.settled(name) }
     }
 
     // MARK: - Running statements

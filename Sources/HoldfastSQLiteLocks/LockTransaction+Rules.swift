@@ -140,6 +140,8 @@ extension LockTransaction {
             }
             claimTimeout = max(claimTimeout ?? 0, next.claimTimeout)
             if next.isBarging {
+                let end = self.now.advanced(by: .nanoseconds(next.claimTimeout))
+                try self.limit(next, of: entry.resource, to: min(next.until, end))
                 self.signal(.check(next.id, after: .zero), to: next.client)
                 if let second = try self.waiter(of: entry.resource, behind: next) {
                     self.signal(.check(second.id, after: .nanoseconds(claimTimeout ?? 0)), to: second.client)

@@ -17,6 +17,8 @@ final class LockTransaction {
     let process: ProcessMark
     let channel: String
     var signals: [Addressed] = []
+    /// Whether the transaction should end with a ``sweep()``.
+    var isSweepDue = false
 
     init(database: SQLiteDatabase, now: Timestamp, process: ProcessMark, channel: String) {
         self.database = database
@@ -137,6 +139,7 @@ final class LockTransaction {
         let token = try token ?? self.nextToken()
         let grant = GrantRow(request: request, token: token, now: self.now, client: self.client(of: request))
         try self.insert(grant, for: request.resource.name)
+        if token % Self.grantsPerSweep == 0 { self.isSweepDue = true }
         return grant
     }
 
@@ -227,7 +230,7 @@ final class LockTransaction {
     }
 
     /// Changes the time at which a request leaves the queue.
-    private func limit(_ waiter: WaiterRow, of resource: String, to time: Timestamp) throws {
+    func limit(_ waiter: WaiterRow, of resource: String, to time: Timestamp) throws {
         guard waiter.until != time else { return }
         try self.database.run(
             "UPDATE waiters SET until = ? WHERE resource = ? AND high = ? AND low = ?",

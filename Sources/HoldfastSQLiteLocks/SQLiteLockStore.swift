@@ -224,11 +224,24 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
     /// - Throws: `LockError` if the file is unusable. If other processes only keep it locked, the function tries again.
     public func run() async throws {
         try await self.openFile()
-        for await _ in self.hub.beginnings() {
-            while self.hub.hasWaiting, !Task.isCancelled {
-                try? await Task.sleep(for: Self.lookInterval)
-                await self.look()
+        await withDiscardingTaskGroup { group in
+            group.addTask { await self.keepSweeping() }
+            for await _ in self.hub.beginnings() {
+                while self.hub.hasWaiting, !Task.isCancelled {
+                    try? await Task.sleep(for: Self.lookInterval)
+                    await self.look()
+                }
             }
+        }
+    }
+
+    /// Removes expired grants while few new ones are made: every ten seconds, and again soon while there are many.
+    private func keepSweeping() async {
+        var pause = Duration.seconds(1)
+        while (try? await Task.sleep(for: pause)) != nil {
+            // A file that cannot be written fails the requests too, which report it.
+            let hasMore = try? await self.perform { try $0.sweep() }
+            pause = hasMore == true ? .milliseconds(10) : .seconds(10)
         }
     }
 

@@ -50,6 +50,7 @@ public final class ZooKeeperLockStore: LockStore {
     let askers = Askers()
     let handlers = SignalHandlers()
     let deletions: DeletionQueue
+    let createdParents = Mutex(CreatedParents())
     let owners = OwnerCache()
     private let listener: Mutex<Int?> = Mutex(nil)
 

@@ -139,7 +139,7 @@ extension Engine {
             owner: owner ?? OwnerID(process: self.identity, serial: serial, label: call.options.label),
             lease: self.effectiveLease(call.options.lease ?? self.configuration.lease),
             contention: call.contention,
-            waitLimit: call.options.waitLimit,
+            waitLimit: min(call.options.waitLimit ?? Self.placeTimeout, Self.placeTimeout),
             claimTimeout: self.configuration.claimTimeout,
             lockDelay: call.options.lockDelay,
             priority: call.options.priority,
@@ -196,10 +196,10 @@ extension Engine {
 }
 
 extension LockRequest {
-    /// Sets the wait limit to the time that is left until a deadline, if there is one.
+    /// Shortens the wait limit to the time that is left until a deadline, if there is one.
     @inline(never)
     mutating func limitWait(to deadline: Engine.Instant?, from now: Engine.Instant) {
-        if let deadline { self.waitLimit = max(.zero, now.duration(to: deadline)) }
+        if let deadline { self.waitLimit = min(max(.zero, now.duration(to: deadline)), Engine.placeTimeout) }
     }
 }
 

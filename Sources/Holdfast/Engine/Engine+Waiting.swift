@@ -56,10 +56,10 @@ extension Engine {
     ///
     /// This is the time that the store suggests, but at most one claim timeout for each place in the queue. If a signal
     /// is lost, the next waiter is therefore delayed by one claim timeout instead of a lease. Several dead waiters in a
-    /// row are skipped after their claim timeouts. With a thousand waiting requests, the store receives a few dozen
-    /// checks a second.
+    /// row are skipped after their claim timeouts. Each request asks three times within ``placeTimeout``.
     func checkDelay(at place: AcquireReply.Waiting) -> Duration {
-        let own = self.configuration.claimTimeout * (min(max(place.position, 0), Self.slowestCheck - 1) + 1)
+        let places = min(max(place.position, 0), Limits.maximumWaiters) + 1
+        let own = min(self.configuration.claimTimeout * places, Self.placeTimeout / 3)
         let delay = max(min(place.checkAfter, own), Self.shortestCheck)
         return delay + self.identifiers.jitter(upTo: delay / 16)
     }
@@ -68,8 +68,8 @@ extension Engine {
     ///
     /// It prevents a busy loop if the store suggests to ask again at once.
     private static let shortestCheck: Duration = .milliseconds(1)
-    /// The longest time between checks, in claim timeouts.
-    private static let slowestCheck = 30
+    /// How long a request keeps its place in the queue without asking, so that those of dead processes disappear.
+    static let placeTimeout: Duration = .seconds(30)
 
     // MARK: - Giving up
 

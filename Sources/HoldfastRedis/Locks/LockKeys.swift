@@ -44,7 +44,9 @@ package struct LockKeys: ScriptKeys {
         if self.layout.isCluster, encoder.keyEncoding == .importing { return }
         encoder.part("hf:{", then: prefix, then: name, then: "}:h")
         guard self.layout.isCluster else { return }
-        encoder.part("hf:{", then: prefix, then: name, then: encoder.keyEncoding == .migrating ? "}:h" : "}:n")
+        // The tag tells the script the key of the slot's high-water mark.
+        let suffix = encoder.keyEncoding == .migrating ? "}:h" : "}:n" + self.slot.tag
+        encoder.part("hf:{", then: prefix, then: name, then: suffix)
     }
 
     /// Returns the resource of a record's key, or `nil` for any other key.

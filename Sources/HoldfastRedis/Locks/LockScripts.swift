@@ -48,6 +48,7 @@ package enum LockScripts {
     private static let limits = [
         "MAXIMUM_WAITERS": String(Limits.maximumWaiters), "MAXIMUM_BLOCKERS": String(Limits.maximumBlockers),
         "HEAD_START": String(headStart), "WAIT_MEMORY": String(waitMemory),
+        "LARGEST_TOKEN": String(ScriptReplies.largest - 1),
     ]
 
     /// Returns the text of a script file.

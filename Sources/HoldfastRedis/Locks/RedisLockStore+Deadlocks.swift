@@ -33,8 +33,7 @@ extension RedisLockStore {
     private func followWaits(of owner: OwnerID, for resource: Resource) async throws(LockError) -> [ResourceStatus] {
         let prefix = self.configuration.prefix
         let first = WaitIndex(of: owner.id)
-        _ = try await self.client.run(["SADD", first.key, prefix + resource.name], on: first.place)
-        _ = try await self.client.run(["PEXPIRE", first.key, WaitIndex.lifetime], on: first.place)
+        _ = try await self.client.run(["EVAL", WaitIndex.add, "1", first.key, prefix + resource.name], on: first.place)
         var statuses: [Resource: ResourceStatus] = [:]
         var owners: Set = [owner.id]
         var next = [owner.id]
@@ -66,7 +65,8 @@ extension RedisLockStore {
 
 /// The key of the set of locks that an owner waits for.
 private struct WaitIndex {
-    static let lifetime = String(LockScripts.waitMemory)
+    /// Adds a lock and sets the expiry in one step, so that no fault can leave a set that never expires.
+    static let add = "redis.call('SADD',KEYS[1],ARGV[1]) redis.call('PEXPIRE',KEYS[1],\(LockScripts.waitMemory))"
 
     let key: String
 

@@ -22,7 +22,8 @@ public enum RedisPermissions {
 
     /// Returns the rules for `ACL SETUSER`: keys, channels and commands.
     ///
-    /// `hf:o:*` is for deadlock detection. An empty prefix permits all keys, because a lock can have any name.
+    /// `hf:o:*` is for deadlock detection and the highest fencing token. An empty prefix permits all keys, because a
+    /// lock can have any name.
     ///
     /// - Parameters:
     ///   - prefix: The prefix of the keys of all locks; see ``RedisConfiguration/prefix``.

@@ -30,39 +30,28 @@ return for_each_lock(function(key, record_key, third_key, ...)
     call('SET', string.sub(record_name, 1, -2) .. 't:' .. id .. ':y', attempt, 'PX', 60000)
   end
 
-  -- A plain request for a free lock without a queue takes four short calls.
-  local record = call('GETRANGE', record_name, '0', '170')
-  local form = string.sub(record, 1, 1)
-  if form == '' and call('EXISTS', string.sub(record_name, 1, -2) .. 'q') == 0 then
-    form, record = 'F', 'F0000000000000000--------------------------------.|'
+  -- A plain request for a free lock without a queue.
+  local record = call('GET', record_name)
+  local form, last_token, ended = record and string.sub(record, 1, 1), nil, nil
+  if record then
+    last_token, ended = string.match(record, '^G(%d+)' .. FREE .. '([^|]*)')
+  elseif call('EXISTS', string.sub(record_name, 1, -2) .. 'q') == 0 then
+    last_token, ended = 0, ''
   end
-  local is_plain = string.byte(options) > 96
-  if (form == 'R' or form == 'F') and is_plain then
-    local start = form == 'R' and 34 or 51
-    local ended = string.sub(record, start, math.min((string.find(record, '|', 51, true) or 171) - 1, start + 118))
+  if ended and string.byte(options) > 96 then
     if string.find(ended, string.sub(id, 17), 1, true) then return 0 end
     if call('SET', key, id, 'NX', 'PX', lease) then
       clock = clock or call('TIME')
-      local token = clock[1] * 1000000 + clock[2]
-      local following = string.sub(record, 2, 17) + 1
-      -- Renew the record's time to live once an hour. A token in the future does not show the time of the last renewal.
-      local keeps_time = following <= token and math.floor(following / 3600000000) == math.floor(token / 3600000000)
-      if following > token then token = following end
-      if minimum_token > token then token, keeps_time = minimum_token, false end
-      record = string.format('H%016d', token) .. id .. '.' .. ended .. '|' .. clock[1] .. '|' .. clock[2] .. description
-      if keeps_time then
-        call('SET', record_name, record, 'KEEPTTL')
-      else
-        local ahead = math.max(0, token - clock[1] * 1000000 - clock[2])
-        call('SET', record_name, record, 'PX', string.format('%.0f', 172800000 + math.ceil(ahead / 1000)))
-      end
+      local token = next_token(last_token + 0, clock[1] * 1000000 + clock[2], minimum_token)
+      call('SET', record_name, string.format('H%016d', token) .. id .. '.' .. string.sub(ended, 1, 119) .. '|' ..
+        clock[1] .. '|' .. clock[2] .. description, 'PX', record_lifetime(token, lease))
       return token
     end
 
   -- The lock was handed over to this request, which claims it now.
   elseif form == 'G' and call('GET', key) == id then
     local token, holder, since, delay, accepted, rest =
-      string.match(call('GET', record_name), '^G(%d+)|([^|]*)|(%d+)|%d+|%d+|(%d+)|(%d)|(.*)$')
+      string.match(record, '^G(%d+)|([^|]*)|(%d+)|%d+|%d+|(%d+)|(%d)|(.*)$')
     if holder == id then
       clock = clock or call('TIME')
       call('PEXPIRE', key, lease)
@@ -71,7 +60,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
       -- The client that handed over the lock may have seen fewer tokens than the one that claims it.
       if accepted == '0' and minimum_accepted > token then token = minimum_token end
       call('SET', record_name, string.format('G%.0f|%s|%s|%.0f|%s|%s|1|%s', token, id, since, ms + lease, lease, delay, rest),
-        'PX', string.format('%.0f', 172800000 + math.max(0, math.ceil(token / 1000) - ms)))
+        'PX', record_lifetime(token, lease))
       return token
     end
   end
@@ -79,9 +68,9 @@ return for_each_lock(function(key, record_key, third_key, ...)
   -- A plain request joins the end of a queue behind an exclusive holder. The record stays as it is. Not on a cluster.
   if form == 'G' and record_key and not third_key and string.sub(options, 1, 1) == 'q' then
     local value = call('GET', key)
-    local token, holder, since, accepted, tombstones_until, next_limit, ended, owner = string.match(call('GET', record_name),
+    local token, holder, since, accepted, tombstones_until, next_limit, recent, owner = string.match(record,
       '^G(%d+)|([^|]*)|(%d+)|%d+|%d+|%d+|(%d)|%d|%-?%d+|0|(%d+)|1|(%d+)|||0||[^|]*|([^|]*)|(.*)$')
-    if value and holder == value and holder ~= id and not string.find(ended, string.sub(id, 17), 1, true) then
+    if value and holder == value and holder ~= id and not string.find(recent, string.sub(id, 17), 1, true) then
       clock = clock or call('TIME')
       local us = clock[1] * 1000000 + clock[2]
       local ms = math.floor(us / 1000)
@@ -96,8 +85,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
           local delay, channel, own = string.match(description, '^|%d+|(%d+)|([^|]*)|(.*)$')
           call('HSET', base .. 'w', id, string.format('%.0f|%.0f|%s|%s|%s|0|x|%s|%s|%s|%s', us, limit, lease,
             claim_timeout, delay, fairness, holding, channel, own))
-          call('PEXPIRE', base .. 'q', '86400000')
-          call('PEXPIRE', base .. 'w', '86400000')
+          keep_queue(base .. 'q', base .. 'w')
           local position, remaining = call('ZRANK', base .. 'q', id), call('PTTL', key)
           local wait = remaining < 0 and 1000 or remaining
           if channel == '' then wait = math.min(wait, 100) end
@@ -109,7 +97,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
 
   -- All other cases follow the rules in lock.lua.
   local lock = open_lock({ key, record_key, third_key }, minimum_token)
-  lock.load(call('GET', lock.record_key))
+  lock.load(record)
   local was_withdrawn = lock.tombstones_until > lock.ms and redis.pcall('EXISTS', lock.tombstone .. id) == 1
   if was_withdrawn or lock.has_ended(id) then return 0 end
   local request = lock.read_request(id, lease, description, options)
@@ -174,7 +162,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
   if refusal then return refusal end
   local verdict, channel = 1, request.channel
   if position then
-    lock.restart_wait(request)
+    lock.restart_wait(id, request.limit)
   elseif not request.waits then
     verdict, position = 2, 0
   elseif lock.is_migrating and lock.has_queue == 0 then
@@ -188,10 +176,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
     lock.enqueue(request)
     position = call('ZRANK', lock.queue_key, id)
   end
-  if verdict == 1 and lock.has_queue == 1 then
-    call('PEXPIRE', lock.queue_key, lock.DAY)
-    call('PEXPIRE', lock.waiters_key, lock.DAY)
-  end
+  if verdict == 1 and lock.has_queue == 1 then keep_queue(lock.queue_key, lock.waiters_key) end
   lock.save()
   local wait = 0
   if lock.family ~= '' then

@@ -16,8 +16,7 @@ local try = lock.is_migrating and redis.pcall or call
 local last = try('GET', lock.tombstone .. id .. ':c')
 last = type(last) == 'string' and tonumber(last)
 if last and last > number + 0 then return -last end
--- Start with a write that a server without free memory permits. It then permits the other writes of the script too.
-if mode ~= 'x' then call('PEXPIRE', lock.record_key, lock.record_lifetime(lock.token)) end
+if mode ~= 'x' then lock.begin_writes() end
 try('SET', lock.tombstone .. id .. ':c', number, 'PX', 60000)
 
 local value = lock.settle()

@@ -11,7 +11,7 @@
 -- can end with the id of the next request and a negative number, which is the time in ms after which it should ask.
 local id, local_channel = ARGV[1], ARGV[2]
 
--- Nine commands are enough to pass a lock from one exclusive holder to the next.
+-- The lock passes from one exclusive holder to the next.
 local both = call('MGET', KEYS[1], KEYS[2])
 if both[1] == id and both[2] then
   local token, holder, tombstones_until, next_limit, ended = string.match(both[2],
@@ -37,7 +37,7 @@ if both[1] == id and both[2] then
       end
       local record = string.format('G%.0f|%s|%.0f|%.0f|%s|%s|1|0|%s|0|%s|%d|%s|||0||%s|%s|%s', token, head, us, ms + lease,
         lease, delay, priority, tombstones_until, following and 1 or 0, following and next_limit or 0, channel, ended, owner)
-      call('SET', KEYS[2], record, 'PX', string.format('%.0f', 172800000 + math.max(0, math.ceil(token / 1000) - ms)))
+      call('SET', KEYS[2], record, 'PX', record_lifetime(token, lease))
       if following then
         local its = string.match(waiters[2] or '', '^%d+|%d+|%d+|%d+|%d+|%-?%d+|[^|]*|%a|%x*|([^|]*)|')
         if its == local_channel then return { 1, head, token, following, -claim_timeout } end

@@ -9,22 +9,68 @@
 --   hf:{x}:q     sorted set: waiting requests by rank (arrival, moved forward by priority)
 --   hf:{x}:w     hash: details of each waiting request
 --   hf:{x}:t:ID  for one minute: request ID was withdrawn, or its holder was removed
--- Outside the slot, hf:o:{OWNER} is a set of the locks that an owner waits for; see waits.lua.
+-- These keys do not belong to one lock:
+--   hf:o:{OWNER}      set: the locks that an owner waits for; see waits.lua
+--   hf:o:{TAG}:token  string: the high-water mark, which is the highest token of the server (TAG is empty) or the slot
 --
 -- A script receives the names of the lock and its record, and derives the others. On a cluster it also receives a third
--- name, so that a node replies with TRYAGAIN before the script starts while the slot migrates; see KeyEncoding.
+-- name, hf:{x}:nTAG, so that a node replies with TRYAGAIN before the script starts while the slot migrates; see
+-- KeyEncoding.
 --
--- The first letter of a record is its form. The first three forms are fast to read and write, and sufficient for an
--- exclusive lock without waiters:
---   H  held exclusively: token (16 digits), id (32), '.', ended requests, '|', and the holder's description
---   R  the same, and the holder has released it
---   F  free: as H with dashes for the id, and no description
---   G  everything else: the fields of GENERAL below
+-- The first letter of a record is its form:
+--   H     held exclusively without waiters: token (16 digits), id (32), '.', ended requests, '|', and the holder's
+--         description. It is fast to read and write.
+--   G     everything else: the fields of GENERAL below
+--   R, F  free, as earlier versions write it: as H, with dashes for the id in F. Those versions keep the time to live of
+--         such a record when they grant the lock, so a record that expires soon must not have these forms.
 -- Ranks, tokens and 'since' are in microseconds of the server's clock, all other times in milliseconds.
 
 local call = redis.call
 -- The reply to TIME, which a command reads at most once.
 local clock
+-- The fields between the token and the ended requests in the record of a free lock.
+local FREE = '||0|0|0|0|0|0|0|0|0|0|0|||0|||'
+
+-- The high-water mark and its key, which a command reads at most once.
+local mark, mark_key
+
+-- Returns the highest token that the server or slot has issued. Returns false if that cannot be read: while the slot
+-- migrates, without the permission, or behind a proxy that permits only the slot of the lock.
+local function read_mark()
+  if mark ~= nil then return mark end
+  local record_key, third = KEYS[2], KEYS[3]
+  mark = false
+  if record_key == 'hf:{' .. KEYS[1] .. '}:h' and third ~= record_key then
+    mark_key = 'hf:o:{' .. (third and string.match(third, '}:n(%d+)$') or '') .. '}:token'
+    local value = redis.pcall('GET', mark_key)
+    if type(value) ~= 'table' then mark = (string.match(value or '', '^%d+$') or 0) + 0 end
+    if mark and mark > LARGEST_TOKEN then mark = 0 end
+  end
+  return mark
+end
+
+-- Returns the token that follows the last one of a lock, or the high-water mark if the lock has no record of a token.
+local function next_token(last, us, minimum_token)
+  return math.max((last > 0 and last or read_mark() or 0) + 1, us, minimum_token)
+end
+
+-- Raises the high-water mark to the token of a record, and returns the time to live of the record: a minute beyond the
+-- remaining lease, for a lock delay and for late copies of requests. If the mark does not cover the token, the record
+-- has to keep it, and lives for two days. A token that no clock gives stays with its lock in this way.
+local function record_lifetime(token, remaining)
+  if read_mark() and token > mark and token <= LARGEST_TOKEN and not redis.pcall('SET', mark_key, token).err then
+    mark = token
+  end
+  if token <= (mark or 0) then return remaining + 60000 end
+  clock = clock or call('TIME')
+  return 172800000 + math.max(0, math.ceil(token / 1000) - clock[1] * 1000)
+end
+
+-- Keeps the queue of a lock for five minutes after a request has asked. Waiting requests ask much more often.
+local function keep_queue(queue_key, waiters_key)
+  call('PEXPIRE', queue_key, 300000)
+  call('PEXPIRE', waiters_key, 300000)
+end
 
 -- Opens the first lock of a command.
 --   keys           the command's keys
@@ -34,7 +80,7 @@ local function open_lock(keys, minimum_token)
   -- One table contains all state and all functions, so that each function captures only two variables. Creating the
   -- functions is a large part of the cost of a call.
   local lock = {
-    DAY = '86400000', SHARED = 'hf:shared', NOBODY = '--------------------------------.',
+    SHARED = 'hf:shared',
     PLAIN = '^([^|]*)|(%d+)|(%d+)|(%d+)|(%d+)|([^|]*)|(.*)$',
     GENERAL = '^G(%d+)|([^|]*)|(%d+)|(%d+)|(%d+)|(%d+)|(%d)|(%d)|(%-?%d+)|(%d+)|(%d+)|(%d)|(%d+)|(%a?)|' ..
       '([^|]*)|(%d+)|(%x*)|([^|]*)|([^|]*)|(.*)$',
@@ -46,7 +92,7 @@ local function open_lock(keys, minimum_token)
     minimum_token = minimum_token,
     -- Two keys for each lock; on a cluster three, or one on the node that imports the slot.
     step = keys[2] ~= 'hf:{' .. keys[1] .. '}:h' and 1 or
-      (keys[3] == keys[2] or keys[3] == string.sub(keys[2], 1, -2) .. 'n') and 3 or 2,
+      keys[3] and string.find(keys[3], '{', 1, true) and 3 or 2,
   }
   lock.ms = math.floor(lock.us / 1000)
   -- Whether the slot is leaving this node, so that no key can be created.
@@ -82,11 +128,9 @@ local function open_lock(keys, minimum_token)
   -- Record
   -- -------------------------------------------------------------------------------------------------------------
 
-  -- Returns the time to live of a record: two days after its last use, and after the time of its token. Later tokens
-  -- therefore increase even if a clock was ahead.
-  function lock.record_lifetime(token)
-    return string.format('%.0f', 172800000 + math.max(0, math.ceil((tonumber(token) or 0) / 1000) - lock.ms))
-  end
+  -- Makes a write that a server without free memory permits. It then permits the other writes of the script too. The
+  -- script must save the record afterwards.
+  function lock.begin_writes() call('PEXPIRE', lock.record_key, 172800000) end
 
   -- Removes the holders from the state.
   function lock.clear()
@@ -135,33 +179,33 @@ local function open_lock(keys, minimum_token)
   end
 
   function lock.save()
+    local remaining = 0
     if lock.has_new_ends then
       -- The lease of the key ends with the last lease of a holder.
-      local last = call('ZRANGE', lock.ends_key, -1, -1, 'WITHSCORES')
-      call('SET', lock.key, lock.SHARED, 'PX', math.max(1, (last[2] or 0) - lock.ms))
-      call('PEXPIRE', lock.holders_key, '172800000')
-      call('PEXPIRE', lock.ends_key, '172800000')
-      lock.has_new_ends, lock.deletes_key = false, false
-    end
-    if lock.deletes_key then
+      remaining = math.max(1, (call('ZRANGE', lock.ends_key, -1, -1, 'WITHSCORES')[2] or 0) - lock.ms)
+      call('SET', lock.key, lock.SHARED, 'PX', remaining)
+    elseif lock.deletes_key then
       call('DEL', lock.key)
-      lock.deletes_key = false
+    elseif lock.id ~= '' or lock.family ~= '' then
+      remaining = call('PTTL', lock.key)
     end
-    local record
-    if lock.id == '' and lock.family == '' and lock.has_queue == 0 and lock.delayed_until == 0 and
-      lock.tombstones_until <= lock.ms then
-      record = string.format('F%016.0f', lock.token) .. lock.NOBODY .. lock.ended .. '|'
-    else
-      record = string.format('G%.0f|%s|%.0f|%.0f|%.0f|%.0f|%d|%d|%d|%.0f|%.0f|%d|%.0f|%s|%s|%.0f|%s|%s|%s|%s',
-        lock.token, lock.id, lock.since, lock.expires, lock.lease, lock.delay, lock.accepted, lock.revoked,
-        lock.priority, lock.delayed_until, lock.tombstones_until, lock.has_queue, lock.next_limit, lock.family,
-        lock.updater, lock.upgrade_since, lock.upgrade_holding, lock.channel, lock.ended, lock.owner)
+    if lock.tombstones_until <= lock.ms then lock.tombstones_until = 0 end
+    if lock.tombstones_until > 0 then remaining = math.max(remaining, 60000) end
+    local lifetime = record_lifetime(lock.token, math.max(remaining, 0))
+    if lock.has_new_ends then
+      call('PEXPIRE', lock.holders_key, lifetime)
+      call('PEXPIRE', lock.ends_key, lifetime)
     end
-    call('SET', lock.record_key, record, 'PX', lock.record_lifetime(lock.token))
+    lock.has_new_ends, lock.deletes_key = false, false
+    local record = string.format('G%.0f|%s|%.0f|%.0f|%.0f|%.0f|%d|%d|%d|%.0f|%.0f|%d|%.0f|%s|%s|%.0f|%s|%s|%s|%s',
+      lock.token, lock.id, lock.since, lock.expires, lock.id ~= '' and lock.lease or 0, lock.delay, lock.accepted,
+      lock.revoked, lock.priority, lock.delayed_until, lock.tombstones_until, lock.has_queue, lock.next_limit,
+      lock.family, lock.updater, lock.upgrade_since, lock.upgrade_holding, lock.channel, lock.ended, lock.owner)
+    call('SET', lock.record_key, record, 'PX', lifetime)
   end
 
   -- Computes the next token.
-  function lock.raise_token() lock.token = math.max(lock.token + 1, lock.us, lock.minimum_token) end
+  function lock.raise_token() lock.token = next_token(lock.token, lock.us, lock.minimum_token) end
 
   -- Keeps the lock free for a time after the lease of a holder expired.
   function lock.delay_after(ends, delay)
@@ -309,23 +353,23 @@ local function open_lock(keys, minimum_token)
     }
   end
 
-  -- Returns when a request leaves the queue that is sent now; 0 for never.
-  function lock.end_of_wait(request)
-    if request.limit == '0' then return 0 end
-    local limit = lock.ms + request.limit
+  -- Returns when a request leaves the queue whose wait limit starts now; 0 for never.
+  function lock.end_of_wait(wait_limit)
+    if wait_limit == '0' then return 0 end
+    local limit = lock.ms + wait_limit
     if lock.next_limit == 0 or limit < lock.next_limit then lock.next_limit = limit end
     return limit
   end
 
-  -- Starts the wait limit of a request again, because it is sent again.
-  function lock.restart_wait(request)
-    local since, limit, rest = string.match(call('HGET', lock.waiters_key, request.id) or '', '^(%d+)|(%d+)(|.*)$')
-    if not since or (limit == '0' and request.limit == '0') then return end
-    call('HSET', lock.waiters_key, request.id, since .. string.format('|%.0f', lock.end_of_wait(request)) .. rest)
+  -- Starts a new wait limit for a request in the queue.
+  function lock.restart_wait(id, wait_limit)
+    local since, limit, rest = string.match(call('HGET', lock.waiters_key, id) or '', '^(%d+)|(%d+)(|.*)$')
+    if not since or (limit == '0' and wait_limit == '0') then return end
+    call('HSET', lock.waiters_key, id, since .. string.format('|%.0f', lock.end_of_wait(wait_limit)) .. rest)
   end
 
   function lock.enqueue(request)
-    local limit = lock.end_of_wait(request)
+    local limit = lock.end_of_wait(request.limit)
     lock.has_queue = 1
     call('ZADD', lock.queue_key, string.format('%.0f', lock.us - request.head_start), request.id)
     call('HSET', lock.waiters_key, request.id, string.format('%.0f|%.0f|%s|%s|%s|%d|%s|%s|%s|%s|%s', lock.us, limit,
@@ -356,7 +400,7 @@ local function open_lock(keys, minimum_token)
   end
 
   -- Completes an upgrade, or grants the lock to all requests at the front of the queue that fit. Barging requests are
-  -- only notified to ask again, if something changed.
+  -- only notified to ask again, and leave the queue unless they do so within their claim timeout.
   function lock.grant_next(has_changed)
     if lock.upgrade_since > 0 then
       if call('ZCARD', lock.ends_key) == 1 and lock.delayed_until == 0 then
@@ -392,8 +436,11 @@ local function open_lock(keys, minimum_token)
         redis.pcall('DEL', lock.queue_key, lock.waiters_key)
         lock.has_queue, lock.next_limit = 0, 0
       elseif fairness == 'b' then
-        if not has_changed then break end
+        local has_more_time = limit == '0' or limit - lock.ms > claim_timeout + 0
+        -- The notification is due without a change too if the lock was released by another library or version.
+        if not has_changed and (not has_more_time or id == lock.caller) then break end
         if id == lock.caller or channel == '' or lock.publish(channel, 'c ' .. id .. ' 0') ~= 0 then
+          if has_more_time and id ~= lock.caller then lock.restart_wait(id, claim_timeout) end
           longest_claim, told = math.max(longest_claim, claim_timeout + 0), 1
           break
         end

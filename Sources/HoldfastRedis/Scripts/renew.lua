@@ -12,23 +12,21 @@ for i = 1, #KEYS / lock.step do
   local record, is_unreadable = read_record(lock)
   -- Data of another program at the key of one lock must not prevent the renewal of the locks that follow.
   local value = redis.pcall('GET', lock.key)
-  if record then
-    -- Start with a write that a server without free memory permits. It then permits the other writes of the script too.
-    local token = string.byte(record) == 71 and string.match(record, '%d+') or string.sub(record, 2, 17)
-    call('PEXPIRE', lock.record_key, lock.record_lifetime(token))
-  end
   if type(value) == 'table' then
     answers[i] = 0
   elseif is_unreadable then
     -- The key itself contains an exclusive holder. Other holders were only in the record.
     answers[i] = value == id and call('PEXPIRE', lock.key, lease) or value == lock.SHARED and -1 or 0
   elseif value == id and record and string.find(record, '^H[^|]*|%d+|%d+|%d+|0|') then
-    -- For a plain hold without a lock delay, it is enough to extend the lease of the key.
+    -- For a plain hold without a lock delay, the record does not change.
     call('PEXPIRE', lock.key, lease)
+    call('PEXPIRE', lock.record_key, record_lifetime(tonumber(string.sub(record, 2, 17)) or 0, lease))
     answers[i] = 1
   else
     lock.load(record)
-    if value ~= id and (lock.id ~= '' or lock.family ~= '' or lock.has_queue == 1) then
+    local is_used = lock.id ~= '' or lock.family ~= '' or lock.has_queue == 1
+    if is_used or value == id then lock.begin_writes() end
+    if is_used and value ~= id then
       value = lock.settle()
       if value ~= id and lock.family == '' then lock.save() end
     end

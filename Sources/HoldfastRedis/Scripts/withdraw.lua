@@ -8,8 +8,7 @@
 local id = ARGV[1]
 local lock = open_lock(KEYS, (ARGV[2] or 0) + 0)
 lock.load(call('GET', lock.record_key))
--- Start with a write that a server without free memory permits. It then permits the other writes of the script too.
-call('PEXPIRE', lock.record_key, lock.record_lifetime(lock.token))
+lock.begin_writes()
 local value = lock.settle()
 -- No key can be created in a migrating slot. The record contains the end of the request too.
 local try = lock.is_migrating and redis.pcall or call

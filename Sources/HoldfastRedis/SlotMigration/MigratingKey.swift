@@ -23,7 +23,7 @@ package struct MigratingKey: Sendable, Hashable {
     /// Whether the key is the record.
     package let isRecord: Bool
 
-    /// The time to live of an unused record, in milliseconds.
+    /// The time to live of a record whose token may not be in the high-water mark, in milliseconds.
     private static let recordLife: Int64 = 172_800_000
 
     /// Deletes the key if it still has the copied value, and returns its time to live, which may have been renewed.

@@ -26,6 +26,9 @@ package struct RedisSlot: Sendable, Hashable, Comparable, CustomStringConvertibl
     /// The number of the slot.
     package var description: String { String(self.number) }
 
+    /// A hash tag that puts a key into this slot: the smallest decimal number that does.
+    package var tag: String { String(Self.tags[Int(self.number)]) }
+
     package static func < (left: RedisSlot, right: RedisSlot) -> Bool { left.number < right.number }
 
     private static func tag(of key: [UInt8]) -> ArraySlice<UInt8> {
@@ -39,7 +42,22 @@ package struct RedisSlot: Sendable, Hashable, Comparable, CustomStringConvertibl
         (0..<8).reduce(UInt16(index) << 8) { value, _ in value & 0x8000 == 0 ? value << 1 : value << 1 ^ 0x1021 }
     }
 
-    private static func checksum(_ bytes: ArraySlice<UInt8>) -> UInt16 {
-        bytes.reduce(0) { value, byte in value << 8 ^ Self.table[Int(UInt8(truncatingIfNeeded: value >> 8) ^ byte)] }
+    private static let tags: [Int32] = {
+        var tags = [Int32](repeating: -1, count: Self.count)
+        // The checksum of a number continues that of the number without its last digit.
+        var (sums, missing) = ([UInt16](), Self.count)
+        while missing > 0 {
+            let number = sums.count
+            sums.append(Self.add(UInt8(ascii: "0") + UInt8(number % 10), to: number < 10 ? 0 : sums[number / 10]))
+            let slot = Int(sums[number]) % Self.count
+            if tags[slot] < 0 { (tags[slot], missing) = (Int32(number), missing - 1) }
+        }
+        return tags
+    }()
+
+    private static func checksum(_ bytes: ArraySlice<UInt8>) -> UInt16 { bytes.reduce(0) { Self.add($1, to: $0) } }
+
+    private static func add(_ byte: UInt8, to sum: UInt16) -> UInt16 {
+        sum << 8 ^ Self.table[Int(UInt8(truncatingIfNeeded: sum >> 8) ^ byte)]
     }
 }

@@ -80,11 +80,8 @@ package struct SlotMap: Sendable, Hashable {
 
     /// Returns a hash tag that puts a channel into a slot of a master; `nil` if the master has no slots.
     package func tag(on master: RedisAddress) -> String? {
-        guard let index = self.masters.firstIndex(of: master), self.owners.contains(UInt16(index)) else { return nil }
-        // Usually one of the first 16,384 numbers is enough, but some slots need higher ones.
-        return (0..<16 * RedisSlot.count).lazy.map { String($0) }.first { tag in
-            self.owners[Int(RedisSlot(of: tag).number)] == index
-        }
+        guard let index = self.masters.firstIndex(of: master) else { return nil }
+        return self.owners.firstIndex(of: UInt16(index)).flatMap { RedisSlot($0)?.tag }
     }
 
     /// The number of slots that have a master.

@@ -20,6 +20,21 @@ extension StoreContract {
             try await bench.take(waiter, by: bench.b)
             try bench.equal(try await bench.a.store.status(of: name).waiters, to: [])
         },
+        Case("Silent barging and fair requests delay a free lock by their claim timeouts", if: barges) { bench in
+            let held = try await bench.hold(try bench.resource(), by: bench.a)
+            for fairness in [LockRequest.Fairness.barging, .fair] {
+                let silent = bench.request(held.resource, by: bench.a) {
+                    ($0.fairness, $0.claimTimeout) = (fairness, bench.subject.shortLease)
+                }
+                try await bench.wait(silent, by: bench.a)
+            }
+            let next = try await bench.enqueue(held.resource, by: bench.b)
+            _ = try await bench.a.store.release(held.key)
+            try await bench.passShortLease()
+            _ = try await bench.b.store.acquire(next)
+            try await bench.passShortLease()
+            try await bench.take(next, by: bench.b)
+        },
         Case("A barging reader is granted beside other readers while a writer waits", if: readersBarge) { bench in
             let name = try bench.resource()
             let reader = bench.request(name, by: bench.a, mode: .shared)

@@ -156,10 +156,14 @@ extension ZooKeeperLockStore {
     ///
     /// - Returns: Whether the last node exists. If not, the servers removed an empty one before it got a child.
     private func create(_ nodes: [String], in context: CallContext) async throws -> Bool {
+        // The nodes are deleted from the last to the first.
+        var created: [String] = []
+        defer { for node in created.reversed() { self.deleteOldParents(for: node, in: context) } }
         for node in nodes {
             var reply = await context.reply(
                 to: .create(path: node, data: [], kind: self.configuration.layout.parentKind)
             )
+            if reply.code == .ok, self.configuration.layout.parentKind == .container { created.append(node) }
             // Servers before 3.5.3 do not support containers.
             if reply.code == .unimplemented {
                 reply = await context.reply(to: .create(path: node, data: [], kind: .persistent))
@@ -173,6 +177,13 @@ extension ZooKeeperLockStore {
             }
         }
         return true
+    }
+
+    /// Records a new container, and deletes old ones. The servers refuse that for those with children.
+    private func deleteOldParents(for new: String, in context: CallContext) {
+        for path in self.createdParents.withLock({ $0.add(new, at: .now) }) {
+            context.connection.handle.send(.delete(path: path), by: context.deadline) { _ in }
+        }
     }
 
     /// Finds out whether the node of a request was created, after the reply was lost.

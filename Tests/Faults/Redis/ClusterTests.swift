@@ -24,6 +24,20 @@ struct ClusterTests {
     // MARK: - Whole clusters
 
     @Test
+    func `the high-water mark moves with its slot, and a new process continues above it`() async throws {
+        let servers = try await RedisClusterServers()
+        let old = try #require(try servers.owner(of: "x"))
+        try old.execute("SET", "hf:{x}:h", "F4000000000000000\(String(repeating: "-", count: 32)).|")
+        let (store, request) = (try self.store(servers), Make.request("x"))
+        let first = try #require(try await store.acquire(request).token)
+        #expect(try await store.release(request.key) == .released)
+        #expect(try (1...60).contains(#require(Int(try old.execute("TTL", "hf:{x}:h")))))
+        try old.execute("DEL", "hf:{x}:h")
+        try await servers.move(slotOf: "x", to: try self.another(than: old, servers)) {}
+        #expect(try #require(try await self.store(servers).acquire(Make.request("x")).token) > first)
+    }
+
+    @Test
     func `locks are distributed over all masters, listed, and renewed in one call, and waiters are notified`()
         async throws
     {

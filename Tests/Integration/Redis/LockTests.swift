@@ -91,26 +91,6 @@ struct LockTests {
     }
 
     @Test
-    func `a record is kept until its token's time has come, however far ahead a clock was`() async throws {
-        let redis = try await RedisSandbox()
-        let store = try redis.store()
-        let day = 86_400_000
-        let ahead =
-            Int(try #require(try redis.execute("TIME").split(separator: "\n").first))! * 1_000_000
-            + 3 * day * 1000
-        // As a store would leave it whose clock was three days ahead.
-        try redis.execute("SET", redis.key("x", "h"), "F" + String(ahead) + String(repeating: "-", count: 32) + ".|")
-        let request = Make.request("x")
-        let token = try #require(try await store.acquire(request).token)
-        #expect(token.rawValue > UInt64(ahead))
-        #expect(try #require(try redis.number("PTTL", redis.key("x", "h"))) > 4 * day)
-        _ = try await store.renew([Renewal(key: request.key, lease: .seconds(30))])
-        #expect(try #require(try redis.number("PTTL", redis.key("x", "h"))) > 4 * day)
-        #expect(try await store.release(request.key) == .released)
-        #expect(try #require(try redis.number("PTTL", redis.key("x", "h"))) > 4 * day)
-    }
-
-    @Test
     func `the same request sent again renews its grant, and after its end it is finished`() async throws {
         let redis = try await RedisSandbox()
         let store = try redis.store()

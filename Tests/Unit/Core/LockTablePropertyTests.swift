@@ -44,6 +44,7 @@ private struct PropertyRun {
             if self.generator.chance(0.5) { try self.checkHolders(self.settled.status("x")) }
             try self.checkOrder(self.bench.status("x"))
         }
+        try self.checkProgress()
         self.bench.pass(.seconds(100_000))
         self.bench.table.expire(at: self.bench.now, signals: &self.bench.signals)
         // The first round hands on to waiters who do not accept; nobody waits for ever.
@@ -75,7 +76,7 @@ private struct PropertyRun {
     }
 
     private mutating func newRequest() -> LockRequest {
-        let request = self.bench.request(
+        var request = self.bench.request(
             "x",
             mode: self.modes.randomElement(using: &self.generator) ?? .exclusive,
             lease: .seconds(Int.random(in: 1...8, using: &self.generator)),
@@ -85,6 +86,7 @@ private struct PropertyRun {
             lockDelay: self.generator.chance(0.2) ? .seconds(2) : .zero,
             priority: self.generator.chance(0.3) ? Int.random(in: -5...5, using: &self.generator) : 0
         )
+        if self.generator.chance(0.2) { request.fairness = .barging }
         self.known.append(request)
         self.byReference[request.id.reference] = request
         return request
@@ -146,6 +148,17 @@ private struct PropertyRun {
 
     // MARK: - Invariants
 
+    /// If all requests fall silent, a new one gets the lock after their leases, lock delays and claim timeouts.
+    private func checkProgress() throws {
+        var bench = self.bench
+        let request = bench.request("x", mode: self.modes[0])
+        for _ in 0...(8 + 2 + 3 * self.known.count) {
+            if case .granted = try bench.acquire(request) { return }
+            bench.pass(.seconds(1))
+        }
+        try self.require(false, "silent requests block the lock")
+    }
+
     private func checkHolders(_ status: ResourceStatus) throws {
         for (index, holder) in status.holders.enumerated() {
             var others = status.holders.map(\.mode)
@@ -153,7 +166,7 @@ private struct PropertyRun {
             try self.require(holder.mode.isCompatible(with: others), "two holders exclude each other")
             try self.require(holder.remaining ?? .zero > .zero, "an ended hold is still there")
         }
-        if status.restingFor == nil, let next = status.waiters.first {
+        if status.restingFor == nil, let next = status.waiters.first, next.fairness == .fair {
             try self.require(
                 !next.mode.isCompatible(with: status.holders.map(\.mode)),
                 "the next in line fits and was not granted"

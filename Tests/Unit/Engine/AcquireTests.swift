@@ -41,6 +41,29 @@ struct AcquireTests {
         }
     }
 
+    @Test("A request that no longer asks leaves the queue within half a minute, and one that asks keeps its place")
+    func silentWaiter() throws {
+        try Bench.run { bench in
+            let (silent, living) = (try bench.distantNeighbour(), try bench.neighbour())
+            let held = try await bench.locks.acquire("a")
+            try await silent.whileRunning {
+                try await living.whileRunning {
+                    let first = bench.start { try await silent.locks.acquire("a", label: "silent") }
+                    let second = bench.start { try await living.locks.acquire("a", label: "living") }
+                    try await bench.sleep(.seconds(1))
+                    silent.store.cutOff()
+                    try await bench.sleep(.seconds(30))
+                    #expect(try await bench.store.status(of: "a").waiters.map(\.owner?.label) == ["living"])
+                    try await bench.sleep(.seconds(300))
+                    #expect(try await bench.store.status(of: "a").waiters.first?.waitingFor ?? .zero > .seconds(330))
+                    first.cancel()
+                    await held.release()
+                    try await second.value.release()
+                }
+            }
+        }
+    }
+
     @Test("A wait limit is one deadline, and the error names the holder")
     func waitLimit() throws {
         try Bench.run { bench in

@@ -53,6 +53,13 @@ struct ClusterPartsTests {
     }
 
     @Test
+    func `each slot has a tag, which is the smallest number in it`() {
+        let slots = (0..<RedisSlot.count).compactMap { RedisSlot($0) }
+        #expect(slots.allSatisfy { RedisSlot(of: "hf:o:{\($0.tag)}:token") == $0 })
+        #expect(slots[0].tag == "3560" && RedisSlot(of: "0").tag == "0")
+    }
+
+    @Test
     func `a master without a port for connections like ours hides no other`() throws {
         let map = try SlotMap(
             .array([
