@@ -126,7 +126,7 @@ let testTargets: [Target] = [
     tests("FileCache", "Integration", ["HoldfastFileCache", "HoldfastCache", "HoldfastSQLiteLocks"]),
     tests("Codec", "Integration", ["HoldfastCodec", "HoldfastCache"], exclude: ["Pickle/Partners"]),
     // Servers that are killed, stopped, cut off or restarted; several servers; times.
-    tests("Stores", "Fault", ["HoldfastSQLite", "HoldfastRedis", "HoldfastZooKeeper", "RedisTestSupport"]),
+    tests("Stores", "Fault", redis + cache + ["HoldfastSQLite", "HoldfastZooKeeper", "RedisTestSupport", grdb]),
     tests("Redis", "Fault", redis + ["RedisTestSupport"], exclude: ["Partners"]),
     tests("RedisCache", "Fault", redis + cache + ["RedisTestSupport"]),
     tests("ZooKeeper", "Fault", ["HoldfastZooKeeper", "ZooKeeperTestSupport"] + observability, exclude: ["Partners"]),
