@@ -35,6 +35,15 @@ public struct LockOptions: Sendable, Hashable {
     public var lockDelay: Duration
     /// A human-readable name of the owner, shown by `holdfast ls` and in the errors of other requests.
     public var label: String?
+    /// The longest time to hold the lock, counted from the grant, or `nil` for no limit.
+    ///
+    /// At the limit the lock is lost: scoped work is cancelled, and ``LockError/exceededHoldLimit`` is set in the error.
+    /// The service releases the lock one safety margin later (a tenth of the lease by default), even if the work
+    /// ignores the cancellation. A lease that is longer than both the limit and 10 s is shortened to the longer of them.
+    ///
+    /// For several locks, the time starts when all are held. The limit of a re-entry applies to the whole lock until
+    /// that hold is released, and never extends an outer limit. A lock with a limit cannot be detached.
+    public var atMost: Duration?
 
     /// Creates options.
     ///
@@ -61,8 +70,38 @@ public struct LockOptions: Sendable, Hashable {
         self.label = label
     }
 
+    /// Creates options with a limit for the time that the lock is held.
+    ///
+    /// Set ``priority`` and ``fairness`` as properties.
+    ///
+    /// - Parameters:
+    ///   - waitLimit: The longest time to wait for the lock, or `nil` for no limit.
+    ///   - lease: How long the lock stays held after its holder died; `nil` for the configured lease.
+    ///   - lockDelay: How long the resource stays blocked after the holder vanished without releasing it.
+    ///   - label: A human-readable name of the owner.
+    ///   - atMost: The longest time to hold the lock, or `nil` for no limit; see ``atMost``.
+    public init(
+        waitLimit: Duration? = nil,
+        lease: Duration? = nil,
+        lockDelay: Duration = .zero,
+        label: String? = nil,
+        atMost: Duration?
+    ) {
+        self.init(waitLimit: waitLimit, lease: lease, lockDelay: lockDelay, label: label)
+        self.atMost = atMost
+    }
+
     /// The options of a request that does not wait.
     var withoutWaiting: LockOptions {
-        LockOptions(lease: self.lease, lockDelay: self.lockDelay, label: self.label)
+        LockOptions(lease: self.lease, lockDelay: self.lockDelay, label: self.label, atMost: self.atMost)
+    }
+
+    /// Returns the lease to request.
+    ///
+    /// With ``atMost``, a long lease is shortened, so that a frozen process does not keep the lock long after the limit.
+    /// It stays long enough to outlast a short outage of the store.
+    package func lease(orElse configured: Duration) -> Duration {
+        let lease = self.lease ?? configured
+        return self.atMost.map { min(lease, max($0, .seconds(10))) } ?? lease
     }
 }

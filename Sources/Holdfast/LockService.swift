@@ -155,7 +155,7 @@ public final class LockService: Sendable {
             // A store that answers a queueing request with "busy" violates its contract. Report it instead of trapping.
             throw LockError(.storeCorrupted, "the \(self.capabilities.name) store refused to queue for \(resource)")
         }
-        return Lease(core: lease, engine: self.engine)
+        return lease
     }
 
     /// Acquires a lock only if it is free.
@@ -188,7 +188,7 @@ public final class LockService: Sendable {
     /// - Parameters:
     ///   - resource: The resource to lock.
     ///   - mode: The lock mode.
-    ///   - options: The lease, the lock delay and the label.
+    ///   - options: The lease, the lock delay, the label and the hold limit.
     /// - Returns: The lease of the lock, or `nil` when the lock is held or other requests wait for it.
     /// - Throws: ``LockError`` when the store fails, or `CancellationError`. In both cases no lock is held.
     public func tryAcquire(
@@ -197,7 +197,7 @@ public final class LockService: Sendable {
         options: LockOptions
     ) async throws -> Lease? {
         let call = AcquireCall(resource: resource, mode: mode, contention: .fail, options: options.withoutWaiting)
-        return try await self.engine.acquire(call).map { Lease(core: $0, engine: self.engine) }
+        return try await self.engine.acquire(call)
     }
 
     /// Resumes a lock whose grant was saved by this process or passed on by another one.

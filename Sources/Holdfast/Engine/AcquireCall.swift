@@ -10,6 +10,8 @@ struct AcquireCall: Sendable {
     var options = LockOptions()
     /// The owner to act for and the locks that it holds, if they do not come from the task-local context.
     var inherited: InheritedOwner?
+    /// Whether ``LockOptions/atMost`` counts from this grant; otherwise the caller starts the limit.
+    var startsLimit = true
 }
 
 /// The result of an acquire.

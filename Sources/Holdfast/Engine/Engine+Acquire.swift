@@ -6,12 +6,15 @@ extension Engine {
     /// Acquires a lock.
     ///
     /// - Returns: The lease, or `nil` when the lock is not free and the caller does not wait.
-    func acquire(_ call: AcquireCall) async throws -> LeaseCore? {
+    func acquire(_ call: AcquireCall) async throws -> Lease? {
         let started = self.now
         do {
             let result = try await self.acquire(call, from: started)
             if self.isObserved { self.report(result, of: call, since: started) }
-            return result.lease
+            guard let core = result.lease else { return nil }
+            let lease = Lease(core: core, engine: self)
+            if let limit = call.options.atMost, call.startsLimit { self.limit(lease, to: limit) }
+            return lease
         } catch {
             self.report(error, of: call, since: started)
             throw error
@@ -28,6 +31,9 @@ extension Engine {
         let context = OwnerContext.current
         var request = self.makeRequest(for: call, in: context)
         try self.capabilities.check(request)
+        if let limit = call.options.atMost, limit <= .zero {
+            throw LockError(.invalidArgument, "atMost must be above zero; use nil for no limit")
+        }
         let deadline = try Self.deadline(of: call.options.waitLimit, from: started)
 
         // Re-enter the lock if this owner already holds it.
@@ -137,7 +143,7 @@ extension Engine {
             resource: call.resource,
             mode: call.mode,
             owner: owner ?? OwnerID(process: self.identity, serial: serial, label: call.options.label),
-            lease: self.effectiveLease(call.options.lease ?? self.configuration.lease),
+            lease: self.effectiveLease(call.options.lease(orElse: self.configuration.lease)),
             contention: call.contention,
             waitLimit: min(call.options.waitLimit ?? Self.placeTimeout, Self.placeTimeout),
             claimTimeout: self.configuration.claimTimeout,

@@ -53,11 +53,14 @@ extension Engine {
     }
 
     /// Removes a lease, which stops its renewals, and admits the next request of this process.
-    private func remove(_ core: LeaseCore) {
+    func remove(_ core: LeaseCore) {
         let next = self.state.withLock { state in
             if let index = state.leases.index(forKey: core.key.id), state.leases.values[index] === core {
                 state.leases.remove(at: index)
                 state.wheel.clear(.lease(core.key.id))
+            }
+            if !state.limited.isEmpty, state.limited.removeValue(forKey: core.key.id) != nil {
+                state.wheel.clear(.limit(core.key.id))
             }
             return state.localQueue.leave(core.localKey).compactMap { state.waiting[$0]?.event }
         }
@@ -137,7 +140,9 @@ extension Engine {
 
     /// Ends a lease whose deadline has passed, if the timekeeper has not done so yet.
     func endIfOver(_ core: LeaseCore) {
-        guard core.isHeld, self.now >= core.validUntil else { return }
+        let now = self.now
+        self.endAtLimit(core, at: now)
+        guard core.isHeld, now >= core.validUntil else { return }
         if core.end(.deadline) { self.forget(core, because: .deadline) }
     }
 

@@ -77,6 +77,7 @@ extension Engine {
             state.phase = .stopped
             state.failure = state.failure ?? failure
             state.cleanUps = [:]
+            state.limited = [:]
             state.calls = []
             let sleepers = state.waiting.values.map(\.event) + state.starting.values + state.callers.values
             return (sleepers, Array(state.leases.values))
@@ -184,12 +185,14 @@ extension Engine {
     /// - Returns: The work, and the next deadline.
     private func collect(at now: Instant) -> (Work, Instant?) {
         var work = Work()
+        var limited: [LeaseCore] = []
         let leases = self.state.withLock { state -> [LeaseCore] in
             var leases: [LeaseCore] = []
             swap(&work.calls, &state.calls)
             for key in state.wheel.due(at: now) {
                 switch key {
                 case .lease(let id): if let core = state.leases[id] { leases.append(core) }
+                case .limit(let id): if let core = state.limited[id] { limited.append(core) }
                 case .wait(let id): if let waiting = state.waiting[id] { work.sleepers.append(waiting.event) }
                 case .call(let id): if let caller = state.callers[id] { work.sleepers.append(caller) }
                 case .cleanUp(let id): if let cleanUp = state.cleanUps[id] { work.cleanUps.append(cleanUp) }
@@ -197,6 +200,7 @@ extension Engine {
             }
             return leases
         }
+        for core in limited { self.enforceLimit(of: core, at: now) }
         var looks: [(RequestID, Instant)] = []
         for core in leases {
             switch core.action(at: now) {

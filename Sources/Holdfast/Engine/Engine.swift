@@ -16,10 +16,11 @@ final class Engine: Sendable {
         case wait(RequestID)
         case cleanUp(RequestID)
         case call(RequestID)
+        case limit(RequestID)
 
         private var id: RequestID {
             switch self {
-            case .lease(let id), .wait(let id), .cleanUp(let id), .call(let id): id
+            case .lease(let id), .wait(let id), .cleanUp(let id), .call(let id), .limit(let id): id
             }
         }
 
@@ -73,6 +74,8 @@ final class Engine: Sendable {
         var earlyLosses = EarlySignals<LossReason>(capacity: 32)
         var starting: [RequestID: OneShotEvent] = [:]
         var leases: [RequestID: LeaseCore] = [:]
+        /// The locks with a hold limit, until they are released.
+        var limited: [RequestID: LeaseCore] = [:]
         /// The ids of grants that are being resumed.
         var resuming: Set<RequestID> = []
         var cleanUps: [RequestID: CleanUp] = [:]
@@ -167,7 +170,7 @@ final class Engine: Sendable {
     }
 
     /// - Returns: Whether the timekeeper must be woken to meet the deadline.
-    private static func armed(for instant: Instant, in state: inout State) -> Bool {
+    static func armed(for instant: Instant, in state: inout State) -> Bool {
         if let armed = state.armed, armed <= instant { return false }
         // Recorded now, so that several deadlines wake the timekeeper only once.
         state.armed = instant
@@ -181,6 +184,14 @@ final class Engine: Sendable {
 
     func lossError(of core: LeaseCore) -> LockError {
         let resource = core.key.resource
+        self.endAtLimit(core, at: self.now)
+        if let limit = core.exceededLimit {
+            return LockError(
+                .lost,
+                "the lock on \(resource) was lost: it was held for its limit of \(limit.brief) (atMost)",
+                underlying: HoldLimit.Exceeded(duration: limit)
+            )
+        }
         return switch core.loss {
         case .expired: LockError(.lost, "the lock on \(resource) was lost: its lease ended in the store")
         case .forced: LockError(.lost, "the lock on \(resource) was lost: it was taken away by force")

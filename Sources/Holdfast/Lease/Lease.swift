@@ -23,7 +23,16 @@ public final class Lease: Sendable {
     }
 
     deinit {
-        if self.hold.end(), self.core.leave() { self.engine.abandon(self.core) }
+        if self.hold.end(), self.leave() { self.engine.abandon(self.core) }
+    }
+
+    /// Removes the hold of this handle.
+    ///
+    /// - Returns: Whether it was the last hold.
+    private func leave() -> Bool {
+        if self.core.leave() { return true }
+        self.core.liftLimit(of: ObjectIdentifier(self))
+        return false
     }
 
     /// The locked resource.
@@ -36,7 +45,7 @@ public final class Lease: Sendable {
     public var fencingToken: FencingToken { self.core.token }
     /// The deadline until which the lock can be relied on.
     ///
-    /// Each confirmed renewal moves it forward.
+    /// Each confirmed renewal moves it forward, at most to one safety margin after ``LockOptions/atMost``.
     public var validUntil: ContinuousClock.Instant { self.core.validUntil.clockInstant }
     /// The owner that holds the lock.
     public var owner: OwnerID { self.core.owner }
@@ -111,7 +120,7 @@ public final class Lease: Sendable {
     @discardableResult
     public func release() async -> ReleaseReply {
         guard self.hold.end() else { return self.core.releaseReply ?? .released }
-        guard self.core.leave() else { return .released }
+        guard self.leave() else { return .released }
         return await self.engine.release(self.core)
     }
 
@@ -136,10 +145,17 @@ public final class Lease: Sendable {
     ///
     /// - Returns: The grant for ``LockService/resume(_:)``. It is valid until its `validUntil` unless it is renewed.
     /// - Throws: ``LockError`` with code ``LockError/Code/lost`` when the lock is no longer held, with code
-    ///   ``LockError/Code/invalidArgument`` when an outer scope of the same owner also uses it, or with another code
-    ///   when the store fails. Except after `lost`, the lock is held and renewed as before.
+    ///   ``LockError/Code/invalidArgument`` when an outer scope of the same owner also uses it or it has a limit
+    ///   (``LockOptions/atMost``), or with another code when the store fails. Except after `lost`, the lock is held and
+    ///   renewed as before.
     public func detach() async throws -> Grant {
-        try await self.engine.detach(self.core, hold: self.hold)
+        guard self.core.limitDue == nil || self.core.loss != nil else {
+            throw LockError(
+                .invalidArgument,
+                "\(self.resource) cannot be detached, because nobody would enforce atMost"
+            )
+        }
+        return try await self.engine.detach(self.core, hold: self.hold)
     }
 
     /// Detaches a lock that serves as a record and that nobody renews or releases.

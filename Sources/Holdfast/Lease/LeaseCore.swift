@@ -23,6 +23,20 @@ final class LeaseCore: Sendable {
         var watchers: [any LeaseWatcher] = []
         var listeners: [Int: LeaseListener] = [:]
         var nextListener = 0
+        var limits: [HoldLimit] = []
+        /// When the lock is released without its holder, once a limit is reached.
+        var releaseAt: Instant?
+        /// The limit that ended the lease.
+        var exceeded: Duration?
+
+        /// The limit that is reached first.
+        var limit: HoldLimit? { self.limits.min { $0.stop < $1.stop } }
+        /// The deadline until which the holder can rely on the lock.
+        var end: Instant { self.limit.map { min($0.end, self.timeline.end) } ?? self.timeline.end }
+
+        func isValid(at now: Instant) -> Bool {
+            self.holds > 0 && self.timeline.isValid(at: now) && self.limits.allSatisfy { now < $0.stop }
+        }
 
         /// Removes and returns all listeners.
         mutating func takeListeners() -> [LeaseListener] {
@@ -70,14 +84,14 @@ final class LeaseCore: Sendable {
                 owner: self.owner,
                 fencingToken: state.token,
                 lease: self.lease,
-                validUntil: state.timeline.validUntil
+                validUntil: state.end.clockInstant
             )
         }
     }
 
     var mode: LockMode { self.state.withLock { $0.mode } }
     var token: FencingToken { self.state.withLock { $0.token } }
-    var validUntil: Instant { self.state.withLock { $0.timeline.end } }
+    var validUntil: Instant { self.state.withLock { $0.end } }
     var loss: LossReason? { self.state.withLock { $0.timeline.loss } }
     var isHeld: Bool { self.state.withLock { $0.holds > 0 } }
     /// Whether a single handle holds the lock.
@@ -86,13 +100,13 @@ final class LeaseCore: Sendable {
 
     /// Returns whether the holder can rely on the lock at an instant.
     func isValid(at now: Instant) -> Bool {
-        self.state.withLock { $0.holds > 0 && $0.timeline.isValid(at: now) }
+        self.state.withLock { $0.isValid(at: now) }
     }
 
     /// Adds a hold for the same owner, unless the lock was released or lost.
     func reenter(at now: Instant) -> Bool {
         self.state.withLock { state in
-            guard state.holds > 0, state.timeline.isValid(at: now) else { return false }
+            guard state.isValid(at: now) else { return false }
             state.holds += 1
             return true
         }
@@ -142,10 +156,10 @@ final class LeaseCore: Sendable {
             var events: [LeaseEvent] = []
             switch reply {
             case .renewed(let revokeRequested):
-                events.append(.renewed(validUntil: state.timeline.validUntil))
+                events.append(.renewed(validUntil: state.end.clockInstant))
                 if revokeRequested, !state.revokeRequested { events.append(.revokeRequested) }
                 state.revokeRequested = revokeRequested || state.revokeRequested
-            case .unknown: events.append(.jeopardy(deadline: state.timeline.validUntil))
+            case .unknown: events.append(.jeopardy(deadline: state.end.clockInstant))
             case .lost: break
             }
             return (nil, News(events: events, listeners: Array(state.listeners.values)))
@@ -160,7 +174,7 @@ final class LeaseCore: Sendable {
     func doubt() {
         let news = self.state.withLock { state -> News in
             guard state.holds > 0, state.timeline.loss == nil else { return News() }
-            let event = LeaseEvent.jeopardy(deadline: state.timeline.validUntil)
+            let event = LeaseEvent.jeopardy(deadline: state.end.clockInstant)
             return News(events: [event], listeners: Array(state.listeners.values))
         }
         news.deliver()
@@ -233,6 +247,44 @@ final class LeaseCore: Sendable {
     /// Ends all event streams without a final event, for a lock that this process no longer controls.
     func endStreams() {
         for listener in self.state.withLock({ $0.takeListeners() }) { listener.finish() }
+    }
+
+    // MARK: - Hold limits
+
+    /// Adds the limit of a hold.
+    func add(_ limit: HoldLimit) { self.state.withLock { $0.limits.append(limit) } }
+
+    /// Removes the limit of a re-entry that has ended, unless a limit has already ended the lease.
+    func liftLimit(of handle: ObjectIdentifier) {
+        self.state.withLock { state in
+            if state.releaseAt == nil { state.limits.removeAll { $0.handle == handle } }
+        }
+    }
+
+    /// When the work is cancelled because of a limit, and after that when the lock is released; `nil` without a limit.
+    var limitDue: Instant? { self.state.withLock { $0.holds > 0 ? $0.releaseAt ?? $0.limit?.stop : nil } }
+    /// Whether a limit was reached.
+    var isPastLimit: Bool { self.state.withLock { $0.releaseAt != nil } }
+    /// The limit that ended the lease, if one did.
+    var exceededLimit: Duration? { self.state.withLock { $0.exceeded } }
+
+    /// Ends the lease if a limit is reached.
+    ///
+    /// - Returns: Whether this call ended it.
+    func endAtLimit(at now: Instant) -> Bool {
+        let news = self.state.withLock { state -> News? in
+            guard state.holds > 0, state.releaseAt == nil, let limit = state.limit, now >= limit.stop else {
+                return nil
+            }
+            // Counted from now, so that the work has the whole margin even if the timer is late.
+            state.releaseAt = now.advanced(by: limit.margin)
+            guard state.timeline.loss == nil else { return nil }
+            state.exceeded = limit.duration
+            state.timeline.end(.deadline)
+            return Self.lossNews(.deadline, in: &state)
+        }
+        news?.deliver()
+        return news != nil
     }
 
     // MARK: - Watching

@@ -26,6 +26,6 @@ extension LockService {
                 "the \(self.capabilities.name) store refused to queue for \(call.resource)"
             )
         }
-        return Lease(core: lease, engine: engine)
+        return lease
     }
 }

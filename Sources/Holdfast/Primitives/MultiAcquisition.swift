@@ -53,7 +53,7 @@ struct MultiAcquisition: Sendable {
     /// Acquires all locks without waiting, or none of them.
     func attempt() async throws -> [Lease]? {
         let held = try await self.front(outagesAreBusy: false)
-        if held.count == self.resources.count { return held }
+        if held.count == self.resources.count { return self.limited(held) }
         await held.release()
         return nil
     }
@@ -63,7 +63,7 @@ struct MultiAcquisition: Sendable {
         // For a single resource the first attempt is pointless: a queueing request also gets a free lock in one round
         // trip.
         let held = self.resources.count > 1 ? try await self.front(outagesAreBusy: true) : []
-        if held.count == self.resources.count { return held }
+        if held.count == self.resources.count { return self.limited(held) }
         let event = OneShotEvent()
         return try await withThrowingTaskGroup(of: [Lease].self) { group in
             group.addTask {
@@ -73,8 +73,14 @@ struct MultiAcquisition: Sendable {
             // If a held lock is lost while the task waits for another one, the whole acquisition has failed.
             if await event.wait().contains(.lost) { group.cancelAll() }
             guard let leases = try await group.next() else { throw CancellationError() }
-            return leases
+            return self.limited(leases)
         }
+    }
+
+    /// Starts the hold limit, if there is one, now that all locks are held.
+    private func limited(_ leases: [Lease]) -> [Lease] {
+        if let limit = self.call.options.atMost { for lease in leases { self.engine.limit(lease, to: limit) } }
+        return leases
     }
 
     /// Requests all locks at once without waiting, and keeps those that come before the first unavailable one by name.
@@ -170,6 +176,7 @@ struct MultiAcquisition: Sendable {
         var call = self.call
         call.resource = resource
         call.contention = contention
+        call.startsLimit = false
         call.options.waitLimit = nil
         if contention == .queue, let deadline = self.deadline {
             call.options.waitLimit = max(.zero, self.engine.now.duration(to: deadline))
@@ -179,7 +186,7 @@ struct MultiAcquisition: Sendable {
             owner: self.owner,
             holding: references + (self.engine.configuration.inherited?.holding ?? [])
         )
-        return try await self.engine.acquire(call).map { Lease(core: $0, engine: self.engine) }
+        return try await self.engine.acquire(call)
     }
 }
 
