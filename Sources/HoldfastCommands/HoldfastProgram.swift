@@ -81,7 +81,7 @@ public enum HoldfastProgram {
         let message = HoldfastCommand.message(for: error).split(separator: "\n").first.map(String.init) ?? "\(error)"
         let command = arguments.first.map { " \($0)" } ?? ""
         let hint =
-            Self.takesCommand(arguments) && !CText.arguments.contains(.terminator)
+            Self.takesCommand(arguments) && !CText.arguments.contains(.terminator) && !arguments.contains("-c")
             ? "write -- before the command: holdfast\(command) NAME -- COMMAND"
             : CacheCommand.hint(for: arguments)
                 ?? "see holdfast\(HoldfastCommand.path(of: arguments)) --help"

@@ -24,6 +24,8 @@ package enum ExitStatus {
     package static let deadlock: Int32 = 77
     /// A setting is wrong.
     package static let configuration: Int32 = 78
+    /// The command was stopped at its time limit; the same code as that of `timeout`.
+    package static let timeLimit: Int32 = 124
     /// The command was found, but cannot be run; the same code as in shells.
     package static let notExecutable: Int32 = 126
     /// The command was not found; the same code as in shells.

@@ -230,6 +230,7 @@ extension Engine {
         } catch {
             // After an error, the state of the leases is unknown; they are not lost.
             replies = Array(repeating: .unknown, count: cores.count)
+            for core in cores { core.renewalFailed(error) }
         }
         var counts = (renewed: 0, lost: 0, unknown: 0)
         for (index, core) in cores.enumerated() {

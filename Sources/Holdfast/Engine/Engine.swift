@@ -195,14 +195,22 @@ final class Engine: Sendable {
         return switch core.loss {
         case .expired: LockError(.lost, "the lock on \(resource) was lost: its lease ended in the store")
         case .forced: LockError(.lost, "the lock on \(resource) was lost: it was taken away by force")
-        case .deadline:
-            LockError(.lost, "the lock on \(resource) was lost: no renewal was confirmed before its deadline")
+        case .deadline: Self.deadlineLoss(of: resource, cause: core.renewalError)
         case .stopped: self.stopLoss(of: resource)
         case nil:
             core.isHeld
                 ? LockError(.lost, "the lock on \(resource) was lost: its deadline has passed")
                 : LockError(.lost, "the lock on \(resource) was released")
         }
+    }
+
+    private static func deadlineLoss(of resource: Resource, cause: (any Error)?) -> LockError {
+        let reason = cause.map { " (last error: \(($0 as? LockError)?.message ?? "\($0)"))" } ?? ""
+        return LockError(
+            .lost,
+            "the lock on \(resource) was lost: no renewal was confirmed before its deadline\(reason)",
+            underlying: cause
+        )
     }
 
     private func stopLoss(of resource: Resource) -> LockError {

@@ -28,6 +28,10 @@ final class LeaseCore: Sendable {
         var releaseAt: Instant?
         /// The limit that ended the lease.
         var exceeded: Duration?
+        /// Whether a renewal was sent since the last confirmed one.
+        var isUnconfirmed = false
+        /// The last error of a renewal since the last confirmed one.
+        var renewalError: (any Error)?
 
         /// The limit that is reached first.
         var limit: HoldLimit? { self.limits.min { $0.stop < $1.stop } }
@@ -131,6 +135,7 @@ final class LeaseCore: Sendable {
     func action(at now: Instant) -> LeaseTimeline.Action {
         let (action, news) = self.state.withLock { state -> (LeaseTimeline.Action, News) in
             let action = state.timeline.action(at: now.clockInstant)
+            if action == .renew { state.isUnconfirmed = true }
             return (action, action == .stop ? Self.lossNews(.deadline, in: &state) : News())
         }
         news.deliver()
@@ -145,6 +150,18 @@ final class LeaseCore: Sendable {
         self.state.withLock { $0.timeline.nextLook(gridFrom: origin) }
     }
 
+    /// Records the error of a renewal.
+    func renewalFailed(_ error: any Error) {
+        self.state.withLock { if $0.timeline.loss == nil { $0.renewalError = error } }
+    }
+
+    /// Why the last renewals were not confirmed; `nil` if none was sent since the last confirmed one.
+    var renewalError: (any Error)? {
+        self.state.withLock { state in
+            state.renewalError ?? (state.isUnconfirmed ? LockError(.storeUnavailable, "the store did not answer") : nil)
+        }
+    }
+
     /// Handles the reply to a renewal.
     ///
     /// - Returns: The reason of the loss if this reply ended the lease.
@@ -156,6 +173,7 @@ final class LeaseCore: Sendable {
             var events: [LeaseEvent] = []
             switch reply {
             case .renewed(let revokeRequested):
+                (state.isUnconfirmed, state.renewalError) = (false, nil)
                 events.append(.renewed(validUntil: state.end.clockInstant))
                 if revokeRequested, !state.revokeRequested { events.append(.revokeRequested) }
                 state.revokeRequested = revokeRequested || state.revokeRequested

@@ -44,9 +44,11 @@ package struct DoctorCommand: AsyncParsableCommand {
                 )
             )
         }
-        switch url {
-        case .directory, .cacheServer: findings.append(try await Self.checkTier(at: url))
-        case .memory, .sqlite, .redis, .zookeeper: findings += try await Self.checkLocks(at: url)
+        findings += try await WaitNotice(store: try self.storage.name()).awaitingStore {
+            switch url {
+            case .directory, .cacheServer: [try await Self.checkTier(at: url)]
+            case .memory, .sqlite, .redis, .zookeeper: try await Self.checkLocks(at: url)
+            }
         }
         if case .cacheServer(let server) = url, server.kind == .hazelcast { findings.append(Self.hazelcastWarning) }
         findings.append(Finding(name: "holdfast", value: HoldfastProgram.version))

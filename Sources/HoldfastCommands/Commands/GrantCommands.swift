@@ -15,15 +15,20 @@ package struct AcquireCommand: AsyncParsableCommand {
         abstract: "Acquire a lock that a script renews and releases itself.",
         discussion: """
             Examples:
-              holdfast acquire nightly --lease 5m --grant /run/me/grant
-              holdfast renew --grant /run/me/grant || exit
-              holdfast release --grant /run/me/grant
+              grant=$(mktemp)
+              holdfast acquire nightly --lease 5m --grant "$grant" || exit
+              holdfast renew --grant "$grant" || exit
+              holdfast release --grant "$grant"
 
             Prints the grant, a line of JSON that `renew` and `release` need, or writes it to a file that only you can \
-            read. Keep the grant secret: anyone who has it can release the lock.
+            read. Keep the grant secret: anyone who has it can release the lock. Give each run of a script a file of \
+            its own. A file whose grant is still held is not replaced.
 
             The lock ends with its lease unless you renew it. Use `holdfast run` where you can: it renews the lock, \
             and stops the command if the lock is lost.
+
+            Exits with 75 if the lock was not acquired in time, with 77 after a deadlock inside `holdfast run`, and with \
+            78 if the grant file cannot be used.
             """
     )
 
@@ -46,20 +51,49 @@ package struct AcquireCommand: AsyncParsableCommand {
         try self.storage.refuseMemory()
         try self.storage.refuseSessions()
         let inbox = SignalInbox()
-        let file = self.grant
+        let file = self.grant == "-" ? nil : GrantFile(self.grant, store: try self.storage.name())
+        let notice = WaitNotice(store: try self.storage.name(), isQuiet: lock.quiet)
+        let inherited = Inheritance.read(label: lock.label)
         var configuration = LockServiceConfiguration()
         configuration.outageTimeout = lock.outageLimit
+        configuration.inherited = inherited
         try await self.storage.withService(configuration: configuration) { service, _ in
-            let lease = try await Self.acquire(resource, with: lock, on: service, inbox: inbox)
+            let lease = try await notice.awaiting([resource], on: service) {
+                try await file?.checkUsable(for: resource, on: service)
+                try await Self.refuseOwnLock(resource, mode: lock.mode, of: inherited, on: service)
+                return try await Self.acquire(resource, with: lock, on: service, inbox: inbox)
+            }
             do {
-                let grant = try GrantSource.encode(lease.grant)
-                if file == "-" { try Output.text(grant) } else { try SecretFile.write(grant, to: file) }
+                if let file {
+                    try await file.write(lease.grant, on: service)
+                } else {
+                    try Output.text(try GrantSource.encode(lease.grant))
+                }
                 _ = try await lease.detach()
             } catch {
                 _ = await lease.release()
+                await file?.remove(lease.grant)
                 throw error
             }
         }
+    }
+
+    /// Refuses to wait for the `holdfast run` that waits for this command.
+    private static func refuseOwnLock(
+        _ resource: Resource,
+        mode: LockMode,
+        of inherited: InheritedOwner?,
+        on service: LockService
+    ) async throws {
+        // If the store does not answer now, deadlock detection finds the cycle later.
+        guard let outer = try? await inherited?.outerHolder(of: resource, on: service),
+            !mode.isCompatible(with: [outer.mode])
+        else { return }
+        throw LockError(
+            .deadlock,
+            "deadlock: the outer `holdfast run` holds '\(resource)' until this command ends; a nested `holdfast run` "
+                + "can enter that lock, `holdfast acquire` cannot"
+        )
     }
 
     private static func acquire(
@@ -91,7 +125,7 @@ package struct RenewCommand: AsyncParsableCommand {
         abstract: "Renew a lock that `holdfast acquire` acquired.",
         discussion: """
             Example:
-              holdfast renew --grant /run/me/grant || exit
+              holdfast renew --grant "$grant" || exit
 
             Renew the lock after a third of its lease. If somebody has asked for the lock with `holdfast revoke`, a \
             message on stderr says so.
@@ -109,7 +143,7 @@ package struct RenewCommand: AsyncParsableCommand {
     /// Renews the lock.
     package func run() async throws {
         let grant = try self.source.read()
-        let (renewed, isWanted) = try await self.storage.withService { service, _ in
+        let (renewed, isWanted) = try await self.storage.asking { service, _ in
             let lease: Lease
             do {
                 lease = try await service.resume(grant)
@@ -128,8 +162,11 @@ package struct RenewCommand: AsyncParsableCommand {
             Output.note("renewed '\(name)', but somebody has asked for it: release it soon with `holdfast release`")
         }
         // Renewal changes only the end in the grant, so the old text stays valid, for example in a pipe.
-        if let file = self.source.file, SecretFile.isRegular(file) {
-            try SecretFile.write(try GrantSource.encode(renewed), to: file)
+        guard let file = self.source.file else { return }
+        do {
+            try await GrantFile(file, store: try self.storage.name()).update(renewed)
+        } catch let failure as CommandFailure {
+            Output.note("renewed the lock, but its file keeps the old end: \(failure.message ?? "")")
         }
     }
 }
@@ -142,8 +179,8 @@ package struct ReleaseCommand: AsyncParsableCommand {
         abstract: "Release a lock that `holdfast acquire` acquired.",
         discussion: """
             Examples:
-              holdfast release --grant /run/me/grant
-              holdfast release --grant - < grant
+              holdfast release --grant "$grant"
+              holdfast release --grant - < "$grant"
 
             Removes the grant file when the lock is released.
 
@@ -160,9 +197,10 @@ package struct ReleaseCommand: AsyncParsableCommand {
     /// Releases the lock.
     package func run() async throws {
         let grant = try self.source.read()
-        let reply = try await self.storage.withService { _, store in try await store.release(grant.key) }
+        let reply = try await self.storage.asking { _, store in try await store.release(grant.key) }
         switch reply {
-        case .released: if let file = self.source.file { SecretFile.remove(file) }
+        case .released:
+            if let file = self.source.file { await GrantFile(file, store: try self.storage.name()).remove(grant) }
         case .alreadyLost:
             let place = StoreFactory.name(of: try self.storage.url())
             throw CommandFailure(

@@ -42,9 +42,30 @@ package struct GuardOptions: ParsableArguments {
     )
     package var atLeast: Duration?
 
+    /// How long the command may keep the lock.
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Stop the command when it has held the lock for this long: TERM, then KILL, before the lock passes on. `run` then exits with 124; `elect` waits for the lock again.",
+            valueName: "duration"
+        ),
+        transform: DurationText.parse
+    )
+    package var atMost: Duration?
+
+    /// A command line for the shell.
+    @Option(
+        name: [.customShort("c"), .customLong("command")],
+        help: ArgumentHelp(
+            "Run this line with $SHELL -c instead of a command after --, as flock does. For one lock only.",
+            valueName: "line"
+        )
+    )
+    package var shellLine: String?
+
     /// The exit code if the lock was not acquired.
     @Option(
-        name: [.customShort("E"), .long],
+        name: [.customShort("E", allowingJoined: true), .long],
         help: ArgumentHelp(
             "The exit code if the lock was not acquired in time, or because of a deadlock (default: 75 and 77).",
             valueName: "number"
@@ -75,18 +96,29 @@ package struct GuardOptions: ParsableArguments {
     /// Creates the options for the argument parser.
     package init() {}
 
-    /// The command and its arguments after the first `--`, byte for byte.
+    /// The command and its arguments after the first `--`, byte for byte, or the shell with the line of `-c`.
     ///
     /// They do not come from the parser, which changes bytes that are not UTF-8.
-    private var command: [CText] { Array(CText.arguments.drop { $0 != .terminator }.dropFirst()) }
-
-    private var margins: KillMargins {
-        get throws { try KillMargins(lease: self.lock.lease, killMargin: self.killMargin) }
+    var command: [CText] {
+        guard let line = self.shellLine else { return Array(CText.arguments.drop { $0 != .terminator }.dropFirst()) }
+        let shell = Environment.process["SHELL"].flatMap { $0.isEmpty ? nil : $0 } ?? "/bin/sh"
+        return [shell, "-c", line].map { CText($0) }
     }
 
-    private var inherited: InheritedOwner? {
-        Inheritance.read(label: self.lock.label ?? self.command.first?.lastPathComponent)
+    /// The settings of the lock request.
+    var request: LockOptions {
+        var options = self.lock.options(label: self.command.first?.lastPathComponent)
+        options.atMost = self.atMost
+        return options
     }
+
+    /// The margins for the lease that is requested.
+    var margins: KillMargins {
+        get throws { try KillMargins(lease: self.request.lease(orElse: self.lock.lease), killMargin: self.killMargin) }
+    }
+
+    /// The name under which others see this program, if it is not the usual one.
+    private var program: String? { self.atLeast.flatMap { $0 > .zero ? MinimumHold.program(keeping: $0) : nil } }
 
     /// Runs work with a session and a lock service that are configured by the options.
     ///
@@ -96,18 +128,27 @@ package struct GuardOptions: ParsableArguments {
     package func run(
         _ work: @escaping @Sendable (RunSession, LockService) async throws -> RunSession.Outcome
     ) async throws -> RunSession.Outcome {
-        let session = try self.session()
+        let resources = try self.checkedResources()
         let observer = self.deadlocks == .report ? DeadlockNotes() : nil
-        do {
-            return try await self.storage.withService(configuration: self.configuration, observer: observer) {
-                service,
-                _ in
-                try await work(session, service)
+        var inherited = Inheritance.read(label: self.request.label, program: self.program)
+        while true {
+            do {
+                let session = try RunSession(options: self, resources: resources, inherited: inherited)
+                let configuration = try self.configuration(inheriting: inherited)
+                return try await self.storage.withService(configuration: configuration, observer: observer) {
+                    service,
+                    _ in
+                    try await work(session, service)
+                }
+            } catch let ended as OuterRun.Ended {
+                // A new service waits for that lock like any other process, and does not take the wait for a deadlock.
+                inherited?.holding.removeAll { $0 == ended.reference }
+                if inherited?.holding.isEmpty == true { inherited = nil }
+            } catch let failure as CommandFailure {
+                throw self.translated(failure)
+            } catch let error as LockError {
+                throw self.translated(CommandFailure(error))
             }
-        } catch let failure as CommandFailure {
-            throw self.translated(failure)
-        } catch let error as LockError {
-            throw self.translated(CommandFailure(error))
         }
     }
 
@@ -119,25 +160,31 @@ package struct GuardOptions: ParsableArguments {
     }
 
     /// The configuration of the lock service.
-    private var configuration: LockServiceConfiguration {
-        get throws {
-            var configuration = LockServiceConfiguration()
-            configuration.timeline = try self.margins.policy
-            configuration.outageTimeout = self.lock.outageLimit
-            configuration.inherited = self.inherited
-            switch self.deadlocks {
-            case .detect: break
-            case .report: configuration.deadlocks = .report(after: configuration.deadlocks.delay ?? .zero)
-            case .off: configuration.deadlocks = .off
-            }
-            return configuration
+    private func configuration(inheriting inherited: InheritedOwner?) throws -> LockServiceConfiguration {
+        var configuration = LockServiceConfiguration()
+        configuration.timeline = try self.margins.policy
+        configuration.outageTimeout = self.lock.outageLimit
+        configuration.inherited = inherited
+        configuration.program = self.program
+        switch self.deadlocks {
+        case .detect: break
+        case .report: configuration.deadlocks = .report(after: configuration.deadlocks.delay ?? .zero)
+        case .off: configuration.deadlocks = .off
         }
+        return configuration
     }
 
-    /// The session with the command.
+    /// Checks the options, and returns the locks.
     ///
     /// - Throws: ``CommandFailure`` if there is no command or an option is wrong.
-    private func session() throws -> RunSession {
+    private func checkedResources() throws -> [Resource] {
+        // A second name beside -c is more likely a command whose -- was forgotten, as in `run nightly grep -c x`.
+        guard self.shellLine == nil || self.names.count == 1 && !CText.arguments.contains(.terminator) else {
+            throw CommandFailure(
+                ExitStatus.usage,
+                message: "-c takes one lock and one quoted line, without --; otherwise write: NAME ... -- sh -c 'LINE'"
+            )
+        }
         guard !self.command.isEmpty else {
             throw CommandFailure(
                 ExitStatus.usage,
@@ -148,6 +195,12 @@ package struct GuardOptions: ParsableArguments {
         guard self.atLeast ?? .zero <= Limits.maximumLease else {
             throw CommandFailure(ExitStatus.configuration, message: "--at-least is 24h at most")
         }
+        if let atMost = self.atMost, atMost <= .zero || atMost < self.atLeast ?? .zero {
+            throw CommandFailure(
+                ExitStatus.configuration,
+                message: "--at-most must be above 0, and not shorter than --at-least"
+            )
+        }
         let resources = try self.names.map { try Resource(shown: $0) }
         guard resources.count == 1 || !self.lock.barging else {
             throw CommandFailure(
@@ -155,13 +208,6 @@ package struct GuardOptions: ParsableArguments {
                 message: "--barging can be used with one lock only"
             )
         }
-        return RunSession(
-            lock: self.lock,
-            resources: resources,
-            command: self.command,
-            atLeast: self.atLeast ?? .zero,
-            margins: try self.margins,
-            inherited: self.inherited
-        )
+        return resources
     }
 }

@@ -135,6 +135,7 @@ package struct WatchCommand: AsyncParsableCommand {
             throw CommandFailure(ExitStatus.configuration, message: "--interval must be at least 10ms")
         }
         let (pattern, interval, format) = (ResourcePattern(shown: self.pattern), self.interval, self.output.format)
+        let notice = WaitNotice(store: try self.storage.name())
         try await self.storage.withService { service, _ in
             var before: [Resource: ResourceStatus] = [:]
             var isFirst = true
@@ -142,7 +143,9 @@ package struct WatchCommand: AsyncParsableCommand {
             while true {
                 let after: [Resource: ResourceStatus]
                 do {
-                    after = try await service.survey(pattern).reduce(into: [:]) { $0[$1.resource] = $1 }
+                    after = try await notice.awaitingStore {
+                        try await service.survey(pattern).reduce(into: [:]) { $0[$1.resource] = $1 }
+                    }
                 } catch let error as LockError where error.code == .storeUnavailable && !isFirst {
                     // Changes during the outage are reported as one difference afterwards.
                     if !isAway { Output.note("the store does not answer; trying again until it answers") }
@@ -210,7 +213,7 @@ package struct RevokeCommand: AsyncParsableCommand {
     package func run() async throws {
         let (resource, force) = (try Resource(shown: self.name), self.force)
         let shown = TerminalText.escaped(self.name)
-        let (holders, reached) = try await self.storage.withService { service, _ in
+        let (holders, reached) = try await self.storage.asking { service, _ in
             guard !force else {
                 let holders = try await service.forceRelease(resource)
                 return (holders, holders.count)

@@ -8,8 +8,12 @@ package import HoldfastCore
 /// The options of a lock request.
 package struct LockArguments: ParsableArguments {
     /// Whether the lock is shared.
-    @Flag(name: .long, help: "Share the lock with other holders; the same as --mode shared.")
+    @Flag(name: .shortAndLong, help: "Share the lock with other holders; the same as --mode shared.")
     package var shared = false
+
+    /// Whether the lock is exclusive in so many words.
+    @Flag(name: [.customShort("x"), .short, .long], help: "Take the lock alone, which is the default.")
+    package var exclusive = false
 
     /// The mode from `--mode`.
     @Option(
@@ -39,16 +43,35 @@ package struct LockArguments: ParsableArguments {
     )
     package var barging = false
 
-    /// The maximum time to wait for the lock; `nil` for no limit.
+    /// The wait limit from `--wait`.
     @Option(
-        name: .long,
+        name: .customLong("wait"),
         help: ArgumentHelp(
             "How long to wait for the lock, such as 10s or 500ms; 0 does not wait (default: forever).",
             valueName: "duration"
         ),
         transform: DurationText.parse
     )
-    package var wait: Duration?
+    package var chosenWait: Duration?
+
+    /// The wait limit from `-w`.
+    @Option(
+        name: [.customShort("w", allowingJoined: true), .long],
+        help: ArgumentHelp(
+            "The same as --wait, but a number without a unit is seconds, as for flock.",
+            valueName: "seconds"
+        ),
+        transform: { try DurationText.parse($0.last?.isLetter ?? true ? $0 : $0 + "s") }
+    )
+    package var timeout: Duration?
+
+    /// Whether the request does not wait.
+    @Flag(name: [.short, .long, .customLong("nb")], help: "Do not wait for the lock; the same as --wait 0.")
+    package var nonblock = false
+
+    /// Whether a long wait is not announced.
+    @Flag(name: .shortAndLong, help: "Do not print the line that says what a long wait is for.")
+    package var quiet = false
 
     /// The lease.
     @Option(
@@ -85,6 +108,8 @@ package struct LockArguments: ParsableArguments {
 
     /// The mode of the lock.
     package var mode: LockMode { self.chosenMode ?? (self.shared ? .shared : .exclusive) }
+    /// The maximum time to wait for the lock; `nil` for no limit.
+    package var wait: Duration? { self.nonblock ? .zero : self.chosenWait ?? self.timeout }
     /// The fairness.
     package var fairness: LockRequest.Fairness { self.barging ? .barging : .fair }
 
@@ -112,6 +137,10 @@ package struct LockArguments: ParsableArguments {
         if self.shared, let mode = self.chosenMode, mode != .shared {
             throw ValidationError("--shared cannot be combined with --mode \(mode)")
         }
+        if self.exclusive, self.mode != .exclusive {
+            throw ValidationError("--exclusive cannot be combined with the mode \(self.mode)")
+        }
+        if self.chosenWait != nil, self.timeout != nil { throw ValidationError("--wait cannot be combined with -w") }
     }
 
     /// How long to wait for a store that does not answer: not longer than for the lock itself.

@@ -20,6 +20,8 @@ package struct RunCommand: AsyncParsableCommand {
               holdfast run --wait 0 nightly -- ./job.sh || echo "still running"
               holdfast run --wait 0 -E 0 nightly -- ./job.sh     # in cron: skip, no error
               holdfast run --wait 0 -E 0 --at-least 5m nightly -- ./job.sh
+              holdfast run --at-most 1h nightly -- ./job.sh      # stop a job that hangs
+              holdfast run -n nightly -c './export | gzip > out.gz'     # as with flock
               holdfast run --shared --wait 10s data -- ./report.sh
               holdfast run --mode permit:4 uploads -- ./upload.sh
               holdfast run accounts/1 accounts/2 -- ./transfer.sh
@@ -39,7 +41,8 @@ package struct RunCommand: AsyncParsableCommand {
               HOLDFAST_VALID_UNTIL     when the lease ends, in seconds on the clock of
                                        /proc/uptime
 
-            A nested `holdfast run` can enter the locks that the outer command holds.
+            A nested `holdfast run` can enter the locks that the outer command holds. If it still runs when the outer \
+            command ends, it is stopped and exits with 76.
 
             The exit code is that of the command, or:
               64     wrong arguments
@@ -48,6 +51,7 @@ package struct RunCommand: AsyncParsableCommand {
               76     the lock was lost, and the command was stopped
               77     a deadlock (see -E)
               78     a wrong setting
+              124    the command was stopped because of --at-most
               126    the command cannot be run
               127    the command was not found
               128+n  signal n ended the command, or holdfast while it waited
@@ -106,9 +110,12 @@ package struct ElectCommand: AsyncParsableCommand {
     package func run() async throws {
         let waitsForever = self.options.lock.wait == nil
         let name = self.options.names.first
+        let notice = WaitNotice(store: try self.options.storage.name(), isQuiet: self.options.lock.quiet)
         let outcome = try await self.options.run { session, service in
             // A store that has never answered is probably a wrong address, which is reported at once.
-            var isKnown = try await Self.unlessInterrupted { await Self.answers(service, lock: name) }
+            var isKnown = try await Self.unlessInterrupted {
+                await notice.awaitingStore { await Self.answers(service, lock: name) }
+            }
             var isOut = false
             while true {
                 do {

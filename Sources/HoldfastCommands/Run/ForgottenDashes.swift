@@ -16,6 +16,7 @@ package enum ForgottenDashes {
         for end in arguments.indices.dropFirst(2) {
             guard !Self.asksForHelp(arguments[end - 1]) else { return nil }
             let options = try? GuardOptions.parse(Array(arguments[1...end]))
+            guard options?.shellLine == nil else { return nil }
             if options?.names.count == 2 { return arguments[..<end] + ["--"] + arguments[end...] }
         }
         return nil

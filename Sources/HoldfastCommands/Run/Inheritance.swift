@@ -20,8 +20,11 @@ package enum Inheritance {
     /// - Parameters:
     ///   - environment: The environment; variables that are not valid are ignored.
     ///   - label: The label of this process.
+    ///   - program: The name of this program, if it is not the usual one.
     /// - Returns: The owner with the description of this process, because this process is the one that waits.
-    package static func read(_ environment: Environment = .process, label: String?) -> InheritedOwner? {
+    package static func read(_ environment: Environment = .process, label: String?, program: String? = nil)
+        -> InheritedOwner?
+    {
         guard let holding = environment[Self.holdingVariable],
             let (instance, serial) = environment[Self.ownerVariable].flatMap(OwnerID.parse(id:))
         else {
@@ -32,11 +35,20 @@ package enum Inheritance {
         else {
             return nil
         }
-        let process = ProcessIdentity.current(instance: instance, program: nil)
+        let process = ProcessIdentity.current(instance: instance, program: program)
         return InheritedOwner(owner: OwnerID(process: process, serial: serial, label: label), holding: references)
     }
 
     private static func isReference(_ text: String) -> Bool {
         text.utf8.count == 8 && text.allSatisfy { $0.isHexDigit }
+    }
+}
+
+extension InheritedOwner {
+    /// Returns the holder of a lock if it is an outer `holdfast run` of this owner.
+    func outerHolder(of resource: Resource, on service: LockService) async throws -> Holder? {
+        try await service.holders(of: resource).first { holder in
+            holder.owner == self.owner && holder.reference.map(self.holding.contains) ?? false
+        }
     }
 }

@@ -37,7 +37,8 @@ package struct KillMargins: Sendable, Hashable {
             let limit = DurationText.short(lease / 4)
             throw CommandFailure(
                 ExitStatus.configuration,
-                message: "--kill-margin must be at most a quarter of the lease (\(limit)); use a longer --lease"
+                message: "--kill-margin must be at most a quarter of the lease (\(limit)); "
+                    + "use a longer --lease (--at-most shortens the lease to its own length, or to 10s)"
             )
         }
         self.policy = LeaseTimeline.Policy(marginFraction: max(Self.usualFraction, 2 * (killMargin / lease)))
@@ -48,6 +49,9 @@ package struct KillMargins: Sendable, Hashable {
     /// - Parameter lease: The granted lease; a store with sessions can grant less than was requested.
     /// - Returns: The time between KILL and the end of the lease.
     package func killMargin(of lease: Duration) -> Duration { self.fixed ?? lease * Self.usualKillFraction }
+
+    /// The time between TERM and KILL for the requested lease.
+    package var grace: Duration { self.lease * self.policy.marginFraction - self.killMargin(of: self.lease) }
 
     /// Checks that the store can grant the lease for which the kill margin was set.
     ///

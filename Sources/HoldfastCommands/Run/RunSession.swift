@@ -3,18 +3,19 @@
 import Glibc
 package import Holdfast
 package import HoldfastConsole
-package import HoldfastCore
+import HoldfastCore
 import Synchronization
 
 /// One `holdfast run`: waits for the lock, runs the command and releases the lock.
 package struct RunSession: Sendable {
-    private let lock: LockArguments
+    private let options: GuardOptions
     private let resources: [Resource]
-    private let command: [CText]
-    private let atLeast: Duration
     private let margins: KillMargins
     private let inherited: InheritedOwner?
+    private let notice: WaitNotice
     private let pause = PauseMark()
+
+    private var lock: LockArguments { self.options.lock }
 
     /// The time between TERM and KILL if another process can already hold the lock.
     private static let graceAfterLoss: Int64 = 100_000_000
@@ -25,7 +26,7 @@ package struct RunSession: Sendable {
         package let status: Int32
         /// The signal that ended the command, or that arrived before it started.
         package let signal: Int32?
-        /// Whether the command was stopped because the lock was lost.
+        /// Whether the command was stopped because the lock was lost or reached its limit.
         package let isLost: Bool
         /// Whether holdfast itself received a signal to end.
         package let isInterrupted: Bool
@@ -46,54 +47,81 @@ package struct RunSession: Sendable {
         }
     }
 
-    package init(
-        lock: LockArguments,
-        resources: [Resource],
-        command: [CText],
-        atLeast: Duration = .zero,
-        margins: KillMargins,
-        inherited: InheritedOwner?
-    ) {
-        self.lock = lock
+    /// The locks under which the command runs.
+    private struct Holds: Sendable {
+        /// The locks that this process has acquired.
+        let leases: [Lease]
+        /// The locks of outer commands that it has entered.
+        let outer: [OuterRun]
+    }
+
+    /// A command that has started.
+    private struct Running: Sendable {
+        let child: GuardedChild
+        let holds: Holds
+        let nested: NestedRuns?
+        /// When the command is killed because of `--at-most`, if it has no lease of its own that enforces the limit.
+        let limitKill: Int64
+    }
+
+    /// The reason why a command was stopped.
+    private enum Stop {
+        case lost
+        case limit
+    }
+
+    init(options: GuardOptions, resources: [Resource], inherited: InheritedOwner?) throws {
+        self.options = options
         self.resources = resources
-        self.command = command
-        self.atLeast = atLeast
-        self.margins = margins
+        self.margins = try options.margins
         self.inherited = inherited
+        self.notice = WaitNotice(store: try options.storage.name(), isQuiet: options.lock.quiet)
     }
 
     /// Acquires the locks and runs the command.
     ///
     /// - Parameter service: The lock service, which is running.
     /// - Returns: The result.
-    /// - Throws: ``CommandFailure`` or `LockError` if the command was not started.
+    /// - Throws: ``CommandFailure``, `LockError` or `OuterRun.Ended` if the command was not started.
     package func run(on service: LockService) async throws -> Outcome {
         try self.margins.check(service.capabilities)
         let inbox = SignalInbox()
-        let outer = try await self.outerHolders(on: service)
-        let wanted = self.resources.filter { outer[$0] == nil }
-        if wanted.isEmpty, let first = self.resources.first, let holder = outer[first] {
-            return try await self.reenter(holder, of: first, interruptedBy: inbox)
-        }
-        let leases: [Lease]
+        let holds: Holds
         do {
-            leases = try await inbox.cancelling {
-                async let _: Void = self.announceWait(for: wanted, on: service)
-                return try await self.acquire(wanted, on: service)
-            }
+            holds = try await inbox.cancelling { try await self.obtain(on: service) }
         } catch is CancellationError {
             throw CommandFailure(signal: inbox.received ?? SIGINT)
-        } catch let error as LockError where error.code == .timeout {
-            throw await self.lock.notAcquired(wanted, error: error, on: service)
         }
+        self.notice.reset()
+        defer { for outer in holds.outer { outer.leave() } }
         if let signal = inbox.received {
-            for lease in leases { _ = await lease.release() }
+            _ = await Self.release(holds.leases)
             return .interrupted(by: signal)
         }
         do {
-            return try await self.runCommand(under: leases, on: service, interruptedBy: inbox)
+            return try await self.runCommand(under: holds, on: service, interruptedBy: inbox)
         } catch {
-            for lease in leases { _ = await lease.release() }
+            _ = await Self.release(holds.leases)
+            throw error
+        }
+    }
+
+    /// Acquires the locks that no outer command holds, and then enters the others.
+    private func obtain(on service: LockService) async throws -> Holds {
+        let held = try await self.outerHolders(on: service)
+        let leases = try await self.acquire(self.resources.filter { held[$0] == nil }, on: service)
+        do {
+            var outer: [OuterRun] = []
+            for resource in self.resources {
+                guard let holder = held[resource] else { continue }
+                let entered = try await self.notice.awaiting([resource], on: service) {
+                    try await OuterRun(holder, of: resource, on: service)
+                }
+                outer.append(entered)
+            }
+            return Holds(leases: leases, outer: outer)
+        } catch {
+            _ = await Self.release(leases)
             throw error
         }
     }
@@ -103,9 +131,7 @@ package struct RunSession: Sendable {
         guard let inherited = self.inherited, !self.lock.mode.isPermit else { return [:] }
         var outer: [Resource: Holder] = [:]
         for resource in self.resources {
-            let own = try await service.holders(of: resource).first { holder in
-                holder.owner == inherited.owner && holder.reference.map(inherited.holding.contains) ?? false
-            }
+            let own = try await self.notice.awaitingStore { try await inherited.outerHolder(of: resource, on: service) }
             guard let own else { continue }
             guard own.mode.covers(self.lock.mode) else {
                 throw LockError(
@@ -119,101 +145,78 @@ package struct RunSession: Sendable {
         return outer
     }
 
-    /// Runs the command under a lock that an outer command holds and renews.
-    ///
-    /// If the outer command loses the lock, it ends this process.
-    private func reenter(
-        _ holder: Holder,
-        of resource: Resource,
-        interruptedBy inbox: SignalInbox
-    ) async throws -> Outcome {
-        if let signal = inbox.received {
-            return .interrupted(by: signal)
-        }
-        let target = SignalTarget()
-        SignalRelay.shared.handle { target.signal($0) }
-        let child = try GuardedChild(
-            self.command,
-            environment: ChildEnvironment.variables(for: holder, of: resource),
-            joinsJob: true,
-            onRefusal: Self.noteRefusal
-        )
-        target.start(child)
-        if let signal = inbox.received { child.pass(signal) }  // arrived between the two handlers
-        let end = await child.end()
-        self.explain(end)
-        return .ended(end, isInterrupted: false)
-    }
-
-    /// When somebody at a terminal is told what the command waits for.
-    private static let silentWait: Duration = .seconds(3)
-
-    /// Says who is in the way, to somebody at a terminal who has waited for a while.
-    ///
-    /// Ends when it is cancelled.
-    private func announceWait(for wanted: [Resource], on service: LockService) async {
-        guard isatty(STDERR_FILENO) == 1, (try? await Task.sleep(for: Self.silentWait)) != nil else { return }
-        for resource in wanted {
-            guard let holder = try? await service.holders(of: resource).first, !Task.isCancelled else { continue }
-            let name = TerminalText.escaped(resource.name)
-            Output.note(
-                "waiting for '\(name)', held by \(TerminalText.escaped(holder.name)) "
-                    + "(holdfast why \(ShellText.quoted(resource.name)))"
-            )
-        }
-    }
-
     private func acquire(_ wanted: [Resource], on service: LockService) async throws -> [Lease] {
-        let options = self.lock.options(label: self.command.first?.lastPathComponent)
-        guard wanted.count == 1 else {
-            return try await service.acquireAll(wanted, mode: self.lock.mode, options: options).leases
+        guard let first = wanted.first else { return [] }
+        let (mode, options) = (self.lock.mode, self.options.request)
+        do {
+            return try await self.notice.awaiting(wanted, on: service) {
+                guard wanted.count == 1 else {
+                    return try await service.acquireAll(wanted, mode: mode, options: options).leases
+                }
+                return [try await service.acquire(first, mode: mode, options: options)]
+            }
+        } catch let error as LockError where error.code == .timeout {
+            throw await self.lock.notAcquired(wanted, error: error, on: service)
         }
-        let lease = try await service.acquire(wanted[0], mode: self.lock.mode, options: options)
-        return [lease]
     }
 
     private func runCommand(
-        under leases: [Lease],
+        under holds: Holds,
         on service: LockService,
         interruptedBy inbox: SignalInbox
     ) async throws -> Outcome {
-        let start = ContinuousClock.now
+        let (start, leases) = (ContinuousClock.now, holds.leases)
         let interrupted = Atomic(false)
         let target = SignalTarget()
         SignalRelay.shared.handle { signal in
             if SignalRelay.isTerminating(signal) { interrupted.store(true, ordering: .relaxed) }
             target.signal(signal)
         }
+        let nested = leases.first.map { NestedRuns(of: $0.owner, killAt: self.killTime(of: leases)) }
+        defer { nested?.close() }
+        let limit = leases.isEmpty ? self.options.atMost.map { min($0, Limits.maximumWait) } : nil
+        let limitKill = limit.map { BootTime.now + ($0 + self.margins.grace).nanoseconds } ?? .max
         let child = try GuardedChild(
-            self.command,
-            environment: ChildEnvironment.variables(for: leases, besides: self.inherited),
+            self.options.command,
+            environment: self.environment(under: holds),
             joinsJob: true,
-            deadline: self.killTime(of: leases),
+            deadline: min(self.killTime(under: holds), limitKill),
             onRefusal: Self.noteRefusal
         )
         target.start(child)
         SignalRelay.shared.beforeStop {
             self.pause.begin()
-            self.noteStop(of: leases)
+            if !leases.isEmpty { self.noteStop(of: leases) }
         }
         defer { SignalRelay.shared.beforeStop(nil) }
         if let signal = inbox.received { child.pass(signal) }  // arrived between the two handlers
-        let (end, loss) = await withTaskCancellationHandler {
-            await self.watch(child, leases: leases)
+        let running = Running(child: child, holds: holds, nested: nested, limitKill: limitKill)
+        let (end, stop) = await withTaskCancellationHandler {
+            await self.watch(running, limit: limit, on: service)
         } onCancel: {
             // The service has stopped, so the leases are not renewed any more.
             child.stop(killAt: BootTime.now + Self.graceAfterLoss)
         }
-        let rest = loss == nil && end.isStarted ? self.atLeast - start.duration(to: .now) : .zero
+        let stopped = stop ?? self.explainKill(of: running)
+        await nested?.stop()
+        let atLeast = self.options.atLeast ?? .zero
+        let rest = stopped == nil && end.isStarted ? atLeast - start.duration(to: .now) : .zero
         let replies =
-            rest > .zero ? await self.release(leases, after: rest, on: service) : await Self.release(leases)
+            rest > .zero && !leases.isEmpty
+            ? await self.release(leases, after: rest, on: service) : await Self.release(leases)
         return self.conclude(
             end,
-            loss: loss,
+            stop: stopped,
             replies: replies,
-            wasKilled: child.wasKilledAtDeadline,
             isInterrupted: interrupted.load(ordering: .relaxed) || inbox.received != nil
         )
+    }
+
+    private func environment(under holds: Holds) -> [CText] {
+        guard holds.leases.isEmpty, let outer = holds.outer.first else {
+            return ChildEnvironment.variables(for: holds.leases, besides: self.inherited)
+        }
+        return ChildEnvironment.variables(for: outer.holder, of: outer.resource)
     }
 
     private static func release(_ leases: [Lease]) async -> [ReleaseReply] {
@@ -252,86 +255,134 @@ package struct RunSession: Sendable {
         return replies
     }
 
-    /// Waits for the child, and reacts to events of the leases.
-    private func watch(_ child: GuardedChild, leases: [Lease]) async -> (GuardedChild.End, LossReason?) {
-        let streams = leases.map { ($0, $0.events) }
-        return await withTaskGroup(of: LossReason?.self) { group in
+    /// Waits for the child, and reacts to the events of its locks and to a limit that no lease enforces.
+    private func watch(
+        _ running: Running,
+        limit: Duration?,
+        on service: LockService
+    ) async -> (GuardedChild.End, Stop?) {
+        let streams = running.holds.leases.map { ($0, $0.events) }
+        return await withTaskGroup(of: Stop?.self) { group in
             for (lease, events) in streams {
                 group.addTask {
                     for await event in events {
-                        if let loss = self.tell(child, about: event, of: lease, among: leases) { return loss }
+                        if let stop = self.tell(running, about: event, of: lease) { return stop }
                     }
                     return nil
                 }
             }
-            let end = await child.end()
+            for outer in running.holds.outer { group.addTask { await self.follow(outer, for: running, on: service) } }
+            if let limit {
+                group.addTask {
+                    guard (try? await Task.sleep(for: limit)) != nil else { return nil }
+                    running.child.stop(killAt: min(running.limitKill, self.killTime(under: running.holds)))
+                    return self.noteLimit()
+                }
+            }
+            let end = await running.child.end()
             group.cancelAll()
-            let loss = await group.reduce(nil) { $0 ?? $1 }
-            return (end, loss)
+            let stop = await group.reduce(nil) { $0 ?? $1 }
+            return (end, stop)
         }
     }
 
-    private func tell(
-        _ child: GuardedChild,
-        about event: LeaseEvent,
-        of lease: Lease,
-        among leases: [Lease]
-    ) -> LossReason? {
+    /// Stops the command when the hold of an outer command ends.
+    private func follow(_ outer: OuterRun, for running: Running, on service: LockService) async -> Stop? {
+        guard let end = await outer.end(on: service, onChange: { self.moveDeadline(of: running) }) else { return nil }
+        running.child.stop(killAt: min(end, running.limitKill, self.killTime(under: running.holds)))
+        let name = TerminalText.escaped(outer.resource.name)
+        Output.note("lost '\(name)' (the outer `holdfast run` that held it has ended); stopping the command")
+        return .lost
+    }
+
+    private func tell(_ running: Running, about event: LeaseEvent, of lease: Lease) -> Stop? {
         let name = TerminalText.escaped(lease.resource.name)
         switch event {
         case .renewed:
             self.pause.end()
-            child.setDeadline(self.killTime(of: leases))
+            self.moveDeadline(of: running)
+            running.nested?.setDeadline(self.killTime(of: running.holds.leases))
         case .jeopardy(let deadline):
             let left = DurationText.short(ContinuousClock.now.duration(to: deadline))
             Output.note("the store does not answer; '\(name)' is lost in \(left) unless it answers")
         case .revokeRequested:
-            child.signal(SIGTERM)
-            child.signal(SIGCONT)
+            running.child.signal(SIGTERM)
+            running.child.signal(SIGCONT)
             Output.note("asked to release '\(name)'; sent TERM to the command")
         case .lost(let reason):
-            Output.note("lost '\(name)' (\(self.reason(reason))); stopping the command")
-            self.stop(child, because: reason)
-            return reason
+            guard lease.problem?.exceededHoldLimit == nil else {
+                // All leases reach the limit together, and the command gets one TERM.
+                guard lease === running.holds.leases.first else { return nil }
+                self.stop(running, because: reason)
+                return self.noteLimit()
+            }
+            Output.note("lost '\(name)' (\(self.reason(reason, of: lease))); stopping the command")
+            self.stop(running, because: reason)
+            return .lost
         case .acquired, .converted, .released: break
         }
         return nil
     }
 
-    private func stop(_ child: GuardedChild, because reason: LossReason) {
+    private func stop(_ running: Running, because reason: LossReason) {
         switch reason {
         case .deadline:
             // The guard sends KILL at its deadline, the kill margin before the end of the lease.
-            child.signal(SIGTERM)
-            child.signal(SIGCONT)
-        case .expired, .forced, .stopped: child.stop(killAt: BootTime.now + Self.graceAfterLoss)
+            running.child.signal(SIGTERM)
+            running.child.signal(SIGCONT)
+        case .expired, .forced, .stopped:
+            running.child.stop(killAt: BootTime.now + Self.graceAfterLoss)
+            running.nested?.setDeadline(BootTime.now + Self.graceAfterLoss)
         }
+    }
+
+    private func noteLimit() -> Stop {
+        let limit = DurationText.short(self.options.atMost ?? .zero)
+        Output.note("'\(self.shownName)' was held for \(limit), the limit of --at-most; stopping the command")
+        return .limit
+    }
+
+    private func moveDeadline(of running: Running) {
+        running.child.setDeadline(min(self.killTime(under: running.holds), running.limitKill))
+    }
+
+    /// The time at which the command must be killed because of its own locks or those of an outer command.
+    private func killTime(under holds: Holds) -> Int64 {
+        holds.outer.map(\.killAt).reduce(self.killTime(of: holds.leases), min)
     }
 
     /// The time at which the command must be killed: the kill margin before the first lease ends.
     private func killTime(of leases: [Lease]) -> Int64 {
         leases.map { BootTime.of($0.validUntil) - self.margins.killMargin(of: $0.grant.lease).nanoseconds }.min()
-            ?? BootTime.now
+            ?? .max
     }
 
     private var shownName: String {
         self.resources.map { TerminalText.escaped($0.name) }.joined(separator: "' and '")
     }
 
+    /// Says why the guard has killed the command, if it did so before holdfast knew of a reason.
+    private func explainKill(of running: Running) -> Stop? {
+        guard running.child.wasKilledAtDeadline else { return nil }
+        let now = BootTime.now
+        if now >= running.limitKill || running.holds.leases.contains(where: { $0.problem?.exceededHoldLimit != nil }) {
+            return self.noteLimit()
+        }
+        let own = self.pause.isOpen ? "holdfast was stopped and" : "holdfast"
+        let cause = running.holds.outer.contains { $0.killAt <= now } ? "the outer `holdfast run`" : own
+        Output.note("\(cause) could not renew '\(self.shownName)' before its lease ended; the command was killed")
+        return .lost
+    }
+
     private func conclude(
         _ end: GuardedChild.End,
-        loss: LossReason?,
+        stop: Stop?,
         replies: [ReleaseReply],
-        wasKilled: Bool,
         isInterrupted: Bool
     ) -> Outcome {
-        let lost = Outcome(status: ExitStatus.lost, signal: nil, isLost: true, isInterrupted: isInterrupted)
-        if loss != nil { return lost }
-        if wasKilled {
-            let cause = self.pause.isOpen ? "holdfast was stopped and" : "holdfast"
-            Output.note("\(cause) could not renew '\(self.shownName)' before its lease ended; the command was killed")
-            return lost
-        }
+        let status = stop == .limit ? ExitStatus.timeLimit : ExitStatus.lost
+        let lost = Outcome(status: status, signal: nil, isLost: true, isInterrupted: isInterrupted)
+        if stop != nil { return lost }
         if replies.contains(.alreadyLost) {
             Output.note(
                 "'\(self.shownName)' was lost before the command ended; another process may have held it at the same time"
@@ -346,7 +397,7 @@ package struct RunSession: Sendable {
     }
 
     private func explain(_ end: GuardedChild.End) {
-        guard case .notStarted(let number) = end, let command = self.command.first else { return }
+        guard case .notStarted(let number) = end, let command = self.options.command.first else { return }
         Output.note(StartProblem(of: command, error: number).text)
     }
 
@@ -364,14 +415,29 @@ package struct RunSession: Sendable {
         )
     }
 
-    private func reason(_ loss: LossReason) -> String {
-        switch loss {
+    private func reason(_ loss: LossReason, of lease: Lease) -> String {
+        let error = (lease.problem?.underlying as? LockError).map {
+            "; last error: \(TerminalText.escaped($0.message))"
+        }
+        return switch loss {
         case .deadline where self.pause.isOpen, .expired where self.pause.isOpen:
             "holdfast was stopped for longer than the lease"
-        case .deadline: "no renewal was confirmed in time"
+        case .deadline: "no renewal was confirmed in time\(error ?? "")"
         case .expired: "the store does not hold it any more"
         case .forced: "an operator took it away"
         case .stopped: "the lock service stopped"
+        }
+    }
+}
+
+extension Lease {
+    /// The reason why the lock can no longer be relied on, if there is one.
+    fileprivate var problem: LockError? {
+        do {
+            try self.checkValid()
+            return nil
+        } catch {
+            return error
         }
     }
 }

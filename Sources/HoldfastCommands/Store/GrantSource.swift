@@ -48,15 +48,24 @@ package struct GrantSource: ParsableArguments {
             }
             text = value
         }
-        return try Self.decode(text)
+        let saved = try Self.decode(text)
+        if let file = self.file, saved.belongsToLaterRun {
+            throw CommandFailure(
+                ExitStatus.lost,
+                message:
+                    "the lock of this run has ended, and \(TerminalText.escaped(file)) now contains the grant of a "
+                    + "later run; stop what you do (to use that grant anyway: --grant - < \(ShellText.quoted(file)))"
+            )
+        }
+        return saved.grant
     }
 
     /// Decodes a grant from JSON.
     ///
     /// - Throws: ``CommandFailure``.
-    package static func decode(_ text: String) throws -> Grant {
+    static func decode(_ text: String) throws -> SavedGrant {
         do {
-            return try JSONDecoder().decode(Grant.self, from: Data(text.utf8))
+            return try JSONDecoder().decode(SavedGrant.self, from: Data(text.utf8))
         } catch {
             throw CommandFailure(
                 ExitStatus.configuration,
@@ -68,7 +77,7 @@ package struct GrantSource: ParsableArguments {
     /// Encodes a grant as one line of JSON.
     ///
     /// The line contains the secret id of the grant.
-    package static func encode(_ grant: Grant) throws -> String {
+    package static func encode(_ grant: some Encodable) throws -> String {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         return String(decoding: try encoder.encode(grant), as: UTF8.self) + "\n"

@@ -97,10 +97,17 @@ package struct StoreOptions: ParsableArguments {
         _ work: @escaping @Sendable (LockService, any LockStore) async throws -> Result
     ) async throws -> Result {
         let url = try self.url()
-        guard let path = StoreFactory.missingFile(of: url) else { return try await self.withService(work) }
+        guard let path = StoreFactory.missingFile(of: url) else { return try await self.asking(work) }
         Output.note("there is no lock file at \(TerminalText.escaped(path)); the first lock makes it")
         let store = MemoryStore()
         return try await withLockService(store: store) { try await work($0, store) }
+    }
+
+    /// Runs a lock service for work that waits only for the store, and says so if that takes long.
+    package func asking<Result: Sendable>(
+        _ work: @escaping @Sendable (LockService, any LockStore) async throws -> Result
+    ) async throws -> Result {
+        try await WaitNotice(store: try self.name()).awaitingStore { try await self.withService(work) }
     }
 
     /// Runs a lock service on the store while the work runs.

@@ -22,7 +22,7 @@ struct DeadlockCommandTests {
         let end = try await self.directory.shell(
             """
             job() { "$HOLDFAST" run $1 -- sh -c "echo > $D/$1; while [ ! -e $D/$2 ]; do sleep 0.01; done
-                exec \\"\\$HOLDFAST\\" run $2 --wait 4m -- true" 2> $D/said$3; }
+                exec \\"\\$HOLDFAST\\" run $2 --quiet --wait 4m -- true" 2> $D/said$3; }
             job a b 1 & one=$!; job b a 2 & two=$!
             wait $one; first=$?; wait $two; second=$?
             [ $(( first + second )) = 77 ] || exit 1
@@ -32,6 +32,23 @@ struct DeadlockCommandTests {
             store: try await kind.url(in: self.directory)
         )
         #expect(end == .exited(0), "\(self.directory.text("said"))")
+    }
+
+    @Test(arguments: TestStore.allCases)
+    func `acquire inside run is part of a cycle, and cannot wait for the outer lock`(kind: TestStore) async throws {
+        let end = try await self.directory.shell(
+            """
+            job() { "$HOLDFAST" run $1 -- sh -c "echo > $D/$1; while [ ! -e $D/$2 ]; do sleep 0.01; done
+                exec \\"\\$HOLDFAST\\" acquire $2 --wait 1m" > /dev/null 2>&1; }
+            job a b & one=$!; job b a & two=$!
+            wait $one; first=$?; wait $two; [ $(( first + $? )) = 77 ] || exit 1
+            "$HOLDFAST" run c -- "$HOLDFAST" acquire c --wait 0 2> /dev/null; [ $? = 77 ] || exit 2
+            "$HOLDFAST" run -s d -- "$HOLDFAST" acquire -s d --grant $D/grant || exit 3
+            "$HOLDFAST" release --grant $D/grant || exit 4
+            """,
+            store: try await kind.url(in: self.directory)
+        )
+        #expect(end == .exited(0))
     }
 
     @Test(arguments: TestStore.allCases)

@@ -157,6 +157,18 @@ extension TestDirectory {
         return try #require(Int32(self.text(file)))
     }
 
+    /// Runs a script as ``shell(_:store:)`` does, but in this directory and with its stderr in the file `said`.
+    ///
+    /// `holdfast` is on its path, and `await COMMAND` repeats a command until it succeeds.
+    package func script(_ script: String, store: String? = nil) async throws -> GuardedChild.End {
+        let start = """
+            cd $D; exec 2> said; mkdir bin; ln -s "$HOLDFAST" bin/holdfast; PATH=$D/bin:$PATH
+            await() { for _ in $(seq 1200); do "$@" && return; sleep 0.05; done; exit 99; }
+
+            """
+        return try await self.shell(start + script, store: store)
+    }
+
     /// Runs a script in which `$HOLDFAST` is the program and `$D` this directory, with the given store or that of the
     /// directory.
     package func shell(_ script: String, store: String? = nil) async throws -> GuardedChild.End {

@@ -117,6 +117,19 @@ struct WaitViewTests {
         }
     }
 
+    @Test(arguments: [true, false])
+    func `why explains locks that outlive their process on purpose`(hasEnded: Bool) {
+        let atLeast = MinimumHold.program(keeping: .seconds(23))
+        for (program, label, word) in [(atLeast, "job", "--at-least"), ("app", "done", "is done")] {
+            var holder = self.holder("00000001", 1)
+            let process = ProcessIdentity(instance: 1, host: "vm", pid: 1, started: 1, program: program)
+            holder.owner = OwnerID(process: process, serial: 1, label: label)
+            let status = ResourceStatus(resource: "a/done", holders: [holder], waiters: [])
+            let advice = WhyView("a/done", statuses: [status]) { _ in hasEnded }.lines.last ?? ""
+            #expect(advice.contains(word) && advice.contains("ends by itself in 20s") && !advice.contains("revoke"))
+        }
+    }
+
     @Test
     func `variables of an outer command are validated`() {
         let good = ["HOLDFAST_OWNER": "00000000000000ff-3", "HOLDFAST_HOLDING": "0123abcd,deadbeef"]

@@ -81,6 +81,18 @@ struct LeaseTests {
         }
     }
 
+    @Test("A loss at the deadline names the last error of the store")
+    func lossNamesItsCause() throws {
+        try Bench.run { bench in
+            bench.store.script.withLock { $0.beforeRenew = { _ in throw LockError(.storeRefused, "the disk is full") } }
+            let error = await #expect(throws: LockError.self) {
+                try await bench.locks.withLock("a") { _ in try await bench.sleep(.seconds(60)) }
+            }
+            #expect(error?.message.hasSuffix("before its deadline (last error: the disk is full)") == true)
+            #expect((error?.underlying as? LockError)?.code == .storeRefused)
+        }
+    }
+
     @Test("Work is cancelled at the margin, before the lease can pass to another, and then awaited")
     func cancelsBeforeDeadline() throws {
         try Bench.run { bench in
