@@ -19,6 +19,7 @@ public enum HoldfastProgram {
         // The parser must not read the command after --.
         if Self.takesCommand(arguments), let end = arguments.firstIndex(of: "--") { arguments.removeSubrange(end...) }
         arguments = EmptyValues.separated(arguments)
+        if Self.takesCommand(arguments) { arguments = JoinedOptions.separated(arguments) }
         // The parser's own --version would need the versions of all libraries at every start.
         if arguments == ["--version"] { Self.printVersion() }
         guard CText.arguments.prefix(while: { $0 != .terminator }).allSatisfy(\.isUTF8) else {

@@ -109,8 +109,9 @@ package struct WhyView: Sendable {
                 // Holders of most other libraries cannot be asked.
                 return "Blocked by \(Self.place(root.holder))\(end). To take the lock away: \(revoke) --force"
             }
-            if let purpose = self.purpose(of: root, heldBy: owner) { return purpose }
-            if self.hasEnded(owner.process) {
+            let hasEnded = self.hasEnded(owner.process)
+            if let purpose = Self.purpose(of: root.holder, on: root.resource, hasEnded: hasEnded) { return purpose }
+            if hasEnded {
                 return "Its process, \(Self.place(root.holder)), has ended\(end). If no script renews it with "
                     + "`holdfast renew`, free it: \(revoke) --force"
             }
@@ -119,22 +120,23 @@ package struct WhyView: Sendable {
     }
 
     /// Explains a lock that is meant to outlive its process, or returns `nil` for any other lock.
-    private func purpose(of step: Step, heldBy owner: OwnerID) -> String? {
-        let end = step.holder.remaining.map { "in \(DurationText.short($0))" } ?? "with its lease"
-        if owner.label == "done", step.resource.name.contains("/") {
+    package static func purpose(of holder: Holder, on resource: Resource, hasEnded: Bool) -> String? {
+        guard let owner = holder.owner else { return nil }
+        let end = holder.remaining.map { "in \(DurationText.short($0))" } ?? "with its lease"
+        if owner.label == "done", resource.name.contains("/") {
             return
                 "This is the record that a job of `once` or of a schedule is done, and it keeps the job from running "
                 + "again. It ends by itself \(end)."
         }
         guard let minimum = MinimumHold.duration(in: owner.process.program) else { return nil }
-        if self.hasEnded(owner.process) {
+        if hasEnded {
             return "Its command has ended, and --at-least keeps the lock so that the job does not run again too soon. "
                 + "It ends by itself \(end)."
         }
-        let rest = minimum - (step.holder.heldFor ?? .zero)
+        let rest = minimum - (holder.heldFor ?? .zero)
         guard rest > .zero else { return nil }
         return
-            "Blocked by \(Self.place(step.holder)). Even if its command has ended, --at-least keeps the lock so that "
+            "Blocked by \(Self.place(holder)). Even if its command has ended, --at-least keeps the lock so that "
             + "the job does not run again too soon. It ends by itself in \(DurationText.short(rest)), or when the "
             + "command ends if that is later."
     }

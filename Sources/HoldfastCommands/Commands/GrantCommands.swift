@@ -47,21 +47,28 @@ package struct AcquireCommand: AsyncParsableCommand {
 
     /// Acquires the lock, and prints its grant.
     package func run() async throws {
-        let (lock, resource) = (self.lock, try Resource(shown: self.name))
+        let resource = try Resource(shown: self.name)
         try self.storage.refuseMemory()
         try self.storage.refuseSessions()
-        let inbox = SignalInbox()
-        let file = self.grant == "-" ? nil : GrantFile(self.grant, store: try self.storage.name())
-        let notice = WaitNotice(store: try self.storage.name(), isQuiet: lock.quiet)
-        let inherited = Inheritance.read(label: lock.label)
+        do {
+            try await self.acquire(resource, as: Inheritance.read(label: self.lock.label))
+        } catch is OuterRun.Ended {
+            try await self.acquire(resource, as: nil)
+        }
+    }
+
+    private func acquire(_ resource: Resource, as inherited: InheritedOwner?) async throws {
+        let (lock, store, inbox) = (self.lock, try self.storage.name(), SignalInbox())
+        let file = self.grant == "-" ? nil : GrantFile(self.grant, store: store)
         var configuration = LockServiceConfiguration()
         configuration.outageTimeout = lock.outageLimit
         configuration.inherited = inherited
         try await self.storage.withService(configuration: configuration) { service, _ in
-            let lease = try await notice.awaiting([resource], on: service) {
-                try await file?.checkUsable(for: resource, on: service)
-                try await Self.refuseOwnLock(resource, mode: lock.mode, of: inherited, on: service)
-                return try await Self.acquire(resource, with: lock, on: service, inbox: inbox)
+            let lease = try await WaitNotice(store: store, isQuiet: lock.quiet).awaiting([resource], on: service) {
+                try await self.wait(for: resource, on: service, inbox: inbox) {
+                    try await file?.checkUsable(for: resource, on: service)
+                    try await Self.refuseOwnLock(resource, mode: lock.mode, of: inherited, on: service)
+                }
             }
             do {
                 if let file {
@@ -89,6 +96,7 @@ package struct AcquireCommand: AsyncParsableCommand {
         guard let outer = try? await inherited?.outerHolder(of: resource, on: service),
             !mode.isCompatible(with: [outer.mode])
         else { return }
+        try await OuterRun.checkRunning(outer, of: resource, on: service)
         throw LockError(
             .deadlock,
             "deadlock: the outer `holdfast run` holds '\(resource)' until this command ends; a nested `holdfast run` "
@@ -96,15 +104,17 @@ package struct AcquireCommand: AsyncParsableCommand {
         )
     }
 
-    private static func acquire(
-        _ resource: Resource,
-        with lock: LockArguments,
+    private func wait(
+        for resource: Resource,
         on service: LockService,
-        inbox: SignalInbox
+        inbox: SignalInbox,
+        after check: @escaping @Sendable () async throws -> Void
     ) async throws -> Lease {
+        let lock = self.lock
         do {
             let lease = try await inbox.cancelling {
-                try await service.acquire(resource, mode: lock.mode, options: lock.options())
+                try await check()
+                return try await service.acquire(resource, mode: lock.mode, options: lock.options())
             }
             guard let signal = inbox.received else { return lease }
             _ = await lease.release()

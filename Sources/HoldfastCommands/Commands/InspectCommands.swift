@@ -241,7 +241,10 @@ package struct RevokeCommand: AsyncParsableCommand {
             try Output.line("\(force ? "took" : "asked") \(TerminalText.escaped(holder.name))")
             guard !force, let owner = holder.owner, LocalProcess.hasEnded(owner.process) else { continue }
             let end = holder.remaining.map { " in \(DurationText.short($0))" } ?? " with its lease"
-            Output.note("this process has ended; the lock is free\(end) unless a script renews it, or with --force")
+            Output.note(
+                WhyView.purpose(of: holder, on: resource, hasEnded: true)
+                    ?? "this process has ended; the lock is free\(end) unless a script renews it, or with --force"
+            )
         }
     }
 }

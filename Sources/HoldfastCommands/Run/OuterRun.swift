@@ -46,6 +46,13 @@ final class OuterRun: Sendable {
 
     deinit { self.leave() }
 
+    /// Checks that the outer command still runs, although only its grant was seen.
+    ///
+    /// - Throws: ``Ended``, `LockError` or `CancellationError`.
+    static func checkRunning(_ holder: Holder, of resource: Resource, on service: LockService) async throws {
+        try await OuterRun(holder, of: resource, on: service).leave()
+    }
+
     /// The time at which the command must be killed unless the outer command renews the lock.
     var killAt: Int64 { self.deadline.load(ordering: .relaxed) }
 

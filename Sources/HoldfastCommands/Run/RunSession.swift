@@ -131,9 +131,12 @@ package struct RunSession: Sendable {
         guard let inherited = self.inherited, !self.lock.mode.isPermit else { return [:] }
         var outer: [Resource: Holder] = [:]
         for resource in self.resources {
-            let own = try await self.notice.awaitingStore { try await inherited.outerHolder(of: resource, on: service) }
+            let own = try await self.notice.awaitingStore {
+                try await self.outlastingOutage { try await inherited.outerHolder(of: resource, on: service) }
+            }
             guard let own else { continue }
             guard own.mode.covers(self.lock.mode) else {
+                try await OuterRun.checkRunning(own, of: resource, on: service)
                 throw LockError(
                     .deadlock,
                     "the outer `holdfast run` holds '\(resource)' as \(own.mode), so this command can never get it as "
@@ -143,6 +146,18 @@ package struct RunSession: Sendable {
             outer[resource] = own
         }
         return outer
+    }
+
+    /// Repeats a call while the store is unavailable, for as long as a request for a lock would.
+    private func outlastingOutage<Result>(_ call: () async throws -> Result) async throws -> Result {
+        let end = ContinuousClock.now + self.lock.outageLimit
+        while true {
+            do {
+                return try await call()
+            } catch let error as LockError where error.code == .storeUnavailable && .now < end {
+                try await Task.sleep(for: .milliseconds(100))
+            }
+        }
     }
 
     private func acquire(_ wanted: [Resource], on service: LockService) async throws -> [Lease] {

@@ -21,9 +21,10 @@ struct TopLoop: Sendable {
     /// - Parameter read: Reads the locks.
     /// - Throws: ``CommandFailure``, `CancellationError`, and errors of a first read, which no later one may repair.
     func run(read: @escaping @Sendable () async throws -> [ResourceStatus]) async throws {
-        guard TerminalScreen.isAvailable() else { return try await self.print(read: read) }
+        let notice = WaitNotice(store: self.store)
+        guard TerminalScreen.isAvailable() else { return try await self.print { try await notice.awaitingStore(read) } }
         // An unusable store is reported as by other commands, and not on the page.
-        let first = try await read()
+        let first = try await notice.awaitingStore(read)
         let screen = try TerminalScreen()
         defer { screen.close() }
         try await withThrowingTaskGroup(of: Void.self) { group in

@@ -46,6 +46,20 @@ struct NestedRunTests {
         #expect(end == .exited(0), "\(self.directory.text("said"))")
     }
 
+    @Test
+    func `the lock of an outer command that has ended is not entered, and waiting for it is no deadlock`() async throws
+    {
+        let end = try await self.directory.script(
+            #"""
+            holdfast run a --at-least 10m -- sh -c 'export -p | grep -e _OWNER= -e _HOLDING= > variables' || exit 1
+            . ./variables
+            holdfast run -w 0.5 a -- true; [ $? = 75 ] || exit 2
+            holdfast acquire -w 0.5 a; [ $? = 75 ] || exit 3
+            """#
+        )
+        #expect(end == .exited(0), "\(self.directory.text("said"))")
+    }
+
     @Test(arguments: TestStore.allCases)
     func `a nested elect waits for the lock after the outer command, and leads again`(kind: TestStore) async throws {
         let end = try await self.directory.script(

@@ -30,7 +30,7 @@ struct RunOptionTests {
         let end = try await self.directory.script(
             #"""
             holdfast run a --at-least 10m --at-most 1h -- true || exit 1
-            holdfast why a > why; grep -q 'at-least keeps.*ends by itself in' why && ! grep -q force why || exit 2
+            holdfast why a > why; holdfast revoke a >> why 2>&1; grep -q 'at-least keeps.*ends by itself in' why && ! grep -q force why || exit 2
             holdfast run b --at-least 2s --at-most 1s -- true; [ $? = 78 ] || exit 3
             holdfast run b --at-most 0 -- true; [ $? = 78 ] || exit 4
             """#
@@ -45,7 +45,7 @@ struct RunOptionTests {
             [ "$(holdfast run -xn a -c 'echo $HOLDFAST_RESOURCE | tr a b')" = b ] || exit 1
             holdfast acquire -s a --lease 10m > /dev/null || exit 2
             holdfast run -sw 10 a -c 'exit 7'; [ $? = 7 ] || exit 3
-            for options in -n '-w .05' -w0 '-e --nb' '-x --timeout 50ms'; do
+            for options in -n '-w .05' -w0 -xw0.05 '-e --nb' '-x --timeout 50ms'; do
                 holdfast run $options -E1 a -c 'touch ran'; [ $? = 1 ] || exit 4
             done
             for wrong in 'b grep -c touch' 'b -c touch ran' 'b -c true -- touch ran' '-sx b -c true' '-w -1 b -c true'; do

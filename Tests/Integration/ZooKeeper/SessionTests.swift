@@ -14,6 +14,19 @@ struct SessionTests {
     /// A user that no other test has, so that its shared session is not that of other tests.
     private static var user: String { "\(SharedServers.uniqueName("user")):secret@" }
 
+    @Test("A lock passes on after its hold limit, although the session of its holder lives")
+    func holdLimit() async throws {
+        let root = try await SharedRoot()
+        try await root.withService("&session=30s") { holder in
+            let hung = try await holder.acquire("job", options: LockOptions(atMost: .milliseconds(100)))
+            try await root.withService { other in
+                try await other.withLock("job", waitingAtMost: .seconds(120)) { _ in }
+            }
+            #expect(#expect(throws: LockError.self) { try hung.checkValid() }?.exceededHoldLimit != nil)
+            #expect(await hung.release() == .alreadyLost)
+        }
+    }
+
     @Test("All stores of a process with the same servers and user share a session")
     func oneSession() async throws {
         let root = try await SharedRoot()
