@@ -68,7 +68,7 @@ package struct QuorumRequests: Sendable {
     ///
     /// - Returns: The number of the attempt, from 1.
     package mutating func next(_ request: LockRequest) -> Int {
-        // A request that does not wait has only one attempt.
+        // A request that does not wait is recorded only after a split vote.
         guard request.contention == .queue else { return 1 }
         self.tries[request.id, default: 0] += 1
         return self.tries[request.id, default: 1]
@@ -110,6 +110,7 @@ package struct QuorumRequests: Sendable {
     ///
     /// - Returns: The number of earlier ones.
     package mutating func split(_ id: RequestID) -> Int {
+        self.tries[id] = self.attempt(of: id)
         defer { self.splits[id, default: 0] += 1 }
         return self.splits[id, default: 0]
     }

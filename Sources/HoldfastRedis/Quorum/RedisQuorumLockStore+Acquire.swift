@@ -2,6 +2,7 @@
 
 public import HoldfastCore
 import HoldfastRedisClient
+import NIOCore
 import Synchronization
 
 extension RedisQuorumLockStore {
@@ -12,7 +13,8 @@ extension RedisQuorumLockStore {
     /// Sends the request to all servers at the same time. This usually takes one round trip, and a second one if their
     /// tokens differ. The call returns when a majority has decided, and handles the remaining replies in the
     /// background. An attempt that wins no majority is undone on all servers, including those that did not reply, and
-    /// keeps its places in the queues.
+    /// keeps its places in the queues. If the votes are split among several requests, one that does not wait is repeated
+    /// until it has the lock or another one has.
     ///
     /// - Parameter request: The request. Its fairness is always ``LockRequest/Fairness/barging``.
     /// - Returns: Whether the lock is granted, busy, or waited for.
@@ -22,6 +24,34 @@ extension RedisQuorumLockStore {
         try self.check(request)
         var request = request
         request.fairness = .barging
+        let sent = ContinuousClock.now
+        switch try await self.attempt(request) {
+        case .decided(let reply): return reply
+        case .split(let place):
+            let splits = self.requests.withLock { $0.split(request.id) }
+            guard request.contention == .queue, request.waitLimit != .zero else {
+                return try await self.settleSplit(of: request, at: place, sent: sent)
+            }
+            // A random pause lets one of the requests win.
+            var place = place
+            place.checkAfter = .microseconds(Int64.random(in: 500...(2000 << min(splits, Self.longestBackoff))))
+            if let limit = request.waitLimit, limit - sent.duration(to: .now) < Self.lastCall {
+                // Only a signal makes the caller ask again after its wait limit. It then asks with a limit of zero.
+                await self.pause(for: min(place.checkAfter, .milliseconds(10)))
+                self.handlers.emit(.granted(request.id))
+            }
+            return .waiting(place)
+        }
+    }
+
+    /// The result of one vote on a request.
+    private enum Attempt {
+        case decided(AcquireReply)
+        /// No request is known to have a majority. The attempt is being undone, and leaves the request in the queues.
+        case split(AcquireReply.Waiting)
+    }
+
+    private func attempt(_ request: LockRequest) async throws -> Attempt {
         let sent = ContinuousClock.now
         let known = self.requests.withLock { requests in
             _ = requests.takeHint(request.id)
@@ -37,22 +67,73 @@ extension RedisQuorumLockStore {
             let held = self.requests.withLock {
                 $0.enter(request, token: token, on: Set(given.keys), at: sent, until: end)
             }
-            return .granted(held)
+            return .decided(.granted(held))
         case .finished:
             self.requests.withLock { $0.forget(request.id) }
-            return .finished
+            return .decided(.finished)
         case .failed(let error): throw error
         case .blocked(let place, let isSplit):
-            guard request.contention == .queue else { return .busy(blockers: place.blockers) }
-            guard isSplit else { return .waiting(place) }
-            // The votes were split among several requests. A random pause lets one of them win.
-            let tries = self.requests.withLock { $0.split(request.id) }
-            var place = place
-            place.checkAfter = .microseconds(Int64.random(in: 500...(2000 << min(tries, Self.longestBackoff))))
-            return .waiting(place)
+            if isSplit, known == nil || request.contention == .queue { return .split(place) }
+            return .decided(request.contention == .queue ? .waiting(place) : .busy(blockers: place.blockers))
         }
     }
 
+    // MARK: - Split votes
+
+    /// Repeats a request that does not wait until it has the lock, or another request has.
+    private func settleSplit(
+        of request: LockRequest,
+        at place: AcquireReply.Waiting,
+        sent: ContinuousClock.Instant
+    ) async throws -> AcquireReply {
+        let reply: AcquireReply
+        do {
+            reply = try await self.repeatSplit(of: request.queuedBriefly, at: place, sent: sent)
+        } catch {
+            if request.contention == .fail { _ = try? await self.withdraw(request.key) }
+            throw error
+        }
+        guard request.contention == .fail, case .waiting(let last) = reply else { return reply }
+        _ = try? await self.withdraw(request.key)
+        return .busy(blockers: last.blockers)
+    }
+
+    private func repeatSplit(
+        of request: LockRequest,
+        at place: AcquireReply.Waiting,
+        sent: ContinuousClock.Instant
+    ) async throws -> AcquireReply {
+        let began = ContinuousClock.now
+        let timeout = self.configuration.servers.map(\.timeout).max() ?? RedisConfiguration.defaultTimeout
+        var split = SplitVote(reference: request.id.reference, timeout: timeout)
+        var (place, sent) = (place, sent)
+        while true {
+            let now = ContinuousClock.now
+            switch split.next(against: place.blockers, roundTrip: now - sent, elapsed: now - began) {
+            case .retry(let range):
+                await self.pause(for: range.lowerBound + (range.upperBound - range.lowerBound) * .random(in: 0.0...1))
+            case .held: return .waiting(place)
+            case .undecided:
+                throw LockError(
+                    .storeUnavailable,
+                    "no request has won a majority of the Redis servers for \(request.resource); try again"
+                )
+            }
+            sent = .now
+            switch try await self.attempt(request) {
+            case .decided(let reply): return reply
+            case .split(let next): place = next
+            }
+        }
+    }
+
+    /// Sleeps without regard to cancellation, like every call of a store.
+    private func pause(for duration: Duration) async {
+        try? await self.loop.scheduleTask(in: .nanoseconds(duration.nanoseconds)) {}.futureResult.get()
+    }
+
+    /// The rest of a wait limit within which the next check after a split vote may come too late.
+    private static let lastCall: Duration = .milliseconds(100)
     /// How often the pause after a split vote doubles, up to 64 ms.
     private static let longestBackoff = 5
 
@@ -117,7 +198,8 @@ extension RedisQuorumLockStore {
                 self.requests.withLock { $0.update(request.id) { $0.nodes.insert(number) } }
             } else if !isHeld {
                 switch vote {
-                case .granted, .discounted, .silent: self.giveUp(request, attempt: attempt, on: number)
+                case .granted, .discounted, .silent:
+                    self.giveUp(outcome.isSplit ? request.queuedBriefly : request, attempt: attempt, on: number)
                 // The server was recorded if it had not replied at the time of the decision.
                 case .blocked, .finished: self.requests.withLock { $0.undone(request.id, on: number) }
                 // The previous attempt records when it has been undone.
@@ -237,11 +319,24 @@ extension AcquireVoteCount.Outcome {
     /// Whether a majority granted the lock.
     var isGranted: Bool { if case .granted = self { true } else { false } }
 
+    /// Whether no request is known to have a majority.
+    var isSplit: Bool { if case .blocked(_, isSplit: true) = self { true } else { false } }
+
     /// Whether the request no longer waits.
     var isOver: Bool {
         switch self {
         case .granted, .finished: true
         case .blocked, .failed: false
         }
+    }
+}
+
+extension LockRequest {
+    /// The request in a form that can be undone and sent again, which one that does not queue cannot.
+    fileprivate var queuedBriefly: LockRequest {
+        guard self.contention == .fail else { return self }
+        var request = self
+        (request.contention, request.waitLimit) = (.queue, .zero)
+        return request
     }
 }

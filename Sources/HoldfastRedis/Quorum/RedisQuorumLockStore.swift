@@ -44,7 +44,7 @@ public final class RedisQuorumLockStore: LockStore {
     let conversions = ConversionCounter()
     let handlers = SignalHandlers()
     let clocks: Mutex<ClockMonitor>
-    private let loop: any EventLoop
+    let loop: any EventLoop
     private let onAlarm: Mutex<@Sendable (ClockAlarm) -> Void>
     private let warnings = ServerWarnings()
 

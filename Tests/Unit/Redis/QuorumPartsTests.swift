@@ -136,6 +136,25 @@ struct QuorumPartsTests {
         #expect(AcquireVoteCount.mayHold(votes, unasked: [0, 4]) == [1, 2])
     }
 
+    @Test
+    func `after a split vote the lowest reference tries again first, and an old holder is no rival`() {
+        func step(of reference: String, timeout: Duration = .seconds(2)) -> SplitVote.Step {
+            var split = SplitVote(reference: reference, timeout: timeout)
+            return split.next(against: [Self.holder("b")], roundTrip: .milliseconds(80), elapsed: .zero)
+        }
+        #expect(step(of: "a") == .retry(after: .milliseconds(80) ... .milliseconds(120)))
+        #expect(step(of: "c") == .retry(after: .milliseconds(240) ... .milliseconds(400)))
+        #expect(step(of: "a", timeout: .seconds(1)) == .held)
+    }
+
+    @Test
+    func `votes that stay split are an error, not a lock that is held`() {
+        var split = SplitVote(reference: "a", timeout: .seconds(2))
+        let steps = (1...10).map { split.next(against: [Self.holder("b")], roundTrip: .zero, elapsed: .seconds($0)) }
+        #expect(steps.firstIndex(of: .undecided) == 9)
+        #expect(!steps.contains(.held))
+    }
+
     // MARK: - Renewing
 
     @Test
