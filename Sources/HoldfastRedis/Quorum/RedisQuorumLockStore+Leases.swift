@@ -20,6 +20,11 @@ extension RedisQuorumLockStore {
             throw LockError(.invalidArgument, "at most \(Limits.maximumRenewalBatch) grants can be renewed at once")
         }
         for renewal in renewals { try self.check(lease: renewal.lease) }
+        return try await self.renewUnguarded(renewals)
+    }
+
+    /// Renews grants for leases that may be longer than the restart guard.
+    func renewUnguarded(_ renewals: [Renewal]) async throws -> [RenewReply] {
         let sent = ContinuousClock.now
         let total = self.nodes.count
         let commands = self.nodes[0].commands

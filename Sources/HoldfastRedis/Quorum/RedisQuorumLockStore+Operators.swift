@@ -101,7 +101,7 @@ extension RedisQuorumLockStore {
         }
     }
 
-    private func askAllForStatuses(of resources: [Resource]) async throws -> [[ResourceStatus]?] {
+    func askAllForStatuses(of resources: [Resource]) async throws -> [[ResourceStatus]?] {
         let commands = self.nodes[0].commands
         return try await self.askAll { node, done in
             node.run(for: resources, command: { commands.statuses($0) }, done: done)

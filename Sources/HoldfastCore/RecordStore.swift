@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// A store that treats records differently from locks.
+///
+/// A record is a lock under which nobody works: it says that some work is completed, and expires by itself. Its loss
+/// can repeat the work, but cannot make two holders overlap. It may therefore last for ``Limits/maximumLease`` even if
+/// the locks of the store must be shorter. Other stores keep records as ordinary locks.
+package protocol RecordStore: LockStore {
+    /// Reads a record.
+    ///
+    /// - Parameter resource: The name of the record.
+    /// - Returns: The holder of the record, or `nil` if there is certainly none.
+    /// - Throws: ``LockError`` if that is unknown.
+    func record(at resource: Resource) async throws -> Holder?
+
+    /// Writes a record unless it exists; the call can be repeated.
+    ///
+    /// - Parameter request: A request that does not wait. Its lease is the lifetime of the record.
+    /// - Throws: ``LockError``. The record may then exist.
+    func write(record request: LockRequest) async throws
+
+    /// Turns a held lock into a record.
+    ///
+    /// - Parameter renewal: The grant, and the lifetime of the record.
+    /// - Returns: Whether the grant still held the lock.
+    /// - Throws: ``LockError``.
+    func keep(asRecord renewal: Renewal) async throws -> RenewReply
+}
+
+extension AcquireReply {
+    /// Whether the record that the request asked for exists, written by this request or by another one.
+    package var isRecorded: Bool {
+        switch self {
+        case .granted: true
+        case .busy(let blockers): !blockers.isEmpty
+        case .waiting, .finished: false
+        }
+    }
+}
