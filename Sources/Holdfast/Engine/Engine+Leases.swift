@@ -88,7 +88,7 @@ extension Engine {
 
     /// Detaches a lock from this process and sets how long it stays held.
     func release(_ core: LeaseCore, hold: borrowing HoldFlag, after delay: Duration) async throws {
-        let range = self.capabilities.minimumLease...self.capabilities.maximumLease
+        let range = self.recordLifetimes
         guard delay <= range.upperBound else {
             throw LockError(
                 .invalidArgument,
@@ -98,12 +98,23 @@ extension Engine {
         let grant = try await self.detach(core, hold: hold)
         // Sent after the last renewal of this process, because a later renewal would shorten the lease again.
         let renewal = Renewal(key: grant.key, lease: max(delay, range.lowerBound))
-        switch try await self.store.renew([renewal]).first ?? .unknown {
+        let reply =
+            if let records = self.records {
+                try await records.keep(asRecord: renewal)
+            } else {
+                try await self.store.renew([renewal]).first ?? .unknown
+            }
+        switch reply {
         case .renewed: return
         case .lost: throw self.lossError(of: core)
         case .unknown:
             throw LockError(.storeUnavailable, "the store did not confirm the delayed release of \(core.key.resource)")
         }
+    }
+
+    /// How long the store can keep a lock under which nobody works.
+    var recordLifetimes: ClosedRange<Duration> {
+        self.capabilities.minimumLease...(self.records == nil ? self.capabilities.maximumLease : Limits.maximumLease)
     }
 
     /// Checks that the locks of the store can outlive this process.

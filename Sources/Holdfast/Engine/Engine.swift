@@ -89,6 +89,8 @@ final class Engine: Sendable {
     }
 
     let store: any LockStore
+    /// The store, if it treats records differently from locks.
+    let records: (any RecordStore)?
     /// Identifies the store among those that services of this process use.
     let storeIdentity: ObjectIdentifier
     let configuration: LockServiceConfiguration
@@ -123,6 +125,7 @@ final class Engine: Sendable {
         generator: any RandomNumberGenerator & Sendable
     ) {
         self.store = (observer?.callObserver).map { MeasuredStore(store, observer: $0) } ?? store
+        self.records = store as? any RecordStore
         self.storeIdentity = ObjectIdentifier(store as AnyObject)
         self.configuration = configuration
         self.capabilities = store.capabilities
