@@ -176,3 +176,49 @@ tests:
         exp_samples:
           - labels: 'ALERTS{alertname="HoldfastCacheHitRateFell",alertstate="firing",job="shop",cache="pages",severity="warning"}'
             value: 1
+  # HoldfastJobFailed. Only the process that ran the job counts.
+  - interval: 1m
+    input_series:
+      - series: 'holdfast_job_runs_total{job="shop",schedule="nightly",outcome="timedOut"}'
+        values: '0x5 1x30'
+      - series: 'holdfast_job_runs_total{job="shop",schedule="other",outcome="failedElsewhere"}'
+        values: '0x5 1x30'
+    promql_expr_test:
+      - expr: ALERTS{alertname="HoldfastJobFailed",alertstate="firing"}
+        eval_time: 2m
+        exp_samples: []
+      - expr: ALERTS{alertname="HoldfastJobFailed",alertstate="firing"}
+        eval_time: 8m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastJobFailed",alertstate="firing",job="shop",schedule="nightly",severity="warning"}'
+            value: 1
+  # HoldfastJobNotRun. All jobs are due after ten minutes.
+  - interval: 1m
+    input_series:
+      # It succeeds on a, which then goes away; b is cut off from the store.
+      - series: 'holdfast_job_due_timestamp_seconds{job="shop",schedule="well",instance="a"}'
+        values: '600x14 87000x5'
+      - series: 'holdfast_job_last_success_timestamp_seconds{job="shop",schedule="well",instance="a"}'
+        values: '_x15 900x5'
+      - series: 'holdfast_job_due_timestamp_seconds{job="shop",schedule="well",instance="b"}'
+        values: '600x100'
+      - series: 'holdfast_job_due_timestamp_seconds{job="shop",schedule="never",instance="a"}'
+        values: '600x100'
+      - series: 'holdfast_job_due_timestamp_seconds{job="shop",schedule="gone",instance="a"}'
+        values: '600x2'
+      # It fails, and its process is restarted.
+      - series: 'holdfast_job_due_timestamp_seconds{job="shop",schedule="restarted",instance="a"}'
+        values: '600x14 87000x85'
+    promql_expr_test:
+      - expr: ALERTS{alertname="HoldfastJobNotRun",alertstate="firing"}
+        eval_time: 65m
+        exp_samples: []
+      - expr: count by (schedule) (ALERTS{alertname="HoldfastJobNotRun",alertstate="firing"})
+        eval_time: 90m
+        exp_samples:
+          - labels: '{schedule="never"}'
+            value: 1
+          - labels: '{schedule="gone"}'
+            value: 1
+          - labels: '{schedule="restarted"}'
+            value: 1

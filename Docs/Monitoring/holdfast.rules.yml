@@ -57,6 +57,26 @@ groups:
         annotations:
           summary: "More than 5 % of the lock requests of {{ $labels.job }} time out or fail."
           description: "The log of the program has the errors. For time-outs, holdfast why NAME shows the holder."
+      - alert: HoldfastJobFailed
+        expr: |-
+          sum by (job, schedule) (increase(holdfast_job_runs_total{outcome=~"failed|timedOut"}[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "A run of the scheduled job {{ $labels.schedule }} failed or reached its time limit."
+          description: "The run is not repeated. The log of the program that ran it has the error."
+      - alert: HoldfastJobNotRun
+        expr: |-
+          max by (job, schedule) (max_over_time(holdfast_job_due_timestamp_seconds[2d])) < time() - 3600
+          or max by (job, schedule) (max_over_time((holdfast_job_due_timestamp_seconds < time())[2d:1m] offset 1h))
+            > max by (job, schedule) (
+              max_over_time(holdfast_job_last_success_timestamp_seconds[3d]) or 0 * holdfast_job_due_timestamp_seconds)
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The scheduled job {{ $labels.schedule }} has not succeeded within an hour of its time."
+          description: "It failed, hangs, or no process could run it. holdfast why NAME shows whether it is running, and the logs of the programs have the outcome of each run."
       - alert: HoldfastCacheLoadErrors
         expr: |-
           sum by (job, cache) (rate(holdfast_cache_loads_total{outcome="failed"}[5m]))

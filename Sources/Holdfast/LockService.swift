@@ -27,6 +27,8 @@ import ServiceLifecycle
 /// process before anything is sent, and all leases of a service are renewed together.
 public final class LockService: Sendable {
     let engine: Engine
+    /// The observer, if it wants the events of scheduled jobs.
+    let jobObserver: (any JobObserver)?
 
     /// Creates a service.
     ///
@@ -47,6 +49,7 @@ public final class LockService: Sendable {
         generator: any RandomNumberGenerator & Sendable = BlockRandomNumberGenerator()
     ) throws(LockError) {
         try configuration.validate()
+        self.jobObserver = observer as? any JobObserver
         self.engine = Engine(
             store: store,
             configuration: configuration,

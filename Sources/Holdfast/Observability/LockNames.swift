@@ -80,6 +80,19 @@ public enum LockNames {
     /// Dimensions: ``store``.
     public static let oldestWaitSeconds = "holdfast_lock_oldest_wait_seconds"
 
+    /// Counter: what became of the times of a schedule.
+    ///
+    /// Dimensions: ``store``, ``schedule``, ``outcome`` (the cases of ``JobEvent/Outcome``).
+    public static let jobRunsTotal = "holdfast_job_runs_total"
+    /// Gauge: ``JobEvent/lastSuccess`` in seconds since 1970.
+    ///
+    /// Dimensions: ``store``, ``schedule``.
+    public static let jobLastSuccess = "holdfast_job_last_success_timestamp_seconds"
+    /// Gauge: ``JobEvent/due`` in seconds since 1970.
+    ///
+    /// Dimensions: ``store``, ``schedule``.
+    public static let jobDue = "holdfast_job_due_timestamp_seconds"
+
     /// Gauge: always 1.
     ///
     /// Dimensions: ``version``. Observers of locks and of caches export it, so that it finds all programs that use
@@ -98,6 +111,8 @@ public enum LockNames {
     public static let outcome = "outcome"
     /// Dimension: the reason of a loss.
     public static let reason = "reason"
+    /// Dimension: the name of a scheduled job.
+    public static let schedule = "schedule"
     /// Dimension: the version of Holdfast.
     public static let version = "version"
 
@@ -117,6 +132,12 @@ public enum LockNames {
     public static let waitDuration = "lock.wait.duration"
     /// Log key: how long the lock was held, in seconds.
     public static let heldDuration = "lock.held.duration"
+    /// Log key: the time of the schedule that a run is for.
+    public static let jobTime = "job.time"
+    /// Log key: what became of that time.
+    public static let jobOutcome = "job.outcome"
+    /// Log key: how long the run took, in seconds.
+    public static let jobDuration = "job.duration"
     /// Log key: the error.
     public static let error = "error"
 

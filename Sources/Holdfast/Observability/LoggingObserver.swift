@@ -4,12 +4,18 @@
 import HoldfastCore
 public import Logging
 
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
+
 /// Writes lock events to a swift-log logger.
 ///
 /// Normal events are logged at `debug` and `trace`. Events for operators are logged at `info` (revocations, interrupted
 /// signals) and `warning` (losses, work after its lease, leases without a release, failed releases, deadlocks). Secrets
 /// are never logged.
-public struct LoggingObserver: LockObserver {
+public struct LoggingObserver: LockObserver, JobObserver {
     private let logger: Logger
 
     /// Creates an observer.
@@ -74,6 +80,33 @@ public struct LoggingObserver: LockObserver {
             )
         case .signalsInterrupted: self.logger.info("lock signals were interrupted; waiting requests ask again")
         }
+    }
+
+    /// Logs the outcome of a time of a schedule.
+    ///
+    /// A success is logged at `info`, the run of another process at `debug`, and all other outcomes at `warning`.
+    ///
+    /// - Parameter event: The event.
+    public func observe(job event: JobEvent) {
+        guard let run = event.run else { return }
+        var metadata: Logger.Metadata = [
+            LockNames.resource: "\(event.name)",
+            LockNames.jobTime: "\(run.time.formatted(.iso8601))",
+            LockNames.jobOutcome: "\(run.outcome.rawValue)",
+        ]
+        if let duration = run.duration { metadata[LockNames.jobDuration] = "\(duration.inSeconds)" }
+        if let error = run.error { metadata[LockNames.error] = "\(error)" }
+        let (level, text): (Logger.Level, String) =
+            switch run.outcome {
+            case .succeeded: (.info, "succeeded")
+            case .failed: (.warning, "failed")
+            case .timedOut: (.warning, "reached its time limit")
+            case .interrupted: (.warning, "was interrupted")
+            case .missed: (.warning, "missed its time in this process")
+            case .unrecorded: (.warning, "has no record of its run, and may run again")
+            case .succeededElsewhere, .failedElsewhere: (.debug, "ran in another process")
+            }
+        self.logger.log(level: level, "scheduled job \(text)", metadata: metadata)
     }
 
     private func log(_ failure: LockEvent.Failure) {

@@ -4,11 +4,17 @@
 import HoldfastCore
 public import Metrics
 
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
+
 /// Records lock events as metrics of swift-metrics, with the names in ``LockNames``.
 ///
 /// The meters of frequent events are created once. Resources are never a dimension, so the number of series is limited
-/// to stores × modes × outcomes.
-public struct MetricsObserver: LockObserver, StoreCallObserver {
+/// to stores × modes × outcomes. Each scheduled job adds ten series.
+public struct MetricsObserver: LockObserver, StoreCallObserver, JobObserver {
     private let store: String
     private let factory: any MetricsFactory
     private let renewed: Counter
@@ -134,6 +140,23 @@ public struct MetricsObserver: LockObserver, StoreCallObserver {
     public func observe(_ call: StoreCall) {
         guard let timers = self.calls[call.operation] else { return }
         (call.error == nil ? timers.answered : timers.failed).recordNanoseconds(call.duration.nanoseconds)
+    }
+
+    /// Records an event of a scheduled job.
+    ///
+    /// - Parameter event: The event.
+    public func observe(job event: JobEvent) {
+        let job = [(LockNames.store, self.store), (LockNames.schedule, event.name.name)]
+        // All series exist from the start, so that an alert sees the first increase.
+        for outcome in event.run.map({ [$0.outcome] }) ?? JobEvent.Outcome.allCases {
+            let dimensions = job + [(LockNames.outcome, outcome.rawValue)]
+            Counter(label: LockNames.jobRunsTotal, dimensions: dimensions, factory: self.factory)
+                .increment(by: event.run == nil ? 0 : 1)
+        }
+        for (label, date) in [(LockNames.jobDue, event.due), (LockNames.jobLastSuccess, event.lastSuccess)] {
+            guard let date else { continue }
+            Gauge(label: label, dimensions: job, factory: self.factory).record(date.timeIntervalSince1970)
+        }
     }
 
     private func count(_ outcome: String, mode: LockMode, waited: Duration) {

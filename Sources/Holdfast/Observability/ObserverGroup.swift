@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// An observer that forwards events to several others, in order.
-public struct ObserverGroup: LockObserver, StoreCallObserver {
+public struct ObserverGroup: LockObserver, StoreCallObserver, JobObserver {
     private let observers: [any LockObserver]
 
     /// Combines observers.
@@ -21,6 +21,13 @@ public struct ObserverGroup: LockObserver, StoreCallObserver {
     /// - Parameter call: The call.
     public func observe(_ call: StoreCall) {
         for observer in self.observers { observer.callObserver?.observe(call) }
+    }
+
+    /// Forwards an event of a scheduled job to the observers that want it.
+    ///
+    /// - Parameter event: The event.
+    public func observe(job event: JobEvent) {
+        for case let observer as any JobObserver in self.observers { observer.observe(job: event) }
     }
 
     /// Whether one of the observers wants the calls of the store.

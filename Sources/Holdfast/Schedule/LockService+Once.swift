@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
+import Synchronization
 
 extension LockService {
     /// Runs work unless it was completed before, for consumers of queues that deliver messages more than once.
@@ -18,11 +19,13 @@ extension LockService {
     /// }
     /// ```
     ///
-    /// The work runs under an exclusive lock with this name, so concurrent callers wait for it. Work that throws, is
-    /// cancelled or loses the lock is not completed. The store records a completion as a lock named `NAME/done` that
-    /// expires by itself. A SQLite store loses it when the machine restarts; a ZooKeeper store cannot keep it.
+    /// The work runs under an exclusive lock with this name, so concurrent callers wait for it. Work that returns while
+    /// it holds the lock is completed, even if its task was cancelled. Work that throws, loses the lock or reaches
+    /// ``LockOptions/atMost`` is not. The store records a completion as a lock named `NAME/done` that expires by itself,
+    /// and the function returns only when that record exists. A SQLite store loses it when the machine restarts; a
+    /// ZooKeeper store cannot keep it.
     ///
-    /// Takes one round trip if the work was completed before, and six otherwise.
+    /// Takes one round trip if the work was completed before, and five or six otherwise.
     ///
     /// - Parameters:
     ///   - resource: The name of the work, at most 507 bytes.
@@ -32,7 +35,8 @@ extension LockService {
     ///   - work: The work.
     /// - Returns: The result of the work, or `nil` if it was completed before.
     /// - Throws: The error of the work; ``LockError`` with code ``LockError/Code/unsupported`` if the locks of the store
-    ///   end with the process; or an error of ``withLock(_:mode:options:_:)``.
+    ///   end with the process; ``LockError`` if the store cannot tell whether the work was completed, or does not confirm
+    ///   the record; or an error of ``withLock(_:mode:options:_:)``.
     @discardableResult
     public func once<Result: Sendable>(
         _ resource: Resource,
@@ -42,13 +46,23 @@ extension LockService {
     ) async throws -> Result? {
         try self.engine.checkDetaching()
         let mark = try DoneMark("\(resource.name)/done", retention: retention, on: self)
-        if try await mark.isSet() { return nil }
-        return try await self.withLock(resource, options: options) { lease in
-            // Another may have done it while this one waited.
-            if try await mark.isSet() { return nil }
-            let result = try await work(lease)
-            _ = try await mark.set()
-            return result
+        if try await mark.isSet(waitingAtMost: options.waitLimit) { return nil }
+        let recorded = Mutex<Result?>(nil)
+        do {
+            return try await self.withLock(resource, options: options) { lease in
+                // Another may have done it while this one waited.
+                if try await mark.isSet(waitingAtMost: nil) { return nil }
+                try lease.checkValid()
+                let result = try await work(lease)
+                guard self.engine.isStillHeld(lease) else { throw self.engine.lossError(of: lease.core) }
+                try await mark.set(.done)
+                recorded.withLock { $0 = .some(result) }
+                return result
+            }
+        } catch {
+            // The lock was lost after the work.
+            if let result = recorded.withLock({ $0 }) { return result }
+            throw error
         }
     }
 }

@@ -17,8 +17,11 @@ extension LockService {
     /// Each time has one run, even if the clocks of the hosts differ by up to ten minutes and the job takes a second.
     /// If a process dies or loses its lock during a run, another process starts the run again; use
     /// ``ScheduledRun/fencingToken`` to reject late writes of the first one. The store records completed times as
-    /// locks named `NAME/TIME` that expire by themselves. A ZooKeeper store keeps them only while the process that ran
-    /// the job is alive.
+    /// locks named `NAME/TIME` that expire by themselves. A ZooKeeper store keeps them only while a process that ran the
+    /// job or saw the record is alive.
+    ///
+    /// A job that returns while it holds its lock is completed, even if its task was cancelled. An outage of the store
+    /// does not end the schedule. A ``JobObserver`` receives the outcome of each run.
     ///
     /// - Parameters:
     ///   - name: The name of the job, the same on all hosts, at most 490 bytes.
@@ -27,8 +30,9 @@ extension LockService {
     ///   - lease: The lease of the job's lock, after which the run of a dead process starts again; `nil` for the
     ///     configured lease.
     ///   - work: The job. It is cancelled before the lock can pass to another process.
-    /// - Throws: The error of the job. The run counts as completed, and this process stops running the job; catch errors
-    ///   that should not end the schedule. ``LockError`` if the store refuses a request or the service has stopped.
+    /// - Throws: The error of the job. The run counts as completed, and this process stops running the job; see
+    ///   ``ScheduleOptions/continuesAfterFailure``. ``LockError`` at once if the store cannot keep the lease or the
+    ///   records, and later if the store refuses a request or the service has stopped.
     public func runScheduled(
         _ name: Resource,
         every schedule: Schedule,
@@ -36,12 +40,35 @@ extension LockService {
         lease: Duration? = nil,
         _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
     ) async throws {
+        try await self.runScheduled(name, every: schedule, options: ScheduleOptions(missed: missed, lease: lease), work)
+    }
+
+    /// Runs a job at the times of a schedule, once for each time among all processes that use the same name.
+    ///
+    /// The same as ``runScheduled(_:every:missed:lease:_:)``, with further settings.
+    ///
+    /// - Parameters:
+    ///   - name: The name of the job, the same on all hosts, at most 490 bytes.
+    ///   - schedule: The times, the same on all hosts.
+    ///   - options: The time limit of a run, whether to go on after a failed one, and the other settings.
+    ///   - work: The job. It is cancelled before the lock can pass to another process.
+    /// - Throws: Unless ``ScheduleOptions/continuesAfterFailure`` is set, the error of the job, or ``LockError`` with
+    ///   code ``LockError/Code/lost`` for a run that reached its time limit. ``LockError`` if the store refuses a
+    ///   request or the service has stopped.
+    public func runScheduled(
+        _ name: Resource,
+        every schedule: Schedule,
+        options: ScheduleOptions,
+        _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
+    ) async throws {
         let job = ScheduledJob(
             locks: self,
             name: name,
             schedule: schedule,
-            missed: missed,
-            lease: lease,
+            missed: options.missed,
+            lease: options.lease,
+            atMost: options.atMost,
+            continuesAfterFailure: options.continuesAfterFailure,
             clock: ScheduledJob.systemClock
         )
         try await job.run(work)

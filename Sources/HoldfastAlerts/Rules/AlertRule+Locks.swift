@@ -6,10 +6,10 @@ extension AlertRule {
     /// Those that `holdfast monitoring export` also writes for Prometheus have the same names and limits.
     public static let builtIn = Self.locks + Self.caches
 
-    /// The rules for locks.
+    /// The rules for locks and scheduled jobs.
     public static let locks = [
         Self.lockLost, Self.workOutlivedLease, Self.renewalsUnanswered, Self.deadlocks, Self.lockWaitSlow,
-        Self.lockWaitLong, Self.lockRequestsFail,
+        Self.lockWaitLong, Self.lockRequestsFail, Self.jobFailed,
     ]
 
     /// Work lost its lock while it ran.
@@ -123,6 +123,21 @@ extension AlertRule {
         "Lock requests time out or fail.",
         advice: "The log of the program has the errors. For time-outs, holdfast why NAME shows the holder.",
         nextStep: "holdfast doctor"
+    )
+
+    /// A run of a scheduled job failed or reached its time limit.
+    public static let jobFailed = AlertRule(
+        "HoldfastJobFailed",
+        when: .increase(
+            of: MetricSelector("holdfast_job_runs_total").where("outcome", is: "failed", "timedOut"),
+            within: .seconds(900)
+        ),
+        is: .above(0),
+        per: ["schedule"]
+    ).says(
+        "A run of the scheduled job {schedule} failed or reached its time limit.",
+        advice: "The run is not repeated. The log of the program has the error.",
+        nextStep: "holdfast ls"
     )
 
     /// The rule with texts for people.

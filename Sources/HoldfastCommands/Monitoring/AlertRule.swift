@@ -30,7 +30,7 @@ package struct AlertRule: Sendable {
 
 extension AlertRule {
     /// All rules.
-    package static let all: [AlertRule] = Self.locks + Self.caches
+    package static let all: [AlertRule] = Self.locks + Self.jobs + Self.caches
 
     private static let locks = [
         AlertRule(
@@ -94,6 +94,34 @@ extension AlertRule {
                 """,
             summary: "More than 5 % of the lock requests of {{ $labels.job }} time out or fail.",
             description: "The log of the program has the errors. For time-outs, holdfast why NAME shows the holder."
+        ),
+    ]
+
+    private static let jobs = [
+        AlertRule(
+            name: "HoldfastJobFailed",
+            severity: .warning,
+            condition: """
+                sum by (job, schedule) (increase(\(LockNames.jobRunsTotal){outcome=~"failed|timedOut"}[15m])) > 0
+                """,
+            summary: "A run of the scheduled job {{ $labels.schedule }} failed or reached its time limit.",
+            description: "The run is not repeated. The log of the program that ran it has the error."
+        ),
+        // The first condition holds even if no process is left. A restart moves the due time on, so the second one
+        // remembers the times that were seen to be due, and compares them with the last success.
+        AlertRule(
+            name: "HoldfastJobNotRun",
+            severity: .critical,
+            pending: "5m",
+            condition: """
+                max by (job, schedule) (max_over_time(\(LockNames.jobDue)[2d])) < time() - 3600
+                or max by (job, schedule) (max_over_time((\(LockNames.jobDue) < time())[2d:1m] offset 1h))
+                  > max by (job, schedule) (
+                    max_over_time(\(LockNames.jobLastSuccess)[3d]) or 0 * \(LockNames.jobDue))
+                """,
+            summary: "The scheduled job {{ $labels.schedule }} has not succeeded within an hour of its time.",
+            description: "It failed, hangs, or no process could run it. holdfast why NAME shows whether it is running, "
+                + "and the logs of the programs have the outcome of each run."
         ),
     ]
 

@@ -21,6 +21,8 @@ package final class ScriptedStore: ConnectingStore {
         package var beforePermits: (@Sendable () async throws -> Void)?
         /// Changes what somebody who looks for deadlocks is told.
         package var rewriteWaits: (@Sendable (OwnerID, [ResourceStatus]) -> [ResourceStatus])?
+        /// Says that locks end with their process, to services that are created afterwards.
+        package var sessionLease: Duration?
         package var losesSignals = false
         /// Whether withdrawals and looks fail too.
         package var isCutOff = false
@@ -60,7 +62,11 @@ package final class ScriptedStore: ConnectingStore {
         if self.script.withLock({ $0.isCutOff }) { throw LockError(.storeUnavailable, "cut off") }
     }
 
-    package var capabilities: StoreCapabilities { self.base.capabilities }
+    package var capabilities: StoreCapabilities {
+        var capabilities = self.base.capabilities
+        capabilities.sessionLease = self.script.withLock { $0.sessionLease }
+        return capabilities
+    }
 
     package func count(_ call: String) -> Int { self.script.withLock { $0.calls[call] ?? 0 } }
 

@@ -62,6 +62,12 @@ struct RuleCase: Sendable, CustomTestStringConvertible {
         } bad: {
             $0.add(1, to: "holdfast_lock_deadlocks_total", Self.redis)
         },
+        RuleCase(.jobFailed, within: .seconds(15)) {
+            $0.add(0, to: "holdfast_job_runs_total", ["schedule": "nightly", "outcome": "timedOut"])
+            $0.add(1, to: "holdfast_job_runs_total", ["schedule": "nightly", "outcome": "succeeded"])
+        } bad: {
+            $0.add(1, to: "holdfast_job_runs_total", ["schedule": "nightly", "outcome": "timedOut"])
+        },
         RuleCase(.lockWaitSlow, within: .seconds(660)) {
             $0.record(0.3, in: "holdfast_lock_wait_seconds", ["store": "redis", "outcome": "waited"], count: 50)
             $0.record(20, in: "holdfast_lock_wait_seconds", ["store": "redis", "outcome": "timeout"], count: 50)
@@ -182,6 +188,8 @@ struct BuiltInRuleTests {
         #expect(alerts.count >= 10)
         for text in alerts {
             let name = String(text.prefix { $0 != "\n" })
+            // It needs the time of day and the metrics of all hosts.
+            if name == "HoldfastJobNotRun" { continue }
             let rule = try #require(AlertRule.builtIn.first { $0.name == name }, "\(name)")
             #expect(text.contains("severity: \(rule.severity.rawValue)\n"), "\(name)")
             let minutes = text.firstMatch(of: /for: (\d+)m/).flatMap { Int($0.output.1) } ?? 0

@@ -76,6 +76,32 @@ struct ObserverTests {
         #expect(!factory.counters.contains { counter in counter.dimensions.contains { $0.1 == "a" || $0.1 == "b" } })
     }
 
+    @Test("The run of a scheduled job is logged and counted, and its series exist before it")
+    func jobs() throws {
+        struct Broken: Error {}
+        let (factory, handler) = (TestMetrics(), InMemoryLogHandler())
+        let observer = ObserverGroup([
+            MetricsObserver(store: "memory", factory: factory),
+            LoggingObserver(logger: Logger(label: "test") { _ in handler }),
+        ])
+        try Simulation(seed: 1).run(for: .seconds(600)) { simulation in
+            let clock = simulation.clock
+            let locks = try LockService(store: MemoryStore(clock: clock), observer: observer, clock: clock)
+            await withThrowingTaskGroup(of: Void.self) { group in
+                group.addTask { try await locks.run() }
+                await #expect(throws: Broken.self) {
+                    try await locks.runScheduled("job", every: .interval(.seconds(1))) { _ in throw Broken() }
+                }
+                group.cancelAll()
+            }
+        }
+        let job = [("store", "memory"), ("schedule", "job")]
+        #expect(try factory.expectCounter(LockNames.jobRunsTotal, job + [("outcome", "failed")]).totalValue == 1)
+        #expect(try factory.expectCounter(LockNames.jobRunsTotal, job + [("outcome", "timedOut")]).totalValue == 0)
+        #expect(try #require(factory.expectGauge(LockNames.jobDue, job).lastValue) > 1e9)
+        #expect(handler.entries.map { $0.metadata[LockNames.jobOutcome] } == ["failed"])
+    }
+
     @Test("Spans cover the wait and the hold, under the caller's span")
     func tracing() throws {
         let tracer = InMemoryTracer()

@@ -4,6 +4,7 @@ import Holdfast
 import HoldfastCore
 import HoldfastTestSupport
 import HoldfastTesting
+import Synchronization
 import Testing
 
 @Suite("Work that is done once", .timeLimit(.minutes(15)))
@@ -64,6 +65,112 @@ struct OnceTests {
             bench.store.join()
             #expect(try await work.value == 1)
             #expect(try await bench.locks.once("m", keptFor: .seconds(3600)) { _ in 2 } == nil)
+        }
+    }
+
+    @Test("A record whose reply is lost is not taken for that of another caller, and then withdrawn")
+    func lostReply() throws {
+        try Bench.run { bench in
+            let tries = Collector<RequestID>()
+            let result = try await bench.locks.once("m", keptFor: .seconds(3600)) { _ in
+                bench.store.script.withLock { script in
+                    script.afterAcquire = { request in
+                        tries.append(request.id)
+                        bench.store.script.withLock { $0.isCutOff = tries.values.count == 1 }
+                        if tries.values.count == 1 { throw LockError(.storeUnavailable, "no reply") }
+                    }
+                }
+                return 1
+            }
+            #expect(result == 1)
+            try await bench.sleep(.seconds(10))
+            #expect(try await bench.locks.once("m", keptFor: .seconds(3600)) { _ in 2 } == nil)
+        }
+    }
+
+    @Test("Work that returns is done, though its task is cancelled and the store is away", arguments: [0, 2])
+    func cancelled(outage: Int) throws {
+        try Bench.run { bench in
+            let work = bench.start {
+                try await bench.locks.once("m", keptFor: .seconds(3600)) { _ in
+                    try? await bench.sleep(.seconds(100))
+                    return 1
+                }
+            }
+            try await bench.sleep(.seconds(1))
+            if outage > 0 { bench.store.cutOff() }
+            work.cancel()
+            try await bench.sleep(.seconds(outage))
+            bench.store.join()
+            #expect(try await work.value == 1)
+            #expect(try await bench.locks.once("m", keptFor: .seconds(3600)) { _ in 2 } == nil)
+        }
+    }
+
+    @Test("Work that returns is done, though its service has stopped")
+    func stoppedService() throws {
+        try Bench.run { bench in
+            let other = try bench.distantNeighbour()
+            let service = bench.start { try await other.locks.run() }
+            let result = try await other.locks.once("m", keptFor: .seconds(3600)) { _ in
+                service.cancel()
+                try? await bench.sleep(.seconds(10))
+                return 1
+            }
+            #expect(result == 1)
+            #expect(try await bench.locks.once("m", keptFor: .seconds(3600)) { _ in 2 } == nil)
+        }
+    }
+
+    @Test(
+        "A lock that is lost after the work does not undo it; one that is lost before does",
+        arguments: [true, false]
+    )
+    func lostLock(isAfter: Bool) throws {
+        try Bench.run { bench in
+            let work = bench.start {
+                try await bench.locks.once("m", keptFor: .seconds(3600)) { _ in
+                    bench.store.script.withLock {
+                        $0.beforeAcquire = { _ in throw LockError(.storeUnavailable, "away") }
+                    }
+                    if !isAfter { try? await bench.sleep(.seconds(10)) }
+                    return 1
+                }
+            }
+            try await bench.sleep(.seconds(1))
+            _ = try await bench.locks.forceRelease("m")
+            try await bench.sleep(.seconds(1))
+            bench.store.join()
+            #expect(await lockErrorCode { _ = try await work.value } == (isAfter ? nil : .lost))
+            #expect(try await bench.locks.once("m", keptFor: .seconds(3600)) { _ in 2 } == (isAfter ? nil : 2))
+        }
+    }
+
+    @Test("A store that does not answer is waited for, and is never taken to have no record")
+    func unknown() throws {
+        try Bench.run { bench in
+            try await bench.locks.once("m", keptFor: .seconds(3600)) { _ in }
+            bench.store.cutOff()
+            let code = await lockErrorCode { try await bench.locks.once("m", keptFor: .seconds(3600)) { _ in } }
+            #expect(code == .storeUnavailable)
+            let work = bench.start { try await bench.locks.once("m", keptFor: .seconds(3600)) { _ in 2 } }
+            try await bench.sleep(.seconds(2))
+            bench.store.join()
+            #expect(try await work.value == nil)
+        }
+    }
+
+    @Test("Work that reaches its time limit is cancelled and not done")
+    func timeLimit() throws {
+        try Bench.run { bench in
+            let code = await lockErrorCode {
+                try await bench.locks.once("m", keptFor: .seconds(3600), options: LockOptions(atMost: .seconds(5))) {
+                    _ in try? await bench.sleep(.seconds(100))
+                }
+            }
+            #expect(code == .lost)
+            let again = try await bench.locks.once("m", keptFor: .seconds(3600)) { _ in 2 }
+            #expect(again == 2)
         }
     }
 

@@ -97,12 +97,17 @@ struct Bench: Sendable {
 }
 
 /// Remembers what an observer was told, in words.
-final class EventLog: LockObserver {
+final class EventLog: JobObserver {
+    let jobs = Collector<JobEvent>()
     private let entries = Mutex<[String]>([])
 
     var all: [String] { self.entries.withLock { $0 } }
 
     func count(_ word: String) -> Int { self.all.count { $0.hasPrefix(word) } }
+
+    var outcomes: [JobEvent.Outcome] { self.jobs.values.compactMap(\.run?.outcome) }
+
+    func observe(job event: JobEvent) { self.jobs.append(event) }
 
     func observe(_ event: LockEvent) {
         let word =
