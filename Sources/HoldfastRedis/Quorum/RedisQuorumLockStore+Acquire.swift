@@ -103,13 +103,11 @@ extension RedisQuorumLockStore {
         at place: AcquireReply.Waiting,
         sent: ContinuousClock.Instant
     ) async throws -> AcquireReply {
-        let began = ContinuousClock.now
         let timeout = self.configuration.servers.map(\.timeout).max() ?? RedisConfiguration.defaultTimeout
         var split = SplitVote(reference: request.id.reference, timeout: timeout)
         var (place, sent) = (place, sent)
         while true {
-            let now = ContinuousClock.now
-            switch split.next(against: place.blockers, roundTrip: now - sent, elapsed: now - began) {
+            switch split.next(against: place.blockers, roundTrip: sent.duration(to: .now)) {
             case .retry(let range):
                 await self.pause(for: range.lowerBound + (range.upperBound - range.lowerBound) * .random(in: 0.0...1))
             case .held: return .waiting(place)

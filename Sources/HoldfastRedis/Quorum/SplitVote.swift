@@ -12,13 +12,13 @@ package struct SplitVote: Sendable {
     package enum Step: Sendable, Hashable {
         /// Try again after a random pause in this range.
         case retry(after: ClosedRange<Duration>)
-        /// Give up, because the lock is held, partly on servers that do not answer.
+        /// Give up, because another request holds the lock, or will try again and find it free.
         case held
         /// Give up with an error, because the votes stay split.
         case undecided
     }
 
-    /// The number of attempts after which the request can give up undecided.
+    /// The number of attempts after which the request gives up undecided.
     private static let attemptLimit = 10
     /// The longest unit of the pauses.
     private static let longestUnit: Duration = .milliseconds(250)
@@ -26,6 +26,8 @@ package struct SplitVote: Sendable {
     private let reference: String
     private let timeout: Duration
     private var attempts = 0
+    /// The tokens of the grants that blocked earlier attempts. Each attempt of a rival has a new one.
+    private var seen: Set<FencingToken?> = []
 
     /// Creates the state of a request.
     ///
@@ -42,15 +44,14 @@ package struct SplitVote: Sendable {
     /// - Parameters:
     ///   - blockers: The holders on single servers.
     ///   - roundTrip: How long the vote took.
-    ///   - elapsed: The time since the end of the first vote.
     /// - Returns: The next step.
-    package mutating func next(against blockers: [Holder], roundTrip: Duration, elapsed: Duration) -> Step {
+    package mutating func next(against blockers: [Holder], roundTrip: Duration) -> Step {
         self.attempts += 1
-        // The age of a lock of another library is unknown.
-        let rivals = blockers.filter { $0.heldFor ?? elapsed < self.timeout }
+        let rivals = blockers.filter { $0.heldFor ?? .zero < self.timeout && !self.seen.contains($0.fencingToken) }
+        self.seen.formUnion(blockers.map(\.fencingToken))
         guard blockers.isEmpty || !rivals.isEmpty else { return .held }
-        guard self.attempts < Self.attemptLimit || elapsed < self.timeout else { return .undecided }
-        let unit = min(max(roundTrip, .milliseconds(1 << min(self.attempts, Self.attemptLimit))), Self.longestUnit)
+        guard self.attempts < Self.attemptLimit else { return .undecided }
+        let unit = min(max(roundTrip, .milliseconds(1 << self.attempts)), Self.longestUnit)
         let isFirst = rivals.allSatisfy { self.reference < $0.reference ?? "" }
         return .retry(after: isFirst ? unit...(unit * 1.5) : (unit * 3)...(unit * 5))
     }

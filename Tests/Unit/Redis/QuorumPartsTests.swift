@@ -140,7 +140,7 @@ struct QuorumPartsTests {
     func `after a split vote the lowest reference tries again first, and an old holder is no rival`() {
         func step(of reference: String, timeout: Duration = .seconds(2)) -> SplitVote.Step {
             var split = SplitVote(reference: reference, timeout: timeout)
-            return split.next(against: [Self.holder("b")], roundTrip: .milliseconds(80), elapsed: .zero)
+            return split.next(against: [Self.holder("b")], roundTrip: .milliseconds(80))
         }
         #expect(step(of: "a") == .retry(after: .milliseconds(80) ... .milliseconds(120)))
         #expect(step(of: "c") == .retry(after: .milliseconds(240) ... .milliseconds(400)))
@@ -148,11 +148,17 @@ struct QuorumPartsTests {
     }
 
     @Test
-    func `votes that stay split are an error, not a lock that is held`() {
-        var split = SplitVote(reference: "a", timeout: .seconds(2))
-        let steps = (1...10).map { split.next(against: [Self.holder("b")], roundTrip: .zero, elapsed: .seconds($0)) }
-        #expect(steps.firstIndex(of: .undecided) == 9)
-        #expect(!steps.contains(.held))
+    func `a grant that is met twice is held, and votes that stay split are an error`() {
+        func steps(against tokens: [UInt64]) -> [SplitVote.Step] {
+            var split = SplitVote(reference: "a", timeout: .seconds(2))
+            return tokens.map { token in
+                var rival = Self.holder("b")
+                rival.fencingToken = FencingToken(rawValue: token)
+                return split.next(against: [rival], roundTrip: .zero)
+            }
+        }
+        #expect(steps(against: [1, 2, 2]).firstIndex(of: .held) == 2)
+        #expect(steps(against: Array(1...10)).firstIndex(of: .undecided) == 9)
     }
 
     // MARK: - Renewing
