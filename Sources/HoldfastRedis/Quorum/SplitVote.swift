@@ -26,7 +26,7 @@ package struct SplitVote: Sendable {
     private let reference: String
     private let timeout: Duration
     private var attempts = 0
-    /// The tokens of the grants that blocked earlier attempts. Each attempt of a rival has a new one.
+    /// The tokens of the grants that blocked earlier attempts; each attempt of a rival has a new one.
     private var seen: Set<FencingToken?> = []
 
     /// Creates the state of a request.
