@@ -78,7 +78,7 @@ struct DoneMark: Sendable {
 
     /// Records that the work is completed, even if the task is cancelled or the service has stopped.
     ///
-    /// Takes one round trip, or two in a store that ties locks to processes. If the store does not answer, the request
+    /// Takes one round trip. If the store does not answer, the request
     /// is repeated until the task is cancelled or `isWanted` is false, and then for the outage timeout.
     ///
     /// - Throws: ``LockError``. The record may then exist.
