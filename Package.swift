@@ -227,6 +227,17 @@ let cacheWorker = Target.executableTarget(
     swiftSettings: strict
 )
 
+/// The driver and the workers of `make chaos`.
+let chaosRunner = Target.executableTarget(
+    name: "HoldfastChaos",
+    dependencies: cache + [
+        "HoldfastCore", "Holdfast", "HoldfastFileCache", "HoldfastRedis", "HoldfastSQLiteLocks", "HoldfastZooKeeper",
+        "HoldfastTesting", "CacheTestSupport",
+    ],
+    path: "Tests/Chaos/Runner",
+    swiftSettings: strict
+)
+
 let package = Package(
     name: "holdfast",
     platforms: [.macOS(.v15)],
@@ -718,6 +729,6 @@ let package = Package(
             ["HoldfastTestSupport", "HoldfastCommands", "HoldfastConsole", "HoldfastDemo"]
         ),
     ] + testTargets.filter(isChosen) + (kinds.contains("example") ? examples : [])
-        + (kinds.contains("trait") ? [cacheGuard] : []) + (kinds.contains("fault") ? [cacheWorker] : []),
+        + (kinds.contains("trait") ? [cacheGuard] : []) + (kinds.contains("fault") ? [cacheWorker, chaosRunner] : []),
     swiftLanguageModes: [.v6]
 )

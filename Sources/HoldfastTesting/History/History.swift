@@ -6,7 +6,7 @@ internal import Synchronization
 /// An event that a client of a lock service observed or caused.
 public struct HistoryEvent: Sendable, Hashable {
     /// The type of an event.
-    public enum Kind: Sendable, Hashable {
+    public enum Kind: Sendable, Hashable, Codable {
         /// The client requested a lock.
         case requested(LockMode)
         /// The lock was granted.

@@ -105,11 +105,18 @@ extension HistoryChecker {
     static func truthOfReleases(_ holds: [HistoryAttempt]) -> [Violation] {
         let exclusive = holds.compactMap { hold in hold.beliefs.first { $0.mode == .exclusive } }
             .sorted { $0.event.index < $1.event.index }
-        return holds.compactMap { hold in
-            guard hold.released?.kind == .released(.released), let releasing = hold.releasing,
-                let token = hold.beliefs.last?.token,
-                let later = exclusive.first(where: { $0.token > token }), later.event.index < releasing.index
-            else { return nil }
+        let releases = holds.compactMap { hold -> (event: HistoryEvent, token: FencingToken)? in
+            guard hold.released?.kind == .released(.released), let releasing = hold.releasing else { return nil }
+            return hold.beliefs.last.map { (releasing, $0.token) }
+        }
+        var highest: HistoryAttempt.Belief?
+        var next = 0
+        return releases.sorted { $0.event.index < $1.event.index }.compactMap { releasing, token in
+            while next < exclusive.count, exclusive[next].event.index < releasing.index {
+                if exclusive[next].token > highest?.token ?? .zero { highest = exclusive[next] }
+                next += 1
+            }
+            guard let later = highest, later.token > token else { return nil }
             return Violation(
                 rule: .honest,
                 message: "a release returned `released` after the lock had passed to another holder",
@@ -134,8 +141,8 @@ extension HistoryChecker {
         }
         return holds.compactMap { hold in
             guard let validUntil = hold.validUntil else { return nil }
-            let excuse = pauses[hold.client]?.filter { $0.from <= validUntil && $0.until > validUntil }.map(\.until)
-                .max()
+            let due = validUntil.advanced(by: self.announcementSlack)
+            let excuse = pauses[hold.client]?.last { $0.from <= due && $0.until > validUntil }?.until
             let latest = (excuse ?? validUntil).advanced(by: self.announcementSlack)
             let told = [hold.releasing, hold.lost].compactMap { $0 }.min { $0.index < $1.index }
             guard told.map({ $0.time > latest }) ?? (end > latest) else { return nil }

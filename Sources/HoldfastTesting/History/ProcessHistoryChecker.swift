@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import HoldfastCore
+
+/// Finds violations in the history of real processes, which can be killed, on a store that can lose data.
+///
+/// ``HistoryChecker`` judges the locks. Two holders are allowed only around a time at which the store was allowed to
+/// lose grants; tokens must increase even then. The further rules are:
+///
+/// - COUNT: No update of the fenced counter is lost.
+/// - ONCE: A completed job does not start again, unless the store was allowed to lose its record. A job that is due,
+///   or is reported as completed, has run.
+/// - ERROR: No process has failed.
+package struct ProcessHistoryChecker: Sendable {
+    /// A violation of a rule.
+    package struct Violation: Sendable, Hashable {
+        /// The name of the rule.
+        package let rule: String
+        /// A description of the violation.
+        package let message: String
+        /// The positions of the events that show it.
+        package let events: [Int]
+
+        /// Creates a violation.
+        package init(rule: String, message: String, events: [Int] = []) {
+            (self.rule, self.message, self.events) = (rule, message, events)
+        }
+    }
+
+    private let locks: HistoryChecker
+
+    /// Creates a checker from the one that judges the locks.
+    package init(locks: HistoryChecker) { self.locks = locks }
+
+    /// Checks all rules.
+    ///
+    /// - Parameters:
+    ///   - events: The history, the oldest event first.
+    ///   - leftovers: The resources that are not free in the store at the end.
+    /// - Returns: The violations; empty when there are none.
+    package func check(_ events: [ProcessEvent], leftovers: [ResourceStatus] = []) -> [Violation] {
+        let losses = events.filter { if case .lostData(_, true) = $0.kind { true } else { false } }
+        let ofLocks = self.locks.check(Self.lockHistory(of: events), leftovers: leftovers).filter { violation in
+            guard violation.rule == .exclusion || violation.second?.kind == .releasing && violation.isAboutTwoAttempts,
+                let first = violation.first, let second = violation.second
+            else { return true }
+            return !losses.contains { $0.losesData(from: first.time, to: second.time) }
+        }
+        return ofLocks.map {
+            Violation(
+                rule: $0.rule.rawValue,
+                message: $0.message,
+                events: [$0.first, $0.second].compactMap { $0?.index }
+            )
+        } + Self.counts(in: events) + Self.jobs(in: events) + Self.failures(in: events)
+    }
+
+    /// Returns the events for ``HistoryChecker``; the attempts of a process end when it is killed.
+    private static func lockHistory(of events: [ProcessEvent]) -> [HistoryEvent] {
+        var history: [HistoryEvent] = []
+        var attempts: [String: [Int: (id: Int, resource: Resource, end: HistoryEvent.Kind?)]] = [:]
+        for (index, event) in events.enumerated() {
+            func add(_ kind: HistoryEvent.Kind, id: Int = 0, resource: Resource? = nil) {
+                let (time, client) = (event.time, event.process)
+                history.append(
+                    HistoryEvent(index: index, time: time, client: client, attempt: id, resource: resource, kind: kind)
+                )
+            }
+            switch event.kind {
+            case .lock(let resource, let number, let kind):
+                var attempt = attempts[event.process]?[number] ?? (index + 1, resource, .notGranted)
+                if case .granted = kind { attempt.end = .lost(.stopped) }
+                if kind == .notGranted || kind == .releasing { attempt.end = nil }
+                attempts[event.process, default: [:]][number] = attempt
+                add(kind, id: attempt.id, resource: resource)
+            case .killed:
+                for attempt in attempts[event.process, default: [:]].values {
+                    if let end = attempt.end { add(end, id: attempt.id, resource: attempt.resource) }
+                }
+            case .paused: add(.paused)
+            case .resumed: add(.resumed)
+            case .healed: add(.healed)
+            default: break
+            }
+        }
+        return history
+    }
+
+    private static func counts(in events: [ProcessEvent]) -> [Violation] {
+        var last: (value: Int, index: Int)?
+        return events.indices.compactMap { index in
+            guard case .counted(let value) = events[index].kind else { return nil }
+            defer { last = (value, index) }
+            guard let last, value <= last.value else { return nil }
+            return Violation(rule: "COUNT", message: "an update is lost", events: [last.index, index])
+        }
+    }
+
+    private static func jobs(in events: [ProcessEvent]) -> [Violation] {
+        var starts: [String: [Int]] = [:]
+        var finishes: [String: Int] = [:]
+        var losses: [ProcessEvent] = []
+        for (index, event) in events.enumerated() {
+            switch event.kind {
+            case .started(let job): starts[job, default: []].append(index)
+            case .finished(let job): finishes[job] = finishes[job] ?? index
+            case .forgot, .lostData: losses.append(event)
+            default: break
+            }
+        }
+        return events.enumerated().compactMap { index, event in
+            switch event.kind {
+            case .due(let job) where finishes[job] == nil:
+                return Violation(rule: "ONCE", message: "no process has run \(job)", events: [index])
+            case .skipped(let job) where finishes[job] ?? .max > index:
+                return Violation(rule: "ONCE", message: "\(job) counts as completed and has not run", events: [index])
+            case .completed(let job, let end):
+                guard let again = starts[job]?.first(where: { events[$0].time > end }) else { return nil }
+                let isAllowed = losses.contains { loss in
+                    guard case .forgot(let name) = loss.kind else {
+                        return loss.losesData(from: end, to: events[again].time)
+                    }
+                    return loss.process == event.process && name ?? job == job && loss.time <= events[again].time
+                }
+                return isAllowed ? nil : Violation(rule: "ONCE", message: "\(job) runs again", events: [index, again])
+            default: return nil
+            }
+        }
+    }
+
+    private static func failures(in events: [ProcessEvent]) -> [Violation] {
+        events.indices.compactMap { index in
+            guard case .failed(let message) = events[index].kind else { return nil }
+            return Violation(rule: "ERROR", message: message, events: [index])
+        }
+    }
+}
+
+extension ProcessEvent {
+    /// Whether the event allows the store to lose data at some time between two instants.
+    fileprivate func losesData(from start: ContinuousClock.Instant, to end: ContinuousClock.Instant) -> Bool {
+        guard case .lostData(let since, _) = self.kind else { return false }
+        return since <= end && start <= self.time
+    }
+}
+
+extension HistoryChecker.Violation {
+    fileprivate var isAboutTwoAttempts: Bool { self.first?.attempt != self.second?.attempt }
+}

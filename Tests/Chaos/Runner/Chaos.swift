@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import Synchronization
+
+/// `make chaos`: runs workers against each store while faults happen, and prints what the checkers find.
+///
+/// The arguments are those of ``Settings``. With `worker ORDER`, the program is one of the workers. The exit code is 0
+/// without violations, 1 with violations, and 2 if a run could not be made.
+@main
+enum Chaos {
+    private static let isInterrupted = Atomic(false)
+
+    static func main() async {
+        signal(SIGPIPE, SIG_IGN)
+        let arguments = Array(CommandLine.arguments.dropFirst())
+        do {
+            if arguments.count == 2, arguments[0] == "worker" {
+                try await Worker(JSONDecoder().decode(Order.self, from: Data(arguments[1].utf8))).run()
+                return
+            }
+            let settings = try Settings(arguments)
+            let table = try await self.untilInterrupted { try await self.run(settings) }
+            print(table.markdown)
+            if let page = settings.page { try table.write(into: page) }
+            exit(table.rows.allSatisfy { $0.violations == 0 } ? 0 : 1)
+        } catch {
+            note("chaos: \(error)")
+            exit(2)
+        }
+    }
+
+    private static func run(_ settings: Settings) async throws -> Table {
+        var table = Table(settings: settings)
+        for store in settings.stores {
+            note("\(store.rawValue): about \(settings.duration) s with seed \(settings.seed)")
+            table.rows.append(try await StoreRun(store, settings: settings).result())
+        }
+        return table
+    }
+
+    /// Cancels the work at Ctrl-C, so that it stops its processes and removes its directories.
+    private static func untilInterrupted(_ work: @escaping @Sendable () async throws -> Table) async throws -> Table {
+        for number in [SIGINT, SIGTERM, SIGHUP] {
+            signal(number) { _ in Chaos.isInterrupted.store(true, ordering: .relaxed) }
+        }
+        return try await withThrowingTaskGroup(of: Table.self) { group in
+            group.addTask { try await work() }
+            group.addTask {
+                while !self.isInterrupted.load(ordering: .relaxed) { try await Task.sleep(for: .milliseconds(100)) }
+                throw Failure("interrupted")
+            }
+            defer { group.cancelAll() }
+            guard let table = try await group.next() else { throw CancellationError() }
+            return table
+        }
+    }
+}
+
+/// An error of the harness itself.
+struct Failure: Error, CustomStringConvertible {
+    let description: String
+
+    init(_ description: String) { self.description = description }
+}
+
+/// Writes a line to standard error.
+func note(_ line: String) { try? FileHandle.standardError.write(contentsOf: Data("\(line)\n".utf8)) }
+
+/// Waits until a condition holds, and returns whether it did in time; an error counts as false.
+@discardableResult
+func wait(atMost limit: Duration, until holds: () async throws -> Bool) async throws -> Bool {
+    let end = ContinuousClock.now + limit
+    while (try? await holds()) != true {
+        guard .now < end else { return false }
+        try await Task.sleep(for: .milliseconds(100))
+    }
+    return true
+}

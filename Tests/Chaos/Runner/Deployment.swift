@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+import HoldfastRedis
+import HoldfastSQLiteLocks
+import HoldfastTesting
+import HoldfastZooKeeper
+
+/// A store that a run can use.
+enum StoreKind: String, Sendable, CaseIterable {
+    case sqlite, redis, majority, sentinel, cluster, zookeeper
+    /// The user's own server, which gets no faults.
+    case own
+
+    static let withFaults = allCases.filter { $0 != .own }
+
+    /// Starts the servers.
+    func deploy(in directory: String) async throws -> any Deployment {
+        switch self {
+        case .sqlite: SQLiteDeployment(directory: directory)
+        case .redis: try await RedisDeployment()
+        case .majority: try await MajorityDeployment()
+        case .sentinel: try await SentinelDeployment()
+        case .cluster: try await ClusterDeployment()
+        case .zookeeper: try await ZooKeeperDeployment()
+        case .own: OwnDeployment()
+        }
+    }
+
+    /// Creates the store for a URL; `nil` is the user's own.
+    static func connect(to url: String?) throws -> any LockStore {
+        let url = URLText.trimmed(url ?? Settings.ownStore ?? "")
+        if url.hasPrefix("sqlite:/") { return SQLiteLockStore(path: String(url.dropFirst(7))) }
+        if url.hasPrefix("zookeeper:") || url.hasPrefix("zk:") { return try ZooKeeperLockStore(url: url) }
+        guard url.hasPrefix("redis") || url.hasPrefix("unix:") else {
+            throw Failure("STORE is the URL of Redis or ZooKeeper, or sqlite: with an absolute path")
+        }
+        return try RedisQuorumConfiguration.names(severalIn: url)
+            ? RedisQuorumLockStore(url: url) : RedisLockStore(url: url)
+    }
+}
+
+/// A fault of the servers.
+struct ServerFault {
+    /// What the documentation of the store allows it to lose.
+    enum Loss {
+        /// A majority loses the record of a job when its servers restart empty in turn.
+        case records
+        /// The server starts empty.
+        case everything
+        /// A replica takes over, which can also bring removed cache entries back.
+        case recentWrites
+    }
+
+    let name: String
+    var loss: Loss?
+    /// Causes the fault for a time, and ends it; the number chooses among the servers.
+    let cause: (_ duration: Duration, _ choice: Int) async throws -> Void
+}
+
+/// The servers of one run, which end with this value.
+protocol Deployment {
+    /// The name in the table.
+    var title: String { get }
+    /// The ports of the servers if workers can reach them through proxies.
+    var ports: [UInt16] { get }
+    /// The faults of the servers.
+    var faults: [ServerFault] { get }
+    /// The files to keep after a violation.
+    var logs: [String] { get }
+    /// Returns the URL for a client that reaches the servers at these ports; `nil` for the user's own.
+    func url(through ports: [UInt16]) -> String?
+    /// Returns the URL or the directory of a shared cache, if the store has one.
+    func tier(through ports: [UInt16]) -> String?
+    /// Waits until all servers work, and returns the ports of the masters if replicas can take their place.
+    func settle() async throws -> Set<UInt16>
+    /// Describes what the servers keep and should not, after all clients have ended.
+    func leftovers(of order: Order) throws -> [String]
+}
+
+extension Deployment {
+    var ports: [UInt16] { [] }
+    var faults: [ServerFault] { [] }
+    var logs: [String] { [] }
+
+    func tier(through ports: [UInt16]) -> String? { nil }
+    func settle() async throws -> Set<UInt16> { [] }
+    func leftovers(of order: Order) throws -> [String] { [] }
+
+    func hosts(_ ports: [UInt16]) -> String { ports.map { "127.0.0.1:\($0)" }.joined(separator: ",") }
+
+    /// Waits until the servers are in a state, without which the run cannot go on.
+    func require(_ state: String, _ holds: () throws -> Bool) async throws {
+        guard try await wait(atMost: .seconds(60), until: holds) else {
+            throw Failure("\(self.title): waited a minute until \(state)")
+        }
+    }
+}
+
+/// A lock file and a cache directory, for which the workers are all that can fail.
+struct SQLiteDeployment: Deployment {
+    let title = "SQLite"
+    let directory: String
+
+    func url(through ports: [UInt16]) -> String? { "sqlite:\(self.directory)/locks.db" }
+    func tier(through ports: [UInt16]) -> String? { "\(self.directory)/cache" }
+}
+
+/// The user's own server; it gets no cache, whose keys would stay for a month.
+struct OwnDeployment: Deployment {
+    let title = "`STORE`, without faults"
+
+    func url(through ports: [UInt16]) -> String? { nil }
+}
+
+/// A server process that can fail.
+protocol Server {
+    func kill()
+    func pause()
+    func resume()
+    /// Starts the server with the data that it had.
+    func startAgain() async throws
+}
+
+extension Sequence where Element: Server {
+    /// Kills the servers, and starts them again after some work.
+    func down(during work: () async throws -> Void) async throws {
+        for server in self { server.kill() }
+        try await work()
+        for server in self { try await server.startAgain() }
+    }
+
+    /// Stops the servers during some work.
+    func paused(during work: () async throws -> Void) async throws {
+        for server in self { server.pause() }
+        try await work()
+        for server in self { server.resume() }
+    }
+}
+
+extension Array {
+    /// Returns neighbouring elements, from a position that a random number chooses.
+    func pick(_ count: Int, by choice: Int) -> [Element] { (0..<count).map { self[(choice + $0) % self.count] } }
+}

@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CacheTestSupport
+import HoldfastTesting
+
+/// Causes one fault after another, and records what each allows the store to do.
+struct FaultInjector {
+    private enum Fault {
+        case kill(count: Int)
+        case pause(count: Int)
+        case network(Network)
+        case servers(ServerFault)
+    }
+
+    /// What happens between one worker and the servers.
+    private enum Network: String, CaseIterable {
+        case refused = "connections are refused"
+        case held = "messages are held back"
+        case deaf = "replies are lost"
+        case slow = "messages are slow"
+    }
+
+    private(set) var count = 0
+    /// The times of failovers, on the clock of the cache.
+    private(set) var failovers: [ClosedRange<Duration>] = []
+    private let kind: StoreKind
+    private let deployment: any Deployment
+    private let workers: WorkerPool
+    private let journal: Journal
+    private var generator: SeededGenerator
+
+    init(_ kind: StoreKind, deployment: any Deployment, workers: WorkerPool, journal: Journal, seed: UInt64) {
+        (self.kind, self.deployment, self.workers, self.journal) = (kind, deployment, workers, journal)
+        self.generator = SeededGenerator(seed: seed)
+    }
+
+    private var cache: WorkerOrder { self.workers.slots[0].order.shared }
+
+    /// Causes faults until a time; each kind has its turn before one is repeated.
+    mutating func run(until end: ContinuousClock.Instant) async throws {
+        let all: [Fault] =
+            [.kill(count: 1), .kill(count: 2), .pause(count: 1), .pause(count: 2)]
+            + (self.deployment.ports.isEmpty ? [] : Network.allCases.map(Fault.network))
+            + self.deployment.faults.map(Fault.servers)
+        var next: [Fault] = []
+        var (masters, settled) = (try await self.deployment.settle(), ContinuousClock.now)
+        while .now < end {
+            try await Task.sleep(for: self.generator.duration(in: .seconds(1) ... .seconds(2.5)))
+            if next.isEmpty { next = all.shuffled(using: &self.generator) }
+            let start = ContinuousClock.now
+            let loss = try await self.cause(next.removeLast())
+            let present = try await self.deployment.settle()
+            if let loss {
+                self.record(loss, since: start)
+            } else if present != masters {
+                // A busy machine causes failovers too.
+                self.record(.recentWrites, since: settled)
+            }
+            (masters, settled) = (present, .now)
+        }
+    }
+
+    private mutating func cause(_ fault: Fault) async throws -> ServerFault.Loss? {
+        self.count += 1
+        // Shorter and longer than a timeout, a lease and a session.
+        let duration = self.generator.duration(in: .seconds(0.5) ... .seconds(4))
+        let choice = Int.random(in: 0..<5040, using: &self.generator)
+        let victims = Array(self.workers.slots.indices).shuffled(using: &self.generator)
+        let start = self.cache.now
+        switch fault {
+        case .kill(let count):
+            self.journal.record(.fault("workers \(victims.prefix(count)) are killed"))
+            for number in victims.prefix(count) {
+                self.workers.kill(number, forgettingRecords: self.kind == .zookeeper)
+            }
+            try await Task.sleep(for: duration / 4)
+            for number in victims.prefix(count) { try self.workers.start(number) }
+            try await Task.sleep(for: .milliseconds(500))
+            for number in victims.prefix(count) { self.record([.killed], of: number, since: start) }
+        case .pause(let count):
+            self.journal.record(.fault("workers \(victims.prefix(count)) are paused"))
+            for number in victims.prefix(count) { self.workers.pause(number) }
+            try await Task.sleep(for: Worker.lease + duration / 2)
+            for number in victims.prefix(count) {
+                self.workers.resume(number)
+                // A process that is stopped within a transaction of SQLite blocks all others.
+                self.record([.tierDown, .busDown], of: self.kind == .sqlite ? nil : number, since: start)
+            }
+        case .network(let network):
+            self.journal.record(.fault("worker \(victims[0]): \(network.rawValue)"))
+            try await self.disturb(self.workers.slots[victims[0]].proxies, by: network, for: duration)
+            self.record([.tierDown, .busDown], of: victims[0], since: start)
+        case .servers(let fault):
+            self.journal.record(.fault(fault.name))
+            try await fault.cause(duration, choice)
+            _ = try await self.deployment.settle()
+            self.record([.tierDown, .busDown], of: nil, since: start)
+            return fault.loss
+        }
+        return nil
+    }
+
+    private func disturb(_ proxies: [FaultProxy], by network: Network, for duration: Duration) async throws {
+        for proxy in proxies {
+            switch network {
+            case .refused: proxy.refuse()
+            case .held: proxy.hold()
+            case .deaf: proxy.dropReplies()
+            case .slow: proxy.slow(by: .milliseconds(20) ... .milliseconds(400), losing: 0.1)
+            }
+        }
+        try await Task.sleep(for: duration)
+        for proxy in proxies {
+            // TCP does not go on after a gap.
+            if network == .deaf {
+                proxy.refuse()
+                proxy.cut()
+            }
+            proxy.pass()
+        }
+    }
+
+    private mutating func record(_ loss: ServerFault.Loss, since start: ContinuousClock.Instant) {
+        self.journal.record(.lostData(since: start, includingGrants: loss != .records))
+        guard loss == .recentWrites else { return }
+        let now = self.cache.now
+        self.failovers.append(now - (.now - start)...now)
+        self.record([.tierDown, .busDown], of: nil, since: now - (.now - start))
+    }
+
+    private func record(_ faults: [CacheHistoryEvent.Fault], of process: Int?, since start: Duration) {
+        for fault in faults {
+            self.cache.record(CacheHistoryEvent(.fault(fault), process: process, time: start...self.cache.now))
+        }
+    }
+}

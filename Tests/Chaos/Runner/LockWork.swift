@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+import HoldfastTesting
+
+/// The operations of a worker on one lock; each returns whether the lock was granted.
+struct LockWork: Sendable {
+    let worker: Worker
+    let locks: LockService
+    let resource: Resource
+
+    func mutex(_ fairness: LockRequest.Fairness) async -> Bool {
+        await self.withLock(.exclusive, fairness: fairness) { attempt, _ in try await self.briefly(attempt) }
+    }
+
+    func semaphore() async -> Bool {
+        await self.withLock(.permit(of: 2)) { attempt, _ in
+            try await attempt.keep(for: self.worker.milliseconds(0...20))
+        }
+    }
+
+    func readWrite() async -> Bool {
+        let store = self.locks.capabilities
+        let modes = [LockMode.shared, .shared, .shared, .update, .exclusive].filter { store.modes.contains($0.kind) }
+        return await self.withLock(modes[self.worker.random(modes.count)]) { attempt, lease in
+            try await self.briefly(attempt)
+            guard store.converts, lease.mode != .shared else { return }
+            if lease.mode == .update {
+                try await lease.upgrade(waitingAtMost: self.waitLimit)
+                attempt.recordWhileHeld(.converted(.exclusive, lease.fencingToken))
+                try await self.briefly(attempt)
+            }
+            guard self.worker.random(2) == 0 else { return }
+            // The store admits readers before the call returns.
+            attempt.recordWhileHeld(.converted(.shared, lease.fencingToken))
+            try await lease.downgrade()
+            try await self.briefly(attempt)
+        }
+    }
+
+    /// Holds the lock long enough for renewals, and for faults to hit a holder.
+    func long() async -> Bool {
+        let store = self.locks.capabilities
+        let mode: LockMode = store.modes.contains(.shared) && self.worker.random(4) == 0 ? .shared : .exclusive
+        return await self.withLock(mode, fairness: store.barges && self.worker.random(2) == 0 ? .barging : .fair) {
+            attempt,
+            _ in try await attempt.keep(for: self.longHold)
+        }
+    }
+
+    func election() async -> Bool {
+        await self.attempting(.exclusive) { attempt in
+            try await LeaderElection(self.resource, on: self.locks).withLeadership { term in
+                try await attempt.holding(term) { try await attempt.keep(for: self.longHold) }
+            }
+        }
+    }
+
+    /// Adds one to the counter, and ignores the loss of the lock like a careless program.
+    func count() async -> Bool {
+        await self.withLock(.exclusive) { attempt, lease in
+            let counter = FencedCounter(worker: self.worker, attempt: attempt)
+            guard let value = try await counter.read(fencedBy: lease.fencingToken) else { return }
+            try? await attempt.keep(for: self.worker.milliseconds(0...100))
+            try await counter.write(value + 1, fencedBy: lease.fencingToken)
+        }
+    }
+
+    /// Mostly none, so that a request that hangs is not rescued by its limit.
+    private var waitLimit: Duration? { self.worker.random(8) == 0 ? self.worker.milliseconds(0...20) : nil }
+
+    private var longHold: Duration { self.worker.milliseconds(self.worker.random(8) == 0 ? 2000...2500 : 0...300) }
+
+    private func briefly(_ attempt: Attempt) async throws {
+        try await attempt.keep(for: self.worker.milliseconds(0...2))
+    }
+
+    private func withLock(
+        _ mode: LockMode,
+        fairness: LockRequest.Fairness = .fair,
+        _ work: @escaping @Sendable (Attempt, Lease) async throws -> Void
+    ) async -> Bool {
+        let options = LockOptions(waitLimit: self.waitLimit, fairness: fairness)
+        return await self.attempting(mode) { attempt in
+            let body: @Sendable (Lease) async throws -> Void = { lease in
+                try await attempt.holding(lease) { try await work(attempt, lease) }
+            }
+            if self.worker.random(10) == 0 {
+                _ = try await self.locks.tryWithLock(self.resource, mode: mode, options: options, body)
+            } else {
+                try await self.locks.withLock(self.resource, mode: mode, options: options, body)
+            }
+        }
+    }
+
+    private func attempting(_ mode: LockMode, _ call: (Attempt) async throws -> Void) async -> Bool {
+        let attempt = Attempt(self.resource, mode: mode, of: self.worker)
+        do {
+            try await call(attempt)
+        } catch {
+            self.worker.examine(error, of: self.resource)
+        }
+        return await attempt.end()
+    }
+}

@@ -1,0 +1,209 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+import HoldfastTesting
+
+extension RedisServer: Server {
+    /// The arguments with which a server keeps every write when it is killed.
+    fileprivate static let durable = ["--appendonly", "yes", "--appendfsync", "no"]
+
+    fileprivate var isMaster: Bool { (try? self.execute("ROLE"))?.hasPrefix("master") ?? false }
+
+    /// Whether it is a replica that has the data of its master.
+    fileprivate var isLinked: Bool { (try? self.execute("INFO", "replication"))?.contains("link_status:up") ?? false }
+
+    func startAgain() async throws { try await self.start() }
+
+    fileprivate func removeData() {
+        for name in ["appendonlydir", "appendonly.aof"] { TemporaryDirectory.remove("\(self.directory)/\(name)") }
+    }
+}
+
+/// What all deployments of Redis have in common.
+protocol RedisServers: Deployment {
+    var servers: [RedisServer] { get }
+}
+
+extension RedisServers {
+    var logs: [String] { self.servers.map { "\($0.directory)/redis.log" } }
+
+    /// Finds keys that stay for more than ten minutes, besides cache entries, the highest token, and records of jobs
+    /// for their time.
+    func leftovers(of order: Order) throws -> [String] {
+        try self.servers.filter(\.isMaster).flatMap { server in
+            try server.execute("KEYS", "*").split(separator: "\n").map(String.init).compactMap { key -> String? in
+                guard !key.hasPrefix("hfc:"), key.wholeMatch(of: /hf:(\{[^{}\/]*\}:)?t/) == nil else { return nil }
+                let seconds = Int(try server.execute("TTL", key)) ?? -1
+                let limit = Duration.seconds(600) + (order.isRecord(key) ? JobWork.longestRetention : .zero)
+                if seconds == -1 { return "the key \(key) never expires" }
+                return .seconds(seconds) > limit ? "the key \(key) stays for \(seconds) s" : nil
+            }
+        }
+    }
+
+    fileprivate var cutConnections: ServerFault {
+        ServerFault(name: "the servers close all connections") { _, _ in
+            for server in self.servers {
+                for type in ["normal", "pubsub"] { try server.execute("CLIENT", "KILL", "TYPE", type) }
+            }
+        }
+    }
+
+    fileprivate var restartReplica: ServerFault {
+        ServerFault(name: "a replica is killed") { duration, choice in
+            try await self.servers.filter { !$0.isMaster }.pick(1, by: choice).down {
+                try await Task.sleep(for: duration)
+            }
+        }
+    }
+
+    /// A master is killed or paused until a replica has taken its place.
+    fileprivate func failovers(of master: @escaping (_ choice: Int) throws -> RedisServer?) -> [ServerFault] {
+        [true, false].map { isKilled in
+            ServerFault(name: "a master is \(isKilled ? "killed" : "paused")", loss: .recentWrites) { _, choice in
+                let replicas = self.servers.filter { !$0.isMaster }
+                let failing = try master(choice).map { [$0] } ?? []
+                func awaitPromotion() async throws {
+                    try await wait(atMost: .seconds(10)) { replicas.contains(where: \.isMaster) }
+                    try await Task.sleep(for: .seconds(1))
+                }
+                try await isKilled ? failing.down(during: awaitPromotion) : failing.paused(during: awaitPromotion)
+            }
+        }
+    }
+}
+
+/// One server.
+struct RedisDeployment: RedisServers {
+    let title = "Redis"
+    let servers: [RedisServer]
+
+    init() async throws { self.servers = [try await RedisServer(arguments: RedisServer.durable)] }
+
+    var ports: [UInt16] { self.servers.map(\.port) }
+
+    var faults: [ServerFault] {
+        [
+            ServerFault(name: "the server is paused") { duration, _ in
+                try await self.servers.paused { try await Task.sleep(for: duration) }
+            },
+            ServerFault(name: "the server restarts with its data") { duration, _ in
+                try await self.servers.down { try await Task.sleep(for: duration / 2) }
+            },
+            ServerFault(name: "the server restarts empty", loss: .everything) { _, _ in
+                try await self.servers.down { self.servers[0].removeData() }
+            },
+        ]
+    }
+
+    func url(through ports: [UInt16]) -> String? { "redis://\(self.hosts(ports))" }
+    func tier(through ports: [UInt16]) -> String? { self.url(through: ports) }
+}
+
+/// Three independent servers.
+struct MajorityDeployment: RedisServers {
+    /// The restart guard, which is at least the longest lease.
+    private static let restartGuard = JobWork.lease
+
+    let title = "Redis majority of 3"
+    let servers: [RedisServer]
+
+    init() async throws {
+        var servers: [RedisServer] = []
+        for _ in 0..<3 { servers.append(try await RedisServer(arguments: RedisServer.durable)) }
+        self.servers = servers
+    }
+
+    var ports: [UInt16] { self.servers.map(\.port) }
+
+    var faults: [ServerFault] {
+        [1, 2].map { count in
+            ServerFault(name: "\(count) of the servers are paused") { duration, choice in
+                try await self.servers.pick(count, by: choice).paused { try await Task.sleep(for: duration) }
+            }
+        } + [
+            ServerFault(name: "a server restarts with its data") { duration, choice in
+                try await self.servers.pick(1, by: choice).down { try await Task.sleep(for: duration) }
+            },
+            ServerFault(name: "a server restarts empty", loss: .records) { _, choice in
+                let failing = self.servers.pick(1, by: choice)
+                try await failing.down { failing[0].removeData() }
+            },
+        ]
+    }
+
+    func url(through ports: [UInt16]) -> String? {
+        "redis://\(self.hosts(ports))?guard=\(Self.restartGuard.components.seconds)s"
+    }
+
+    func settle() async throws -> Set<UInt16> {
+        try await self.require("all servers have a vote") {
+            try self.servers.allSatisfy { server in
+                let uptime = try server.execute("INFO", "server").firstMatch(of: /uptime_in_seconds:(\d+)/)
+                return .seconds(uptime.flatMap { Int($0.1) } ?? 0) > Self.restartGuard
+            }
+        }
+        return []
+    }
+}
+
+/// A master, two replicas and three Sentinels.
+struct SentinelDeployment: RedisServers {
+    let title = "Redis Sentinel"
+    private let group: RedisSentinelServers
+
+    init() async throws { self.group = try await RedisSentinelServers(arguments: RedisServer.durable) }
+
+    var servers: [RedisServer] { self.group.servers }
+    var faults: [ServerFault] {
+        self.failovers { _ in try self.group.master() } + [self.restartReplica, self.cutConnections]
+    }
+
+    func url(through ports: [UInt16]) -> String? { self.group.url }
+    func tier(through ports: [UInt16]) -> String? { self.group.url }
+
+    /// Gives each server the role that the Sentinels have chosen; they would take ten seconds or more to do that.
+    func settle() async throws -> Set<UInt16> {
+        try await self.require("both replicas follow the master") {
+            guard let master = try self.group.master() else { return false }
+            let replicas = self.servers.filter { $0 !== master }
+            if !master.isMaster { try master.execute("REPLICAOF", "NO", "ONE") }
+            for replica in replicas { try replica.execute("REPLICAOF", "127.0.0.1", "\(master.port)") }
+            return master.isMaster && replicas.allSatisfy(\.isLinked)
+        }
+        return Set(self.servers.filter(\.isMaster).map(\.port))
+    }
+}
+
+/// Three masters with a replica each.
+struct ClusterDeployment: RedisServers {
+    let title = "Redis Cluster"
+    private let cluster: RedisClusterServers
+
+    init() async throws { self.cluster = try await RedisClusterServers() }
+
+    var servers: [RedisServer] { self.cluster.servers }
+
+    var faults: [ServerFault] {
+        func key(_ choice: Int) -> String { Order.usualPrefix + Workload.allCases.pick(1, by: choice)[0].rawValue }
+        let migration = ServerFault(name: "a slot migrates") { duration, choice in
+            let owner = try self.cluster.owner(of: key(choice))
+            let target = self.servers.filter { $0.isMaster && $0 !== owner }.pick(1, by: choice)[0]
+            try await self.cluster.move(slotOf: key(choice), to: target) { try await Task.sleep(for: duration / 2) }
+        }
+        return self.failovers { try self.cluster.owner(of: key($0)) } + [
+            migration, self.restartReplica, self.cutConnections,
+        ]
+    }
+
+    func url(through ports: [UInt16]) -> String? { self.cluster.url }
+    func tier(through ports: [UInt16]) -> String? { self.cluster.url }
+
+    func settle() async throws -> Set<UInt16> {
+        try await self.require("each master has a replica") {
+            try self.servers.count(where: \.isLinked) == 3
+                && self.servers.allSatisfy { try $0.execute("CLUSTER", "INFO").contains("cluster_state:ok") }
+        }
+        return Set(self.servers.filter(\.isMaster).map(\.port))
+    }
+}

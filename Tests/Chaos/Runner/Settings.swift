@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+
+/// What to run: the arguments `NAME=VALUE`, which are the variables of `make chaos`.
+struct Settings: Sendable {
+    /// The variable with the URL of the user's own server, which is no argument because `ps` shows those.
+    static let storeVariable = "HOLDFAST_CHAOS_STORE"
+    /// The value of ``storeVariable``.
+    static let ownStore = ProcessInfo.processInfo.environment[storeVariable].flatMap { $0.isEmpty ? nil : $0 }
+
+    /// `SEED`, which decides the faults and the choices of the workers, but not how processes are scheduled.
+    private(set) var seed = UInt64.random(in: 1...999_999)
+    /// `DURATION`, the seconds for each store.
+    private(set) var duration = 100
+    /// `ONLY`.
+    private(set) var stores = StoreKind.withFaults
+    /// `WORK`.
+    private(set) var workloads = Workload.allCases
+    /// `PAGE`, the page to write the table into.
+    private(set) var page: String?
+
+    init(_ arguments: [String]) throws {
+        for argument in arguments {
+            let name = argument.prefix { $0 != "=" }
+            let value = String(argument.dropFirst(name.count + 1))
+            switch name {
+            case "SEED": self.seed = try Self.number(value, in: 0 ... .max, for: name) ?? self.seed
+            case "DURATION": self.duration = try Self.number(value, in: 30...3600, for: name) ?? self.duration
+            case "ONLY": self.stores = try Self.choice(value, among: self.stores, for: name)
+            case "WORK": self.workloads = try Self.choice(value, among: self.workloads, for: name)
+            case "PAGE": self.page = value.isEmpty ? nil : value
+            default: throw Failure("the arguments are SEED=, DURATION=, ONLY=, WORK= and PAGE=")
+            }
+        }
+        if Self.ownStore != nil { self.stores = [.own] }
+        guard self.page == nil || self.stores == StoreKind.withFaults && self.workloads == Workload.allCases else {
+            throw Failure("WRITE=yes needs the whole table; leave out STORE, ONLY and WORK")
+        }
+    }
+
+    /// The command that repeats the run of one store.
+    func command(for store: StoreKind) -> String {
+        let names = self.workloads.map(\.rawValue).joined(separator: ",")
+        return "make chaos \(store == .own ? "STORE=URL" : "ONLY=\(store.rawValue)") SEED=\(self.seed) "
+            + "DURATION=\(self.duration)\(self.workloads == Workload.allCases ? "" : " WORK=\(names)")"
+    }
+
+    private static func number<Number: FixedWidthInteger>(
+        _ text: String,
+        in range: ClosedRange<Number>,
+        for name: Substring
+    ) throws -> Number? {
+        guard !text.isEmpty else { return nil }
+        guard let number = Number(text), range.contains(number) else {
+            throw Failure("\(name) is a whole number from \(range.lowerBound) to \(range.upperBound)")
+        }
+        return number
+    }
+
+    private static func choice<Choice: RawRepresentable<String>>(
+        _ text: String,
+        among all: [Choice],
+        for name: Substring
+    ) throws -> [Choice] {
+        let words = Set(text.lowercased().split { ", ".contains($0) }.map(String.init))
+        guard words.isSubset(of: all.map(\.rawValue)) else {
+            throw Failure("\(name) is one or more of \(all.map(\.rawValue).joined(separator: ","))")
+        }
+        return all.filter { words.isEmpty || words.contains($0.rawValue) }
+    }
+}

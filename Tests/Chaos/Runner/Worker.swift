@@ -1,0 +1,198 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CacheTestSupport
+import Foundation
+import Holdfast
+import HoldfastCache
+import HoldfastFileCache
+import HoldfastRedisCache
+import HoldfastTesting
+import Synchronization
+
+/// What the workers do; each has a name of its own in the store.
+enum Workload: String, Sendable, Codable, CaseIterable {
+    case mutex, barging, semaphore, election, counter, once, schedule, cache
+    case readWrite = "read-write"
+    /// Holds that last longer than a lease, in all modes.
+    case long
+
+    func isSupported(by store: StoreCapabilities) -> Bool {
+        switch self {
+        case .barging: store.barges
+        case .semaphore: store.modes.contains(.permit)
+        case .readWrite: store.modes.contains(.shared)
+        case .once: store.sessionLease == nil
+        default: true
+        }
+    }
+}
+
+/// What one worker is to do; its argument, as JSON.
+struct Order: Sendable, Codable {
+    /// How long a worker may need to get through without faults.
+    static let liveBound = Duration.seconds(20)
+    /// The prefix on the servers of a run.
+    static let usualPrefix = "chaos/"
+
+    var name = ""
+    var seed: UInt64 = 0
+    /// The URL of the store; `nil` for the user's own.
+    var url: String?
+    /// The start of all names in the store.
+    let prefix: String
+    let workloads: [Workload]
+    /// The directory, the clock and the plan for the cache; the cache is used only if it has a tier.
+    var shared: WorkerOrder
+
+    /// The file with which the driver tells the workers to end.
+    var stopFile: String { "\(self.shared.directory)/stop" }
+
+    func resource(_ workload: Workload) -> Resource { Resource(escaping: self.prefix + workload.rawValue) }
+
+    /// Returns whether a lock or a key belongs to the record of a completed job.
+    func isRecord(_ name: String) -> Bool { name.contains("/done") || name.contains("\(self.resource(.schedule))/") }
+}
+
+/// A process that uses the store in all ways at once, and records what it observes.
+final class Worker: Sendable {
+    static let lease = Duration.seconds(2)
+
+    let order: Order
+    let journal: Journal
+    let attempts = Atomic(0)
+    private let generator: Mutex<SeededGenerator>
+    /// The workloads of the tasks that have not ended.
+    private let running = Mutex<[Workload]>([])
+
+    init(_ order: Order) throws {
+        self.order = order
+        self.journal = try Journal(in: order.shared.directory, process: order.name)
+        self.generator = Mutex(SeededGenerator(seed: order.seed))
+    }
+
+    /// Works until the driver says stop, and then until each workload has succeeded once more.
+    func run() async throws {
+        var configuration = LockServiceConfiguration()
+        configuration.lease = Self.lease
+        let store = try StoreKind.connect(to: self.order.url)
+        let observer = store.capabilities.sessionLease == nil ? nil : RecordObserver(journal: self.journal)
+        try await withLockService(store: store, configuration: configuration, observer: observer) { locks in
+            await withDiscardingTaskGroup { group in
+                // Two tasks also wait for each other within the process.
+                let tasks = self.order.workloads.flatMap { $0 == .mutex || $0 == .readWrite ? [$0, $0] : [$0] }
+                for workload in tasks where workload.isSupported(by: locks.capabilities) {
+                    self.running.withLock { $0.append(workload) }
+                    group.addTask {
+                        await self.run(workload, on: locks)
+                        self.running.withLock { if let index = $0.firstIndex(of: workload) { $0.remove(at: index) } }
+                    }
+                }
+                await self.awaitEnd()
+            }
+        }
+    }
+
+    private func run(_ workload: Workload, on locks: LockService) async {
+        let name = self.order.resource(workload)
+        let work = LockWork(worker: self, locks: locks, resource: name)
+        let jobs = JobWork(worker: self, locks: locks, name: name)
+        switch workload {
+        case .mutex: await self.repeating { await work.mutex(.fair) }
+        case .barging: await self.repeating { await work.mutex(.barging) }
+        case .readWrite: await self.repeating { await work.readWrite() }
+        case .semaphore: await self.repeating { await work.semaphore() }
+        case .long: await self.repeating { await work.long() }
+        case .election: await self.repeating { await work.election() }
+        case .counter: await self.repeating { await work.count() }
+        case .once: await self.repeating { await jobs.consume() }
+        case .schedule:
+            await self.untilStop {
+                await jobs.runSchedule()
+            } atStop: {
+                if locks.capabilities.sessionLease != nil { self.journal.record(.forgot(job: nil)) }
+            }
+        case .cache:
+            await self.untilStop {
+                await self.useCache(locks)
+            } atStop: {
+            }
+        }
+    }
+
+    private func useCache(_ locks: LockService) async {
+        let order = self.order.shared
+        guard !order.tier.isEmpty else { return }
+        do {
+            let tier: any CacheTier
+            let bus: any CacheBus
+            if order.tier.hasPrefix("/") {
+                tier = try FileCacheTier(FileCacheConfiguration(directory: order.tier))
+                bus = try FileCacheBus(directory: order.tier)
+            } else {
+                let redis = try RedisCacheConnection(url: order.tier)
+                (tier, bus) = try (RedisCacheTier(redis), RedisCacheBus(redis))
+            }
+            let host = CacheWorkload.Host(
+                process: order.process,
+                clock: ContinuousClock(),
+                now: { order.now },
+                record: order.record
+            )
+            await CacheWorkload(order.plan, host: host, storage: order, seed: self.order.seed).run(
+                try CacheService(configuration: order.plan.service, tier: tier, bus: bus, locks: locks),
+                journal: FileWriteJournal(directory: "\(order.directory)/writes-\(order.process)")
+            )
+        } catch {
+            self.journal.record(.failed("the cache does not start: \(error)"))
+        }
+    }
+
+    // MARK: - The end
+
+    private var isStopping: Bool { access(self.order.stopFile, F_OK) == 0 }
+
+    /// Repeats an operation, which returns whether it has succeeded.
+    private func repeating(_ operation: () async -> Bool) async {
+        while true {
+            let isLast = self.isStopping
+            if await operation(), isLast { return }
+            try? await Task.sleep(for: self.milliseconds(0...30))
+        }
+    }
+
+    private func untilStop(_ work: @escaping @Sendable () async -> Void, atStop: () -> Void) async {
+        await withDiscardingTaskGroup { group in
+            group.addTask { await work() }
+            await self.awaitStop()
+            atStop()
+            group.cancelAll()
+        }
+    }
+
+    private func awaitStop() async {
+        while !self.isStopping { try? await Task.sleep(for: .milliseconds(100)) }
+    }
+
+    /// Ends the process if a workload does not get through.
+    private func awaitEnd() async {
+        await self.awaitStop()
+        if (try? await wait(atMost: Order.liveBound) { self.running.withLock { $0.isEmpty } }) == true { return }
+        let names = self.running.withLock { Set($0.map(\.rawValue)) }.sorted().joined(separator: ", ")
+        self.journal.record(.failed("\(names) did not get through after the last fault"))
+        _exit(0)
+    }
+
+    // MARK: - Small things
+
+    /// Records an error unless a fault or a wait limit explains it.
+    func examine(_ error: any Error, of resource: Resource) {
+        if let error = error as? LockError, [.timeout, .lost, .storeUnavailable].contains(error.code) { return }
+        if !(error is CancellationError) { self.journal.record(.failed("\(resource): \(error)")) }
+    }
+
+    func random(_ count: Int) -> Int { self.generator.withLock { Int.random(in: 0..<count, using: &$0) } }
+
+    func milliseconds(_ range: ClosedRange<Int>) -> Duration {
+        self.generator.withLock { $0.duration(in: .milliseconds(range.lowerBound) ... .milliseconds(range.upperBound)) }
+    }
+}

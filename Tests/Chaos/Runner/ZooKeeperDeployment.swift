@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Glibc
+import HoldfastTesting
+
+extension ZooKeeperServer: Server {
+    func startAgain() async throws { try self.launchAgain() }
+
+    fileprivate var nodeCount: Int {
+        get throws { try self.command("srvr").firstMatch(of: /Node count: (\d+)/).flatMap { Int($0.1) } ?? .max }
+    }
+}
+
+/// An ensemble of three servers.
+struct ZooKeeperDeployment: Deployment {
+    let title = "ZooKeeper ensemble of 3"
+    private let ensemble: ZooKeeperEnsemble
+    private let nodesAtStart: Int
+
+    init() async throws {
+        // Empty containers are otherwise removed once a minute.
+        setenv("JAVA_TOOL_OPTIONS", "-Dznode.container.checkIntervalMs=1000", 1)
+        self.ensemble = try await ZooKeeperEnsemble()
+        self.nodesAtStart = try self.ensemble.servers[0].nodeCount
+    }
+
+    var ports: [UInt16] { self.ensemble.servers.map(\.port) }
+    var logs: [String] { self.ensemble.servers.map { "\($0.directory)/server.log" } }
+
+    var faults: [ServerFault] {
+        let victims: [(name: String, servers: (Int) -> [ZooKeeperServer])] = [
+            ("the leader is", { _ in self.ensemble.leader.map { [$0] } ?? [] }),
+            (
+                "a follower is",
+                { Array(self.ensemble.servers.pick(3, by: $0).filter { $0.mode != "leader" }.prefix(1)) }
+            ),
+            ("two servers are", { self.ensemble.servers.pick(2, by: $0) }),
+        ]
+        return victims.flatMap { name, servers in
+            [
+                ServerFault(name: "\(name) killed") { duration, choice in
+                    try await servers(choice).down { try await Task.sleep(for: duration / 2) }
+                },
+                ServerFault(name: "\(name) paused") { duration, choice in
+                    try await servers(choice).paused { try await Task.sleep(for: duration) }
+                },
+            ]
+        }
+    }
+
+    func url(through ports: [UInt16]) -> String? { "zookeeper://\(self.hosts(ports))?session=3s&tick=200ms" }
+
+    func settle() async throws -> Set<UInt16> {
+        try await self.require("a leader has two followers") {
+            self.ensemble.servers.compactMap(\.mode).sorted() == ["follower", "follower", "leader"]
+        }
+        return []
+    }
+
+    func leftovers(of order: Order) throws -> [String] {
+        guard let leader = self.ensemble.leader else { return ["the ensemble has no leader"] }
+        let count = try leader.nodeCount - self.nodesAtStart
+        let ephemeral = try leader.command("dump").split(separator: "\n").filter { $0.hasPrefix("\t/") }
+        return ephemeral.map { "the node \($0.dropFirst()) stays" } + (count > 0 ? ["\(count) nodes stay"] : [])
+    }
+}
