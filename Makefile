@@ -47,7 +47,7 @@ LIBRARIES := libhiredis-dev libsqlite3-dev zlib1g-dev liblzma-dev libzookeeper-m
 SERVERS := less tmux xz-utils redis-server memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples test traits conformance faults lint api format bench program install install-server package clean
+.PHONY: help demo examples check-examples test traits conformance faults chaos mutants lint api format bench program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -91,15 +91,34 @@ conformance: ## Test the page in Chromium, and the server against openapi.yaml, 
 	@HOLDFAST_TESTS=trait $(COMPILE) .ci/quietly $(SWIFT) test $(EXTRAS) --disable-xctest --filter BrowserTests
 	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Tests/Traits/Hummingbird/Conformance/run
 
-faults: ## Kill, stop and cut off servers, and measure (ONLY=redis,zookeeper,…; WRITE=yes updates Docs/Reliability.md)
+faults: ## Kill, stop and cut off servers, and measure (ONLY=redis,zookeeper,…; WRITE=yes updates Docs/Faults.md)
 	@.ci/bootstrap $(LIBRARIES) $(SERVERS) $(FAULTS)
 	@SWIFT="$(SWIFT)" TRAITS="$(TRAITS)" Tests/Faults/run
+
+# What `make chaos` and `make mutants` need, and where they write their tables.
+CHAOS_SERVERS := redis-server libzookeeper-java libslf4j-java openjdk-17-jre-headless
+CHAOS_PAGE := $(if $(filter yes,$(WRITE)),Docs/Reliability.md)
+
+# The URL can contain a password, so it is not an argument, and `make` must not expand a `$` in it.
+unexport STORE
+chaos: export HOLDFAST_CHAOS_STORE := $(value STORE)
+chaos: ## Check processes under random faults for 10 minutes (ONLY=redis,…, SEED=, DURATION=, WRITE=yes; STORE=URL: your server, no faults)
+	@.ci/bootstrap $(LIBRARIES) $(if $(value STORE),,$(CHAOS_SERVERS))
+	@.ci/say "$(BUILD)" "compiling the workers" "4 minutes"
+	@HOLDFAST_TESTS=fault $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) --product HoldfastChaos
+	@exec "$(BUILD)/debug/HoldfastChaos" "ONLY=$(ONLY)" "WORK=$(WORK)" "SEED=$(SEED)" "DURATION=$(DURATION)" PAGE=$(CHAOS_PAGE)
+
+mutants: ## Plant bugs in a copy of the sources, which `make chaos` must find (ONLY=release,…; WRITE=yes; 25 minutes)
+	@.ci/bootstrap python3 $(LIBRARIES) $(CHAOS_SERVERS)
+	@.ci/say .build-chaos/mutants "compiling a copy of the workers" "4 minutes"
+	@SWIFT="$(SWIFT)" TRAITS="$(TRAITS)" PAGE=$(CHAOS_PAGE) $(COMPILE) python3 Tests/Chaos/mutants.py "$(ONLY)"
 
 lint: ## Check format, documentation and house rules
 	@.ci/bootstrap shellcheck python3-pip
 	@$(SWIFT) format lint --strict --parallel --recursive Sources Tests Package.swift Examples/Sources Examples/Package.swift
 	@.ci/lint-scripts
 	@.ci/house-rules
+	@python3 Tests/Chaos/mutants.py --check
 
 api: ## Compare the public API with the released one, after `make traits`
 	@.ci/api.py "$(TRAITS_BUILD)/debug"
@@ -134,4 +153,4 @@ package: program ## Build a Debian package of `holdfast` (OUTPUT=.build; 8 minut
 	@Packaging/package .build/release/holdfast "$(OUTPUT)"
 
 clean: ## Remove what was built
-	@rm -rf .build .build-demo .build-tls .build-optimised .build-traits
+	@rm -rf .build .build-chaos .build-demo .build-tls .build-optimised .build-traits

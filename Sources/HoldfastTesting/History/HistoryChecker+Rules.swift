@@ -40,11 +40,15 @@ extension HistoryChecker {
     }
 
     /// Checks that tokens are unique and higher than all tokens that were returned before the request was sent.
-    static func tokens(_ holds: [HistoryAttempt]) -> [Violation] {
+    func tokens(_ holds: [HistoryAttempt]) -> [Violation] {
         var violations: [Violation] = []
-        var seen: [FencingToken: HistoryEvent] = [:]
+        var seen: [FencingToken: [HistoryAttempt.Belief]] = [:]
         for belief in holds.flatMap({ Self.grants(of: $0) }) {
-            if let other = seen.updateValue(belief.event, forKey: belief.token) {
+            defer { seen[belief.token, default: []].append(belief) }
+            let other = seen[belief.token]?.last {
+                !self.readersShareTokens || belief.mode.isPermit || !belief.mode.isCompatible(with: [$0.mode])
+            }
+            if let other = other?.event {
                 violations.append(
                     Violation(rule: .fence, message: "token \(belief.token) twice", first: other, second: belief.event)
                 )

@@ -58,6 +58,10 @@ public struct HistoryChecker: Sendable {
     public var liveBound: Duration?
     /// Whether a lock can have two holders because the test makes the store lose its data.
     public var losesData: Bool
+    /// Whether a reader can get the same token as a reader or an updater that asks at the same time.
+    ///
+    /// On a majority, each grant takes the highest token of the servers that answer it, and these can be equal.
+    package var readersShareTokens = false
 
     /// Creates a checker.
     ///
@@ -84,7 +88,7 @@ public struct HistoryChecker: Sendable {
         var violations: [Violation] = []
         for (_, holds) in resources.sorted(by: { $0.key < $1.key }) {
             if !self.losesData { violations += Self.exclusion(holds) + Self.truthOfReleases(holds) }
-            violations += Self.tokens(holds)
+            violations += self.tokens(holds)
         }
         violations += Self.writes(events)
         violations += self.announcements(of: granted, in: events)

@@ -3,6 +3,7 @@
 import CacheTestSupport
 import Foundation
 import Holdfast
+import HoldfastRedis
 import HoldfastTesting
 
 /// The run of one store: work with faults, work without them, and then the checks.
@@ -61,7 +62,9 @@ final class StoreRun {
         let cacheEvents =
             deployment.tier(through: deployment.ports) != nil && order.workloads.contains(.cache)
             ? try order.shared.history() : []
-        let checker = HistoryChecker(announcementSlack: .seconds(1), liveBound: Order.liveBound)
+        var checker = HistoryChecker(announcementSlack: .seconds(1), liveBound: Order.liveBound)
+        checker.readersShareTokens =
+            try StoreKind.connect(to: deployment.url(through: deployment.ports)) is RedisQuorumLockStore
         let violations =
             ProcessHistoryChecker(locks: checker).check(events, leftovers: held)
             + Self.violations(in: cacheEvents, failovers: faults.failovers, plan: order.shared.plan)

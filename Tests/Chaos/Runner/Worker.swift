@@ -15,6 +15,17 @@ enum Workload: String, Sendable, Codable, CaseIterable {
     case readWrite = "read-write"
     /// Holds that last longer than a lease, in all modes.
     case long
+    /// Short holds on many names, which go on while other workers fail.
+    case names
+
+    /// The tasks in each worker; several also wait for each other within the process.
+    var tasks: Int {
+        switch self {
+        case .names: 3
+        case .mutex, .readWrite: 2
+        default: 1
+        }
+    }
 
     func isSupported(by store: StoreCapabilities) -> Bool {
         switch self {
@@ -78,8 +89,7 @@ final class Worker: Sendable {
         let observer = store.capabilities.sessionLease == nil ? nil : RecordObserver(journal: self.journal)
         try await withLockService(store: store, configuration: configuration, observer: observer) { locks in
             await withDiscardingTaskGroup { group in
-                // Two tasks also wait for each other within the process.
-                let tasks = self.order.workloads.flatMap { $0 == .mutex || $0 == .readWrite ? [$0, $0] : [$0] }
+                let tasks = self.order.workloads.flatMap { repeatElement($0, count: $0.tasks) }
                 for workload in tasks where workload.isSupported(by: locks.capabilities) {
                     self.running.withLock { $0.append(workload) }
                     group.addTask {
@@ -102,6 +112,11 @@ final class Worker: Sendable {
         case .readWrite: await self.repeating { await work.readWrite() }
         case .semaphore: await self.repeating { await work.semaphore() }
         case .long: await self.repeating { await work.long() }
+        case .names:
+            await self.repeating {
+                let one = Resource(escaping: "\(name.name)/\(self.random(32))")
+                return await LockWork(worker: self, locks: locks, resource: one).mutex(.fair)
+            }
         case .election: await self.repeating { await work.election() }
         case .counter: await self.repeating { await work.count() }
         case .once: await self.repeating { await jobs.consume() }

@@ -33,6 +33,27 @@ import Testing
 
     private func pass(_ seconds: Int) { self.clock.advance(by: .seconds(seconds)) }
 
+    @Test("Only compatible grants at the same time may share a token, and only where the store allows it")
+    func sharedTokens() {
+        var checker = HistoryChecker()
+        checker.readersShareTokens = true
+        let attempts = [LockMode.shared, .update, .exclusive].map { ($0, self.history.begin("a", "x", mode: $0)) }
+        func finish(_ number: Int) {
+            let (mode, attempt) = attempts[number]
+            attempt.record(.granted(mode, FencingToken(rawValue: 1), validUntil: self.clock.now + .seconds(10)))
+            self.release(attempt)
+        }
+        finish(0)
+        finish(1)
+        #expect(self.rules == [.fence, .live])
+        #expect(checker.check(self.history.events).map(\.rule) == [.live])
+        finish(2)
+        #expect(checker.check(self.history.events).map(\.rule) == [.fence])
+        self.release(self.grant("b", 2, mode: .shared))
+        self.release(self.grant("c", 2, mode: .shared))
+        #expect(checker.check(self.history.events).map(\.rule) == [.fence, .fence])
+    }
+
     @Test("A good history is good")
     func good() {
         let first = self.grant("a", 1)

@@ -1,0 +1,189 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`make mutants`: plants one bug at a time in a copy of the sources, and expects `make chaos` to find it.
+
+Usage: mutants.py [--check] [NAME,…]
+
+SWIFT and TRAITS say how to compile; with PAGE, the table is written into that page. --check only tests that each mutant
+still applies. Exits with 1 if a mutant survives, does not apply or does not compile, or if a run without it is not clean.
+"""
+
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+COPY = ROOT / ".build-chaos" / "mutants"
+BEGIN, END = "<!-- table of make mutants: begin -->\n", "<!-- table of make mutants: end -->"
+
+
+@dataclass
+class Mutant:
+    """A bug: in the file below Sources, the text `old`, which must occur once, becomes `new`; `&` in it is `old`."""
+
+    name: str
+    bug: str
+    store: str
+    file: str
+    old: str
+    new: str
+
+    def applied(self):
+        text = (ROOT / "Sources" / self.file).read_text(encoding="utf-8")
+        if text.count(self.old) != 1:
+            sys.exit(f"mutants: {self.name} no longer applies: {self.file} must have `{self.old}` exactly once")
+        return text.replace(self.old, self.new.replace("&", self.old))
+
+
+MUTANTS = [
+    Mutant(
+        "release", "a release does not compare the owner", "redis", "HoldfastRedis/Scripts/lock.lua",
+        "function lock.release(id, value)", "& id = value or id",
+    ),
+    Mutant(
+        "expiry", "a grant sets the key, and only a later command its expiry", "redis", "HoldfastRedis/Scripts/lock.lua",
+        "call('SET', lock.key, id, 'PX', lasts)", "call('SET', lock.key, id)",
+    ),
+    Mutant(
+        "downgrade", "a downgrade does not keep the holder's place", "redis", "HoldfastRedis/Scripts/convert.lua",
+        "call('ZADD', lock.ends_key, ends, id)", "& lock.remove_holder(id)",
+    ),
+    Mutant(
+        "version", "the cache stores a loaded value without a version check", "redis",
+        "HoldfastRedisCache/Scripts/write.lua",
+        "local ground, content = ARGV[1],", "local ground, content = 'always',",
+    ),
+    Mutant(
+        "majority", "half of the servers, rounded down, are a majority", "majority",
+        "HoldfastRedis/Quorum/AcquireVoteCount.swift",
+        "count / 2 + 1", "count / 2",
+    ),
+    Mutant(
+        "partial", "the grants of a minority of servers are not released", "majority", "HoldfastRedis/Scripts/yield.lua",
+        "local was_held = 0", "do lock.save() return 0 end &",
+    ),
+    Mutant(
+        "sort", "nodes are sorted by name, not by sequence number", "zookeeper",
+        "HoldfastZooKeeper/Queue/QueueView.swift",
+        "$0.isBefore($1)", "$0.text < $1.text",
+    ),
+    Mutant(
+        "cancel", "a request that gives up leaves its node", "zookeeper",
+        "HoldfastZooKeeper/Store/ZooKeeperLockStore+Release.swift",
+        ".withdraw(request.id, asker: $0)", ".look(request.id, asker: $0)",
+    ),
+    Mutant(
+        "validity", "a holder ignores the end of its lease", "sqlite", "Holdfast/Engine/Engine.swift",
+        "func timeline(_ lease: Duration, from instant: Instant) -> LeaseTimeline {",
+        "&\n        let instant = instant.advanced(by: .seconds(60))",
+    ),
+    Mutant(
+        "fence", "a fenced file is off by one when it compares tokens", "sqlite", "Holdfast/Fencing/FencedFile.swift",
+        "try fence.admit(token)", "try fence.admit(FencingToken(rawValue: token.rawValue - 1))",
+    ),
+    Mutant(
+        "once", "`once` does not find the record of completed work", "sqlite",
+        "Holdfast/Schedule/LockService+Once.swift",
+        '"\\(resource.name)/done"', '"\\(resource.name)/\\(UInt64.random(in: 0 ... .max))/done"',
+    ),
+]  # fmt: skip
+
+
+def copy_sources():
+    """Replaces the sources of the copy, with their times, and keeps what it has compiled."""
+    COPY.mkdir(parents=True, exist_ok=True)
+    shutil.copy2(ROOT / "Package.swift", COPY)
+    for folder in ("Sources", "Tests"):
+        shutil.rmtree(COPY / folder, ignore_errors=True)
+        shutil.copytree(ROOT / folder, COPY / folder, symlinks=True)
+
+
+def compile_copy():
+    command = [*shlex.split(os.environ.get("SWIFT", "swift")), "build", *shlex.split(os.environ.get("TRAITS", ""))]
+    result = subprocess.run(
+        [*command, "--product", "HoldfastChaos"],
+        cwd=COPY,
+        env=os.environ | {"HOLDFAST_TESTS": "fault"},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    if result.returncode:
+        sys.exit(f"{result.stdout}{result.stderr}mutants: the copy does not compile")
+
+
+def run(store):
+    """Runs the compiled copy on a store, and returns the rules that it found broken."""
+    result = subprocess.run(
+        [".build/debug/HoldfastChaos", f"ONLY={store}", "SEED=1", "DURATION=60"],
+        cwd=COPY,
+        env=os.environ | {"HOLDFAST_CHAOS_STORE": ""},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    if result.returncode not in (0, 1):
+        sys.exit(f"{result.stderr}mutants: the run on {store} could not be made")
+    return sorted(set(re.findall(r"^([A-Z]+): ", result.stderr, re.MULTILINE)))
+
+
+def hunt(mutant):
+    """Returns the row of the table for a mutant, and whether it was caught."""
+    print(f"{mutant.name}: {mutant.bug}", file=sys.stderr)
+    file = COPY / "Sources" / mutant.file
+    original = file.read_bytes()
+    file.write_text(mutant.applied(), encoding="utf-8")
+    compile_copy()
+    start = time.monotonic()
+    rules = run(mutant.store)
+    file.write_bytes(original)
+    verdict = ", ".join(rules) or "**not caught**"
+    print(f"    {verdict}", file=sys.stderr)
+    return f"| `{mutant.name}` | {mutant.bug} | {mutant.store} | {verdict} | {time.monotonic() - start:.0f} s |", bool(rules)
+
+
+def write(page, table):
+    before, _, rest = page.read_text(encoding="utf-8").partition(BEGIN)
+    _, mark, after = rest.partition(END)
+    if not mark:
+        sys.exit(f"mutants: {page} has no place for the table")
+    page.write_text(f"{before}{BEGIN}{table}\n{END}{after}", encoding="utf-8")
+
+
+def main(arguments):
+    names = {name for argument in arguments if argument != "--check" for name in argument.split(",") if name}
+    known, page = [mutant.name for mutant in MUTANTS], os.environ.get("PAGE")
+    if names - set(known):
+        sys.exit(f"mutants: ONLY is one or more of {','.join(known)}")
+    if names and page:
+        sys.exit("mutants: WRITE=yes needs the whole table; leave out ONLY")
+    chosen = [mutant for mutant in MUTANTS if not names or mutant.name in names]
+    for mutant in chosen:
+        mutant.applied()
+    if "--check" in arguments:
+        return 0
+
+    copy_sources()
+    compile_copy()
+    for store in dict.fromkeys(mutant.store for mutant in chosen):
+        print(f"{store} without a mutant", file=sys.stderr)
+        if rules := run(store):
+            sys.exit(f"mutants: {', '.join(rules)} without a mutant; see {COPY}/.build-chaos/{store}-1")
+    rows = [hunt(mutant) for mutant in chosen]
+    table = "\n".join(["| mutant | bug | store | caught by | run |", "|---|---|---|---|---|", *(row for row, _ in rows)])
+    print(table)
+    if page:
+        write(Path(page), table)
+    return not all(is_caught for _, is_caught in rows)
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main(sys.argv[1:]))
+    except KeyboardInterrupt:
+        sys.exit("mutants: interrupted")

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+import HoldfastTesting
+import Testing
+
+/// Each history has one event a second, from second 0.
+@Suite struct ProcessHistoryCheckerTests {
+    private typealias Step = (process: String, kind: ProcessEvent.Kind)
+
+    private let start = ContinuousClock.now
+
+    private func at(_ second: Double) -> ContinuousClock.Instant { self.start + .seconds(second) }
+
+    private func rules(_ parts: [Step]...) -> [String] {
+        let events = parts.joined().enumerated().map {
+            ProcessEvent($1.kind, process: $1.process, time: self.at(Double($0)))
+        }
+        return ProcessHistoryChecker(locks: HistoryChecker(announcementSlack: .seconds(1))).check(events).map(\.rule)
+    }
+
+    private func steps(_ process: String, _ kinds: ProcessEvent.Kind...) -> [Step] { kinds.map { (process, $0) } }
+
+    private func lock(_ process: String, _ kinds: HistoryEvent.Kind...) -> [Step] {
+        kinds.map { (process, .lock("x", attempt: 1, $0)) }
+    }
+
+    private func grant(_ process: String, _ token: UInt64, until end: Double = 100) -> [Step] {
+        self.lock(
+            process,
+            .requested(.exclusive),
+            .granted(.exclusive, FencingToken(rawValue: token), validUntil: self.at(end))
+        )
+    }
+
+    private func loss(since second: Double, grants: Bool = true) -> [Step] {
+        self.steps("driver", .lostData(since: self.at(second), includingGrants: grants))
+    }
+
+    /// Takes the seconds 0 to 2.
+    private var completion: [Step] {
+        self.steps("a", .started(job: "j"), .finished(job: "j"), .completed(job: "j", at: self.at(1)))
+    }
+
+    @Test("A kill ends the holds and the requests of its process, and of no other")
+    func kill() {
+        let waiter = self.lock("c", .requested(.exclusive))
+        #expect(self.rules(self.grant("a", 1), self.steps("a", .killed), self.grant("b", 2)) == [])
+        #expect(self.rules(self.grant("a", 1), self.steps("c", .killed), self.grant("b", 2)) == ["EXCL"])
+        #expect(self.rules(self.grant("a", 1), self.grant("b", 2), self.steps("a", .killed)) == ["EXCL"])
+        #expect(self.rules(waiter, self.steps("c", .killed)) == [])
+        #expect(self.rules(waiter, self.steps("a", .killed)) == ["LIVE"])
+    }
+
+    @Test("Two holders are allowed only around a loss of grants, and tokens increase even then")
+    func lostGrants() {
+        let release = self.lock("a", .releasing, .released(.released))
+        #expect(self.rules(self.grant("a", 1), self.grant("b", 2), release) == ["EXCL", "HONEST"])
+        #expect(self.rules(self.grant("a", 1), self.grant("b", 2), release, self.loss(since: 2)) == [])
+        #expect(self.rules(self.grant("a", 1), self.loss(since: 2, grants: false), self.grant("b", 2)) == ["EXCL"])
+        #expect(self.rules(self.loss(since: 0), self.grant("a", 1), self.grant("b", 2)) == ["EXCL"])
+        #expect(self.rules(self.grant("a", 1), self.grant("b", 2), self.loss(since: 4)) == ["EXCL"])
+        #expect(self.rules(self.grant("a", 2), self.loss(since: 2), self.grant("b", 1)) == ["FENCE"])
+    }
+
+    @Test("A pause excuses a late notification if it begins within the slack; a loss of data does not")
+    func lateNotification() {
+        let (pause, end) = (self.steps("a", .paused, .resumed), self.lock("a", .releasing))
+        #expect(self.rules(self.grant("a", 1, until: 1.5), pause, end) == [])
+        #expect(self.rules(self.grant("a", 1, until: 1.5), self.loss(since: 0), pause, end) == ["HONEST"])
+    }
+
+    @Test("A counter that gets the same value twice has lost an update")
+    func counter() {
+        #expect(self.rules(self.steps("a", .counted(1), .counted(3))) == [])
+        #expect(self.rules(self.steps("a", .counted(1)), self.steps("b", .counted(1))) == ["COUNT"])
+    }
+
+    @Test("A job runs again only if it was not completed, or its record may be lost")
+    func repeats() {
+        let again = self.steps("b", .started(job: "j"))
+        #expect(self.rules(self.completion, again) == ["ONCE"])
+        #expect(self.rules(self.completion, self.steps("b", .started(job: "k"))) == [])
+        #expect(self.rules(self.completion.dropLast(), again) == [])
+        #expect(self.rules(self.completion.dropLast(), again, self.completion.suffix(1)) == ["ONCE"])
+        #expect(self.rules(self.completion, self.steps("a", .killed), again) == ["ONCE"])
+        #expect(self.rules(self.completion, self.loss(since: 3, grants: false), again) == [])
+        #expect(self.rules(self.completion, again, self.loss(since: 4)) == ["ONCE"])
+    }
+
+    @Test("A record that ends with its session allows only its own job to run again")
+    func forgottenRecords() {
+        let again = self.steps("b", .started(job: "j"))
+        #expect(self.rules(self.completion, self.steps("a", .forgot(job: "j")), again) == [])
+        #expect(self.rules(self.completion, self.steps("a", .forgot(job: nil)), again) == [])
+        #expect(self.rules(self.completion, self.steps("a", .forgot(job: "k")), again) == ["ONCE"])
+        #expect(self.rules(self.completion, self.steps("c", .forgot(job: nil)), again) == ["ONCE"])
+        #expect(self.rules(self.completion, again, self.steps("a", .forgot(job: nil))) == ["ONCE"])
+    }
+
+    @Test("A job that is due, or counts as completed, has run")
+    func skips() {
+        #expect(self.rules(self.completion, self.steps("b", .skipped(job: "j"), .due(job: "j"))) == [])
+        #expect(self.rules(self.steps("a", .started(job: "j"), .due(job: "j"))) == ["ONCE"])
+        #expect(self.rules(self.steps("a", .started(job: "j"), .skipped(job: "j"), .finished(job: "j"))) == ["ONCE"])
+    }
+
+    @Test("The failure of a process is a violation")
+    func failure() { #expect(self.rules(self.steps("a", .failed("no"))) == ["ERROR"]) }
+}
