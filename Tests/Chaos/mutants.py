@@ -14,6 +14,7 @@ import shutil
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -103,7 +104,8 @@ def copy_sources():
         shutil.copytree(ROOT / folder, COPY / folder, symlinks=True)
 
 
-def compile_copy():
+def compiled(name):
+    """Compiles the copy, and returns the folder of a run with that program."""
     command = [*shlex.split(os.environ.get("SWIFT", "swift")), "build", *shlex.split(os.environ.get("TRAITS", ""))]
     result = subprocess.run(
         [*command, "--product", "HoldfastChaos"],
@@ -114,37 +116,53 @@ def compile_copy():
         check=False,
     )
     if result.returncode:
-        sys.exit(f"{result.stdout}{result.stderr}mutants: the copy does not compile")
+        sys.exit(f"{result.stdout}{result.stderr}mutants: the copy does not compile ({name})")
+    folder = COPY / "runs" / name
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir(parents=True)
+    shutil.copy2(COPY / ".build" / "debug" / "HoldfastChaos", folder)
+    return folder
 
 
-def run(store):
-    """Runs the compiled copy on a store, and returns the rules that it found broken."""
+def mutated(mutant):
+    """Compiles the copy with a mutant, and returns the folder of its run."""
+    file = COPY / "Sources" / mutant.file
+    original = file.read_bytes()
+    file.write_text(mutant.applied(), encoding="utf-8")
+    folder = compiled(mutant.name)
+    file.write_bytes(original)
+    return folder
+
+
+def run(folder, store):
+    """Runs a program on a store, and returns the rules that it found broken and its seconds."""
+    start = time.monotonic()
     result = subprocess.run(
-        [".build/debug/HoldfastChaos", f"ONLY={store}", "SEED=1", "DURATION=60"],
-        cwd=COPY,
+        ["./HoldfastChaos", f"ONLY={store}", "SEED=1", "DURATION=60"],
+        cwd=folder,
         env=os.environ | {"HOLDFAST_CHAOS_STORE": ""},
         capture_output=True,
         text=True,
         check=False,
     )
     if result.returncode not in (0, 1):
-        sys.exit(f"{result.stderr}mutants: the run on {store} could not be made")
-    return sorted(set(re.findall(r"^([A-Z]+): ", result.stderr, re.MULTILINE)))
+        sys.exit(f"{result.stderr}mutants: the run in {folder} could not be made")
+    rules = ", ".join(sorted(set(re.findall(r"^([A-Z]+): ", result.stderr, re.MULTILINE))))
+    print(f"{folder.name} on {store}: {rules or 'no violation'}", file=sys.stderr)
+    return rules, time.monotonic() - start
 
 
-def hunt(mutant):
-    """Returns the row of the table for a mutant, and whether it was caught."""
-    print(f"{mutant.name}: {mutant.bug}", file=sys.stderr)
-    file = COPY / "Sources" / mutant.file
-    original = file.read_bytes()
-    file.write_text(mutant.applied(), encoding="utf-8")
-    compile_copy()
-    start = time.monotonic()
-    rules = run(mutant.store)
-    file.write_bytes(original)
-    verdict = ", ".join(rules) or "**not caught**"
-    print(f"    {verdict}", file=sys.stderr)
-    return f"| `{mutant.name}` | {mutant.bug} | {mutant.store} | {verdict} | {time.monotonic() - start:.0f} s |", bool(rules)
+def hunt(mutants):
+    """Returns the results for each store without a mutant, and for each mutant. Runs go on while the next one compiles."""
+    copy_sources()
+    pool = ThreadPoolExecutor(max_workers=2)
+    try:
+        folder = compiled("original")
+        controls = {store: pool.submit(run, folder, store) for store in dict.fromkeys(each.store for each in mutants)}
+        runs = [pool.submit(run, mutated(mutant), mutant.store) for mutant in mutants]
+        return {store: control.result() for store, control in controls.items()}, [each.result() for each in runs]
+    finally:
+        pool.shutdown(cancel_futures=True)
 
 
 def write(page, table):
@@ -168,18 +186,16 @@ def main(arguments):
     if "--check" in arguments:
         return 0
 
-    copy_sources()
-    compile_copy()
-    for store in dict.fromkeys(mutant.store for mutant in chosen):
-        print(f"{store} without a mutant", file=sys.stderr)
-        if rules := run(store):
-            sys.exit(f"mutants: {', '.join(rules)} without a mutant; see {COPY}/.build-chaos/{store}-1")
-    rows = [hunt(mutant) for mutant in chosen]
-    table = "\n".join(["| mutant | bug | store | caught by | run |", "|---|---|---|---|---|", *(row for row, _ in rows)])
-    print(table)
+    controls, results = hunt(chosen)
+    lines = ["| mutant | bug | store | caught by | run |", "|---|---|---|---|---|"]
+    for mutant, (rules, seconds) in zip(chosen, results, strict=True):
+        verdict = "**violations without the mutant too**" if controls[mutant.store][0] else rules or "**not caught**"
+        lines.append(f"| `{mutant.name}` | {mutant.bug} | {mutant.store} | {verdict} | {seconds:.0f} s |")
+    print("\n".join(lines))
     if page:
-        write(Path(page), table)
-    return not all(is_caught for _, is_caught in rows)
+        write(Path(page), "\n".join(lines))
+    print(f"the histories are in {COPY.relative_to(ROOT)}/runs", file=sys.stderr)
+    return any(rules for rules, _ in controls.values()) or not all(rules for rules, _ in results)
 
 
 if __name__ == "__main__":

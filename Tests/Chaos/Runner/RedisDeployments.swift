@@ -32,7 +32,7 @@ extension RedisServers {
     func leftovers(of order: Order) throws -> [String] {
         try self.servers.filter(\.isMaster).flatMap { server in
             try server.execute("KEYS", "*").split(separator: "\n").map(String.init).compactMap { key -> String? in
-                guard !key.hasPrefix("hfc:"), key.wholeMatch(of: /hf:(\{[^{}\/]*\}:)?t/) == nil else { return nil }
+                guard !key.hasPrefix("hfc:"), key.wholeMatch(of: /hf:o:\{\d*\}:token/) == nil else { return nil }
                 let seconds = Int(try server.execute("TTL", key)) ?? -1
                 let limit = Duration.seconds(600) + (order.isRecord(key) ? JobWork.longestRetention : .zero)
                 if seconds == -1 { return "the key \(key) never expires" }
