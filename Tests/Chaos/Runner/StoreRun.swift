@@ -55,7 +55,7 @@ final class StoreRun {
         // The leases and sessions of killed workers may not have ended yet.
         try await wait(atMost: .seconds(10)) { try await self.heldLocks(of: order, on: deployment).isEmpty }
         let held = try await self.heldLocks(of: order, on: deployment)
-        try await wait(atMost: .seconds(5)) { try deployment.leftovers(of: order).isEmpty }
+        try await wait(atMost: .seconds(10)) { try deployment.leftovers(of: order).isEmpty }
         let kept = try deployment.leftovers(of: order)
 
         let events = try self.journal.events()

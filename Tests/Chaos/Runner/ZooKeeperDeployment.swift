@@ -18,8 +18,9 @@ struct ZooKeeperDeployment: Deployment {
     private let nodesAtStart: Int
 
     init() async throws {
-        // Empty containers are otherwise removed once a minute.
-        setenv("JAVA_TOOL_OPTIONS", "-Dznode.container.checkIntervalMs=1000", 1)
+        // By default, servers remove empty containers once a minute, and keep those that never had a child.
+        let options = ["checkIntervalMs=1000", "maxNeverUsedIntervalMs=2000"].map { "-Dznode.container.\($0)" }
+        setenv("JAVA_TOOL_OPTIONS", options.joined(separator: " "), 1)
         self.ensemble = try await ZooKeeperEnsemble()
         self.nodesAtStart = try self.ensemble.servers[0].nodeCount
     }
