@@ -123,9 +123,10 @@ struct FaultInjector {
     private mutating func record(_ loss: ServerFault.Loss, since start: ContinuousClock.Instant) {
         self.journal.record(.lostData(since: start, includingGrants: loss != .records))
         guard loss == .recentWrites else { return }
-        let now = self.cache.now
-        self.failovers.append(now - (.now - start)...now)
-        self.record([.tierDown, .busDown], of: nil, since: now - (.now - start))
+        let since = self.cache.now - (.now - start)
+        // The replica may also lack what was written just before.
+        self.failovers.append((since - .seconds(1))...self.cache.now)
+        self.record([.tierDown, .busDown], of: nil, since: since)
     }
 
     private func record(_ faults: [CacheHistoryEvent.Fault], of process: Int?, since start: Duration) {
