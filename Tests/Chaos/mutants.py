@@ -47,8 +47,12 @@ MUTANTS = [
         "function lock.release(id, value)", "& id = value or id",
     ),
     Mutant(
-        "expiry", "a grant sets the key, and only a later command its expiry", "redis", "HoldfastRedis/Scripts/lock.lua",
-        "call('SET', lock.key, id, 'PX', lasts)", "call('SET', lock.key, id)",
+        "expiry", "the key of a lock has no expiry, as between `SET` and `EXPIRE`", "redis",
+        "HoldfastRedis/Scripts/lock.lua",
+        "local call = redis.call",
+        "local function call(...) local reply, name, key = redis.call(...), ... "
+        "if (name == 'SET' or name == 'PEXPIRE') and key:sub(1, 3) ~= 'hf:' then redis.call('PERSIST', key) end "
+        "return reply end",
     ),
     Mutant(
         "downgrade", "a downgrade does not keep the holder's place", "redis", "HoldfastRedis/Scripts/convert.lua",

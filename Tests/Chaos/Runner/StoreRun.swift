@@ -13,9 +13,9 @@ final class StoreRun {
     /// The time for the workers to start, or to recover from the last fault; after it, the schedule skips no time.
     private static let recovery = Duration.seconds(7)
     /// The time from the last fault to the end of the work.
-    private static let quiet = Duration.seconds(14)
+    private static let quiet = Duration.seconds(16)
     /// The part of the duration that is left for the last fault, the end of the workers, and the checks.
-    private static let reserve = Duration.seconds(10)
+    private static let reserve = Duration.seconds(8)
 
     private let kind: StoreKind
     private let settings: Settings
@@ -109,7 +109,8 @@ final class StoreRun {
         let first = Int(Date.now.timeIntervalSince1970)
         try await Task.sleep(until: end)
         guard order.workloads.contains(.schedule) else { return }
-        for time in stride(from: first, to: Int(Date.now.timeIntervalSince1970) - 2, by: 1)
+        // On a busy machine, the runs of the last times may not have begun yet.
+        for time in stride(from: first, to: Int(Date.now.timeIntervalSince1970) - 4, by: 1)
         where time.isMultiple(of: JobWork.interval) {
             let job = JobWork.job(of: order.resource(.schedule), at: Date(timeIntervalSince1970: Double(time)))
             self.journal.record(.due(job: job))
