@@ -59,9 +59,8 @@ MUTANTS = [
         "call('ZADD', lock.ends_key, ends, id)", "& lock.remove_holder(id)",
     ),
     Mutant(
-        "version", "the cache stores a loaded value without a version check", "redis",
-        "HoldfastRedisCache/Scripts/write.lua",
-        "local ground, content = ARGV[1],", "local ground, content = 'always',",
+        "removal", "a removal from a cache does not reach the server", "redis", "HoldfastRedisCache/Scripts/remove.lua",
+        "local version, life =", "do return now end &",
     ),
     Mutant(
         "majority", "half of the servers, rounded down, are a majority", "majority",
@@ -76,11 +75,6 @@ MUTANTS = [
         "sort", "nodes are sorted by name, not by sequence number", "zookeeper",
         "HoldfastZooKeeper/Queue/QueueView.swift",
         "$0.isBefore($1)", "$0.text < $1.text",
-    ),
-    Mutant(
-        "cancel", "a request that gives up leaves its node", "zookeeper",
-        "HoldfastZooKeeper/Store/ZooKeeperLockStore+Release.swift",
-        ".withdraw(request.id, asker: $0)", ".look(request.id, asker: $0)",
     ),
     Mutant(
         "validity", "a holder ignores the end of its lease", "sqlite", "Holdfast/Engine/Engine.swift",

@@ -91,7 +91,7 @@ final class StoreRun {
             CacheWorkload.Writing.allCases.randomElement(using: &generator) ?? .aside,
             expires: false,
             revalidationInterval: .seconds(60),
-            pause: .milliseconds(100),
+            pause: .milliseconds(250),
             times: (lastChange: end - .now, end: .seconds(86_400))
         )
         return Order(
