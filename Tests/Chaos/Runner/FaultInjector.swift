@@ -124,8 +124,7 @@ struct FaultInjector {
         self.journal.record(.lostData(since: start, includingGrants: loss != .records))
         guard loss == .recentWrites else { return }
         let since = self.cache.now - (.now - start)
-        // The replica may also lack what was written just before.
-        self.failovers.append((since - .seconds(1))...self.cache.now)
+        self.failovers.append(since...self.cache.now)
         self.record([.tierDown, .busDown], of: nil, since: since)
     }
 

@@ -140,8 +140,9 @@ final class StoreRun {
             guard let first = violation.events.first else { return nil }
             // A recorded outage may concern only some servers, so that a process has nothing to report.
             if violation.rule == .told, case .fault = first.kind { return nil }
-            // A failover can lose the last removals.
-            if violation.rule == .fresh, failovers.contains(where: first.time.overlaps) { return nil }
+            // A failover can lose the last removals, which reach the tier up to the delay after their calls.
+            let underWay = first.time.lowerBound...(first.time.upperBound + checker.delay)
+            if violation.rule == .fresh, failovers.contains(where: underWay.overlaps) { return nil }
             let lines = [violation.message] + violation.events.map(\.description)
             return Violation(rule: violation.rule.rawValue, message: lines.joined(separator: "\n    "))
         }
