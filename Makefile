@@ -108,7 +108,7 @@ chaos: ## Check processes under random faults for 10 minutes (ONLY=redis,…, SE
 	@HOLDFAST_TESTS=fault $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) --product HoldfastChaos
 	@exec "$(BUILD)/debug/HoldfastChaos" "ONLY=$(ONLY)" "WORK=$(WORK)" "SEED=$(SEED)" "DURATION=$(DURATION)" PAGE=$(CHAOS_PAGE)
 
-mutants: ## Plant bugs in a copy of the sources, which `make chaos` must find (ONLY=release,…; WRITE=yes; 25 minutes)
+mutants: ## Plant bugs in a copy of the sources, which `make chaos` must find (ONLY=release,…; WRITE=yes; 20 minutes)
 	@.ci/bootstrap python3 $(LIBRARIES) $(CHAOS_SERVERS)
 	@.ci/say .build-chaos/mutants "compiling a copy of the workers" "4 minutes"
 	@SWIFT="$(SWIFT)" TRAITS="$(TRAITS)" PAGE=$(CHAOS_PAGE) $(COMPILE) python3 Tests/Chaos/mutants.py "$(ONLY)"
