@@ -37,6 +37,13 @@ ALSO ?=
 EXTRAS := --scratch-path "$(TRAITS_BUILD)" $(INDEX) $(UNCHECKED) \
 	--traits Logging,Metrics,Tracing,ServiceLifecycle,Macros,Hummingbird,HTTPClient,LZ4,Snappy,Zstd,Encryption,Protobuf,YAML,RedisTLS,ServerTLS
 
+# What `make sanitize` and `make fuzz` compile with: whole modules without optimisation, which compiles fastest.
+INSTRUMENTED := -c release -Xswiftc -Onone -Xswiftc -enable-testing -Xswiftc -gline-tables-only
+# The sanitizers of `make sanitize`.
+SANITIZERS ?= thread address
+# How long `make fuzz` runs each fuzzer.
+FUZZ_SECONDS ?= 20
+
 # What `program`, `install` and `package` add: traits such as Encryption, Zstd, LZ4, Snappy, which `holdfast cache` reads values with.
 WITH ?=
 export WITH
@@ -47,7 +54,7 @@ LIBRARIES := libhiredis-dev libsqlite3-dev zlib1g-dev liblzma-dev libzookeeper-m
 SERVERS := less tmux xz-utils redis-server memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples test traits conformance faults chaos mutants lint api format bench program install install-server package clean
+.PHONY: help demo examples check-examples test traits conformance faults chaos mutants fuzz sanitize lint api format bench program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -113,6 +120,22 @@ mutants: ## Plant bugs in a copy of the sources, which `make chaos` must find (O
 	@.ci/say .build-chaos/mutants "compiling a copy of the workers" "4 minutes"
 	@SWIFT="$(SWIFT)" TRAITS="$(TRAITS)" PAGE=$(CHAOS_PAGE) $(COMPILE) python3 Tests/Chaos/mutants.py "$(ONLY)"
 
+fuzz: ## Give generated input to the parsers (ONLY=redis,cron,…; FUZZ_SECONDS=20 for each)
+	@.ci/bootstrap python3 tzdata $(LIBRARIES) libsnappy-dev
+	@.ci/say .build-fuzz "compiling the fuzzers" "5 minutes"
+	@HOLDFAST_TESTS=fuzzer $(COMPILE) .ci/quietly $(SWIFT) build --scratch-path .build-fuzz $(UNCHECKED) $(INSTRUMENTED) \
+		--traits Snappy --sanitize fuzzer --sanitize address -Xswiftc -sanitize=fuzzer --product HoldfastFuzz
+	@Tests/Fuzz/run .build-fuzz "$(FUZZ_SECONDS)"
+
+sanitize: ## Run the unit tests with the thread and address sanitizers (ONLY=cache,… or FILTER=name; SANITIZERS=thread for one)
+	@.ci/bootstrap $(LIBRARIES)
+	@for name in $(SANITIZERS); do \
+		.ci/say .build-$$name "compiling the unit tests with the $$name sanitizer" "10 minutes"; \
+		HOLDFAST_TESTS=unit $(COMPILE) .ci/quietly $(SWIFT) build --scratch-path .build-$$name $(TRAITS) $(INSTRUMENTED) \
+			--sanitize $$name --product holdfastPackageTests && \
+			Tests/Sanitizers/run .build-$$name $$name || status=1; \
+	done; exit $${status:-0}
+
 lint: ## Check format, documentation and house rules
 	@.ci/bootstrap shellcheck python3-pip
 	@$(SWIFT) format lint --strict --parallel --recursive Sources Tests Package.swift Examples/Sources Examples/Package.swift
@@ -153,4 +176,4 @@ package: program ## Build a Debian package of `holdfast` (OUTPUT=.build; 8 minut
 	@Packaging/package .build/release/holdfast "$(OUTPUT)"
 
 clean: ## Remove what was built
-	@rm -rf .build .build-chaos .build-demo .build-tls .build-optimised .build-traits
+	@rm -rf .build .build-chaos .build-demo .build-tls .build-optimised .build-traits .build-fuzz .build-thread .build-address

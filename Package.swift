@@ -219,6 +219,25 @@ let cacheGuard = example(
     ["HoldfastCache", product("Hummingbird", of: "hummingbird", for: "Hummingbird")]
 )
 
+/// The fuzzers: a program for `make fuzz`, where libFuzzer supplies `main`, and a library where they are only compiled.
+func fuzzers() -> [Target] {
+    let (name, path, exclude) = ("HoldfastFuzz", "Tests/Fuzz", ["run", "Values/pickles.py", "Values/pickle.dict"])
+    let modules: [Target.Dependency] = [
+        "HoldfastCore", "Holdfast", "HoldfastCache", "HoldfastCodec", "HoldfastCommands", "HoldfastCompression",
+        "HoldfastHazelcast", "HoldfastKeyValue", "HoldfastMemcached", "HoldfastMemcachedClient", "HoldfastNATS",
+        "HoldfastRedis", "HoldfastRedisCache", "HoldfastRedisClient", "HoldfastZooKeeper",
+        .product(name: "NIOCore", package: "swift-nio"),
+    ]
+    if kinds.contains("fuzzer") {
+        let settings = strict + [.unsafeFlags(["-parse-as-library"])]
+        return [
+            .executableTarget(name: name, dependencies: modules, path: path, exclude: exclude, swiftSettings: settings)
+        ]
+    }
+    guard kinds.contains("fuzz") else { return [] }
+    return [.target(name: name, dependencies: modules, path: path, exclude: exclude, swiftSettings: strict)]
+}
+
 /// A process whose use of a shared cache is checked under faults: `make faults`.
 let cacheWorker = Target.executableTarget(
     name: "CacheWorker",
@@ -728,7 +747,7 @@ let package = Package(
             at: "Command",
             ["HoldfastTestSupport", "HoldfastCommands", "HoldfastConsole", "HoldfastDemo"]
         ),
-    ] + testTargets.filter(isChosen) + (kinds.contains("example") ? examples : [])
+    ] + fuzzers() + testTargets.filter(isChosen) + (kinds.contains("example") ? examples : [])
         + (kinds.contains("trait") ? [cacheGuard] : []) + (kinds.contains("fault") ? [cacheWorker, chaosRunner] : []),
     swiftLanguageModes: [.v6]
 )
