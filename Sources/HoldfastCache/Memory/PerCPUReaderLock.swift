@@ -21,11 +21,12 @@ final class PerCPUReaderLock: @unchecked Sendable {
     /// It fills three cache lines; the last one separates it from the next state.
     @usableFromInline
     struct CPU: ~Copyable {
-        @usableFromInline
-        let lock = Mutex<Void>(())
         /// The number of slots in `reads`.
         @usableFromInline
         var count: Int32 = 0
+        /// Not the first member: for the thread sanitizer, a change of any member writes to the first byte.
+        @usableFromInline
+        let lock = Mutex<Void>(())
         /// Hits of fast reads.
         @usableFromInline
         var hits: UInt64 = 0
