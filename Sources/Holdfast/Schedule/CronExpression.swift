@@ -61,17 +61,19 @@ struct CronExpression: Sendable, Hashable {
     func next(after time: Int64, in zone: TimeZoneRules) -> Int64? {
         // A gap can move a time of yesterday behind midnight.
         let yesterday = CalendarDay(containing: time + zone.offset(at: time)).number - 1
+        var first: Int64?
         for number in yesterday...(yesterday + Self.horizon) {
             let day = CalendarDay(number: number)
+            // Clocks that go back over midnight mix the times of two days. No zone is a day ahead of UTC.
+            if let first, first < day.start - CalendarDay.seconds { break }
             guard self.matches(day) else { continue }
             let offset = zone.offset(at: day.start - CalendarDay.seconds)
             let isEven = offset == zone.offset(at: day.start + 2 * CalendarDay.seconds)
-            var first: Int64?
             for hour in self.hours {
                 for minute in self.minutes {
                     let local = day.start + Int64(hour * 3600 + minute * 60)
                     if isEven {
-                        if local - offset > time { return local - offset }
+                        if local - offset > time { return min(first ?? .max, local - offset) }
                         continue
                     }
                     let times = zone.times(ofLocal: local)
@@ -80,9 +82,8 @@ struct CronExpression: Sendable, Hashable {
                     }
                 }
             }
-            if let first { return first }
         }
-        return nil
+        return first
     }
 
     private func matches(_ day: CalendarDay) -> Bool {

@@ -183,6 +183,14 @@ struct ScheduleTests {
         }
     }
 
+    @Test("When the clocks go back over midnight, the times of both days come in order")
+    func backOverMidnight() throws {
+        // 7 November 2010: 00:01 became 23:01.
+        let often = try Schedule.cron("*/30 * * * *", in: "America/St_Johns")
+        #expect(often.next(after: 1_289_095_260) == 1_289_097_000)
+        #expect(often.next(after: 1_289_097_000) == 1_289_098_800)
+    }
+
     @Test("An interval is counted from 1970, so that all hosts agree")
     func interval() throws {
         let schedule = try Schedule.interval(.seconds(300))
