@@ -128,8 +128,7 @@ static holdfast_reader_result check_limits(const holdfast_reader *self) {
     size_t announced = 0;
     const char *digit = start;
     for (; digit < end && *digit >= '0' && *digit <= '9'; digit++) {
-        if (announced > SIZE_MAX / 10 - 10) return HOLDFAST_READER_LIMIT;
-        announced = announced * 10 + (size_t)(*digit - '0');
+        announced = announced > SIZE_MAX / 10 - 10 ? SIZE_MAX : announced * 10 + (size_t)(*digit - '0');
     }
     if (digit == start || digit + 1 != end || *digit != '\r') {
         return buffered > self->line_limit ? HOLDFAST_READER_LIMIT : HOLDFAST_READER_MORE;

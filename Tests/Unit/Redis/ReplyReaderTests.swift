@@ -30,6 +30,13 @@ struct ReplyReaderTests {
     }
 
     @Test
+    func `a line that begins with many digits is not taken for a length`() throws {
+        let line = String(repeating: "9", count: 30) + "\nx"
+        #expect(try Self.read("+\(line)\r\n".utf8.map { [$0] }) == [.status(line)])
+        #expect(Self.failure("$\(Int64.max)\r\n") != nil)
+    }
+
+    @Test
     func `replies come out the same wherever the stream is cut`() throws {
         let bytes = Array(Self.stream.utf8)
         #expect(try Self.read([bytes]) == Self.replies)
