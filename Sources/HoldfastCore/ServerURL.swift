@@ -60,11 +60,11 @@ package struct ServerURL: Sendable {
         let slash = rest.firstIndex(of: "/") ?? rest.endIndex
         self.path = try Self.decoded(rest[slash...], as: "the path")
         rest = rest[..<slash]
-        if let at = rest.lastIndex(of: "@") {
-            let login = rest[..<at].split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
+        if let at = URLText.endOfLogin(in: rest) {
+            let login = rest[..<at.lowerBound].split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
             self.user = try Self.decoded(login[0], as: "the user name")
             if login.count == 2 { self.password = try Self.decoded(login[1], as: "the password") }
-            rest = rest[rest.index(after: at)...]
+            rest = rest[at.upperBound...]
         }
         if !rest.isEmpty {
             for host in rest.split(separator: ",", omittingEmptySubsequences: false) {

@@ -27,6 +27,14 @@ package enum URLText {
         }
     }
 
+    /// Finds the last `@`, which ends the user and the password.
+    ///
+    /// It also finds one that forms a single `Character` with its neighbour, so that no password is taken for a host.
+    package static func endOfLogin(in authority: Substring) -> Range<String.Index>? {
+        let scalars = authority.unicodeScalars
+        return scalars.lastIndex(of: "@").map { $0..<scalars.index(after: $0) }
+    }
+
     /// Decodes `%XX` sequences.
     ///
     /// Returns `nil` when a `%` is not followed by two hexadecimal digits, or the result contains NUL or is not valid

@@ -50,9 +50,9 @@ extension ZooKeeperConfiguration {
             )
         }
         self.init()
-        if let at = rest.lastIndex(of: "@") {
-            try self.read(user: rest[..<at])
-            rest = rest[rest.index(after: at)...]
+        if let at = URLText.endOfLogin(in: rest) {
+            try self.read(user: rest[..<at.lowerBound])
+            rest = rest[at.upperBound...]
         }
         var servers = rest.split(separator: ",", omittingEmptySubsequences: false)
         (path, servers) = try Self.path(path, after: servers)

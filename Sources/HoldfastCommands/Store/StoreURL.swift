@@ -206,8 +206,7 @@ package enum StoreURL: Sendable, Hashable {
     private static func authority(of url: String) -> Substring? {
         guard let start = url.firstRange(of: "//")?.upperBound else { return nil }
         let authority = url[start...].prefix { $0 != "/" && $0 != "?" && $0 != "#" }
-        guard let at = authority.lastIndex(of: "@") else { return authority }
-        return authority[authority.index(after: at)...]
+        return URLText.endOfLogin(in: authority).map { authority[$0.upperBound...] } ?? authority
     }
 }
 

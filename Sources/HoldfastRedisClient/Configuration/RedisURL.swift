@@ -48,9 +48,9 @@ extension RedisConfiguration {
         }
         self.init()
         if scheme.hasPrefix("rediss") { self.tls = RedisTLS() }
-        if let at = rest.lastIndex(of: "@") {
-            try self.read(user: rest[..<at])
-            rest = rest[rest.index(after: at)...]
+        if let at = URLText.endOfLogin(in: rest) {
+            try self.read(user: rest[..<at.lowerBound])
+            rest = rest[at.upperBound...]
         }
         if isSocket {
             guard rest.isEmpty else { throw Self.invalid("a Unix socket has no host; write redis+unix:///path") }
@@ -97,7 +97,7 @@ extension RedisConfiguration {
         let rest = url[scheme.upperBound...]
         let end = rest.firstIndex { $0 == "/" || $0 == "?" } ?? rest.endIndex
         let authority = rest[..<end]
-        let start = authority.lastIndex(of: "@").map(authority.index(after:)) ?? authority.startIndex
+        let start = URLText.endOfLogin(in: authority)?.upperBound ?? authority.startIndex
         let hosts = url[start..<end].split(separator: ",", omittingEmptySubsequences: false)
         return (hosts, url[..<start], url[end...])
     }
@@ -187,7 +187,7 @@ extension RedisConfiguration {
     private mutating func read(setting: Substring) throws(LockError) {
         let parts = setting.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         let name = String(parts[0])
-        let value = try parts.count == 2 ? Self.decoded(parts[1], as: name) : ""
+        let value = try parts.count == 2 ? Self.decoded(parts[1], as: "a setting") : ""
         switch name {
         case "prefix": self.prefix = value
         case "name": self.clientName = value

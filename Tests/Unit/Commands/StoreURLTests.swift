@@ -56,7 +56,7 @@ struct StoreURLTests {
         "redis://:ca?canary@h",
         "redis://canary@a,b", "zookeeper://canary@h", "http://canary@h", "zookeeper://u:ca/canary@h",
         "zookeeper://u:canary@h?layout=canary", "zookeepers://u:canary@h", "sqlite:/a\0b", "sqlite:canary.db",
-        "sqlite:~/canary.db", "canary@h:6379/0", "canary\u{1B}:x",
+        "sqlite:~/canary.db", "canary@h:6379/0", "canary\u{1B}:x", "redis+cluster://:1?canary=%@h",
     ])
     func `an invalid URL is rejected with a message that does not contain it`(text: String) {
         let problem = #expect(throws: StoreURL.Problem.self) { try StoreURL(text) }
@@ -71,6 +71,13 @@ struct StoreURLTests {
     func `the description contains no user and no password`(text: String) throws {
         #expect(try StoreURL(text).description == "redis://h:6379")
         #expect(try StoreURL(text).text == text)
+    }
+
+    @Test(arguments: ["redis", "redis+cluster", "zookeeper", "memcached", "nats", "hazelcast"])
+    func `an at sign that is joined with its neighbour ends the password`(scheme: String) throws {
+        for rest in ["u:canary\u{600}@h:1", "u:canary@\u{301}h:1"] {
+            #expect(try !StoreURL("\(scheme)://\(rest)").description.contains("canar"))
+        }
     }
 
     @Test
