@@ -109,8 +109,10 @@ package enum StoreURL: Sendable, Hashable {
     package var text: String {
         switch self {
         case .memory: "memory:"
-        case .sqlite(let path): "sqlite:\(path ?? "")"
-        case .directory(let path): "file:\(path)"
+        // Two slashes at the start of a path would be read as the start of a host.
+        case .sqlite(let path?) where path.hasPrefix("//"), .directory(let path) where path.hasPrefix("//"):
+            "\(self.scheme)://\(path)"
+        case .sqlite, .directory: self.description
         case .redis(let url), .zookeeper(let url): url
         case .cacheServer(let url): url.text
         }
@@ -226,7 +228,9 @@ extension StoreURL: CustomStringConvertible {
     /// The URL without the user and the password, for output.
     package var description: String {
         switch self {
-        case .memory, .sqlite, .directory: self.text
+        case .memory: self.text
+        case .sqlite(let path): "sqlite:\(path ?? "")"
+        case .directory(let path): "file:\(path)"
         case .cacheServer(let url): url.description
         case .redis(let url): Self.description(ofRedis: url)
         case .zookeeper(let url):

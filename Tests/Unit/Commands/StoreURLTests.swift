@@ -31,6 +31,11 @@ struct StoreURLTests {
         #expect(try StoreURL(text) == .sqlite(path: "/x/l.db"))
     }
 
+    @Test(arguments: ["sqlite:////x/l.db", "file:////x", "sqlite:///x/l.db", "sqlite:"])
+    func `a worker process is given a URL of the same store`(text: String) throws {
+        #expect(try StoreURL(StoreURL(text).text) == StoreURL(text))
+    }
+
     @Test
     func `a question mark can be a part of a file name`() throws {
         #expect(try StoreURL("sqlite:/x/what?.db") == .sqlite(path: "/x/what?.db"))
