@@ -14,7 +14,10 @@ extension Fuzzer {
     /// The first `*` of the input stands for a part of the password.
     static let url = Fuzzer(
         name: "url",
-        words: ["%2F", "%00", "[::1]", "://", "rediss", "../", "?mode=rw", "&db=1", "&verify=none", "&timeout=1.5s"],
+        words: [
+            "%2F", "%00", "[::1]", "://", "rediss", "../", "?mode=rw", "&db=1", "//", "=%", "&verify=none",
+            "&timeout=1.5s",
+        ],
         seeds: {
             [
                 "memory:", "sqlite:///var/locks.db?mode=rwc&cache=shared", " 'file:./cache/'\n", "localhost:6379",
@@ -32,7 +35,10 @@ extension Fuzzer {
         check: { input in
             let parts = input.split(separator: UInt8(ascii: "*"), maxSplits: 1, omittingEmptySubsequences: false)
             let text = parts.map(\.text).joined(separator: secret)
-            if let url = try? StoreURL(text) {
+            // A file name that ends in a question mark, in options or in an invisible character has no URL of its own.
+            if let url = try? StoreURL(text),
+                url.text == text || (!url.text.contains("?") && URLText.trimmed(url.text) == url.text)
+            {
                 require((try? StoreURL(url.text)) == url, "\(url.text) is another store")
             }
             let password = parts.count == 2 ? password(before: parts[0], after: parts[1]) : nil
