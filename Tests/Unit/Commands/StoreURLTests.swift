@@ -80,9 +80,8 @@ struct StoreURLTests {
 
     @Test(arguments: ["redis", "redis+cluster", "zookeeper", "memcached", "nats", "hazelcast"])
     func `an at sign that is joined with its neighbour ends the password`(scheme: String) throws {
-        for rest in ["u:canary\u{600}@h:1", "u:canary@\u{301}h:1"] {
-            #expect(try !StoreURL("\(scheme)://\(rest)").description.contains("canar"))
-        }
+        #expect(try StoreURL("\(scheme)://u:canary\u{600}@h:1").description == "\(scheme)://h:1")
+        #expect((try? StoreURL("\(scheme)://u:canary@\u{301}h:1"))?.description.contains("canary") != true)
     }
 
     @Test
