@@ -9,7 +9,7 @@ groups:
           severity: warning
         annotations:
           summary: "Work of {{ $labels.job }} lost its lock ({{ $labels.reason }})."
-          description: "deadline: no renewal was confirmed in time. expired: the store does not know the lock any more. forced: an operator took it. Run holdfast doctor, and look for stopped or overloaded processes."
+          description: "deadline: no renewal was confirmed in time, or the hold reached atMost. expired: the store does not know the lock any more. forced: an operator took it. Run holdfast doctor, and look for stopped or overloaded processes."
       - alert: HoldfastWorkOutlivedLease
         expr: |-
           sum by (job, store) (increase(holdfast_lock_outlived_total[10m])) > 0

@@ -23,7 +23,8 @@ extension AlertRule {
         per: ["store", "reason"]
     ).says(
         "Work lost its lock ({reason}).",
-        advice: "deadline: no renewal was confirmed in time. expired: the store does not know the lock any more. "
+        advice: "deadline: no renewal was confirmed in time, or the hold reached atMost. "
+            + "expired: the store does not know the lock any more. "
             + "forced: an operator took it. Look for stopped or overloaded processes.",
         nextStep: "holdfast doctor"
     )

@@ -40,8 +40,9 @@ extension AlertRule {
                 sum by (job, store, reason) (increase(\(LockNames.lossesTotal){reason!="stopped"}[10m])) > 0
                 """,
             summary: "Work of {{ $labels.job }} lost its lock ({{ $labels.reason }}).",
-            description: "deadline: no renewal was confirmed in time. expired: the store does not know the lock any "
-                + "more. forced: an operator took it. Run holdfast doctor, and look for stopped or overloaded processes."
+            description: "deadline: no renewal was confirmed in time, or the hold reached atMost. "
+                + "expired: the store does not know the lock any more. "
+                + "forced: an operator took it. Run holdfast doctor, and look for stopped or overloaded processes."
         ),
         AlertRule(
             name: "HoldfastWorkOutlivedLease",

@@ -58,18 +58,20 @@ end
 -- remaining lease, for a lock delay and for late copies of requests. If the mark does not cover the token, the record
 -- has to keep it, and lives for two days. A token that no clock gives stays with its lock in this way.
 local function record_lifetime(token, remaining)
-  if read_mark() and token > mark and token <= LARGEST_TOKEN and not redis.pcall('SET', mark_key, token).err then
+  -- Large numbers are sent as text, because some versions of the server write them with an exponent.
+  if read_mark() and token > mark and token <= LARGEST_TOKEN and
+    not redis.pcall('SET', mark_key, string.format('%.0f', token)).err then
     mark = token
   end
-  if token <= (mark or 0) then return remaining + 60000 end
+  if token <= (mark or 0) then return string.format('%.0f', remaining + 60000) end
   clock = clock or call('TIME')
-  return 172800000 + math.max(0, math.ceil(token / 1000) - clock[1] * 1000)
+  return string.format('%.0f', 172800000 + math.max(0, math.ceil(token / 1000) - clock[1] * 1000))
 end
 
 -- Keeps the queue of a lock for five minutes after a request has asked. Waiting requests ask much more often.
 local function keep_queue(queue_key, waiters_key)
-  call('PEXPIRE', queue_key, 300000)
-  call('PEXPIRE', waiters_key, 300000)
+  call('PEXPIRE', queue_key, '300000')
+  call('PEXPIRE', waiters_key, '300000')
 end
 
 -- Opens the first lock of a command.
@@ -130,7 +132,7 @@ local function open_lock(keys, minimum_token)
 
   -- Makes a write that a server without free memory permits. It then permits the other writes of the script too. The
   -- script must save the record afterwards.
-  function lock.begin_writes() call('PEXPIRE', lock.record_key, 172800000) end
+  function lock.begin_writes() call('PEXPIRE', lock.record_key, '172800000') end
 
   -- Removes the holders from the state.
   function lock.clear()

@@ -10,7 +10,7 @@ struct JobWork: Sendable {
     /// The seconds between two times of the schedule.
     static let interval = 2
     /// How long the store keeps the record of a time of the schedule, which is longer than that of a message.
-    static let longestRetention = Duration.seconds(660)
+    static let longestRetention = Duration.seconds(960)
     /// Longer than most faults, so that a job keeps its lock while the store does not answer.
     static let lease = Duration.seconds(4)
 
