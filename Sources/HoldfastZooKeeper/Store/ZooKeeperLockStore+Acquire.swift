@@ -179,7 +179,7 @@ extension ZooKeeperLockStore {
         return true
     }
 
-    /// Records a new container, and deletes old ones. The servers refuse that for those with children.
+    /// Records a new container, and deletes old ones unless they have children.
     private func deleteOldParents(for new: String, in context: CallContext) {
         for path in self.createdParents.withLock({ $0.add(new, at: .now) }) {
             context.connection.handle.send(.delete(path: path), by: context.deadline) { _ in }
