@@ -96,20 +96,33 @@ extension Engine {
             )
         }
         let grant = try await self.detach(core, hold: hold)
-        // Sent after the last renewal of this process, because a later renewal would shorten the lease again.
-        let renewal = Renewal(key: grant.key, lease: max(delay, range.lowerBound))
-        let reply =
-            if let records = self.records {
-                try await records.keep(asRecord: renewal)
-            } else {
-                try await self.store.renew([renewal]).first ?? .unknown
+        let end = self.now.advanced(by: delay)
+        while true {
+            var failure = LockError(
+                .storeUnavailable,
+                "the store did not confirm the delayed release of \(core.key.resource)"
+            )
+            // Sent after the last renewal of this process, because a later renewal would shorten the lease again.
+            let renewal = Renewal(key: grant.key, lease: max(self.now.duration(to: end), range.lowerBound))
+            do {
+                switch try await self.keep(renewal) {
+                case .renewed: return
+                case .lost: throw self.lossError(of: core)
+                case .unknown: break
+                }
+            } catch let error as LockError where error.isOutage {
+                failure = error
             }
-        switch reply {
-        case .renewed: return
-        case .lost: throw self.lossError(of: core)
-        case .unknown:
-            throw LockError(.storeUnavailable, "the store did not confirm the delayed release of \(core.key.resource)")
+            // The store can still be told for as long as the lease lasts.
+            guard self.now < min(core.validUntil, end), await self.pauseUncancelled(for: .milliseconds(100)) else {
+                throw failure
+            }
         }
+    }
+
+    private func keep(_ renewal: Renewal) async throws -> RenewReply {
+        if let records = self.records { return try await records.keep(asRecord: renewal) }
+        return try await self.store.renew([renewal]).first ?? .unknown
     }
 
     /// How long the store can keep a lock under which nobody works.

@@ -216,6 +216,9 @@ package struct RunSession: Sendable {
         await nested?.stop()
         let atLeast = self.options.atLeast ?? .zero
         let rest = stopped == nil && end.isStarted ? atLeast - start.duration(to: .now) : .zero
+        if rest > .zero, !holds.outer.isEmpty {
+            Output.note("--at-least cannot keep a lock of the outer `holdfast run`; give the option to that command")
+        }
         let replies =
             rest > .zero && !leases.isEmpty
             ? await self.release(leases, after: rest, on: service) : await Self.release(leases)

@@ -21,7 +21,9 @@ extension RedisQuorumLockStore: RecordStore {
         let rest = min(record.remaining ?? .zero, Limits.maximumLease) - sent.duration(to: .now)
         if copies.count < answers.count, rest >= Limits.minimumLease, let owner = record.owner {
             var generator = SystemRandomNumberGenerator()
-            let id = RequestID(using: &generator)
+            // Copies with the same reference count as one holder when the lock is listed.
+            let new = RequestID(using: &generator)
+            let id = record.reference.flatMap { RequestID(secret: $0 + new.secret.dropFirst($0.count)) } ?? new
             try await self.write(
                 record: LockRequest(id: id, resource: resource, owner: owner, lease: rest, contention: .fail)
             )

@@ -18,6 +18,7 @@ local function describe(lock, most)
   local value = redis.pcall('GET', lock.key)
   -- Data of another program at the key of the lock is reported as a foreign holder.
   if type(value) == 'table' or value == '' then value = 'foreign' end
+  if lock.family ~= '' and not value then lock.find_vanished(value) end
   local delay = math.max(lock.delayed_until - lock.ms, 0)
   if not value and lock.id ~= '' and lock.accepted == 1 and lock.delay > 0 then
     delay = math.max(delay, math.min(lock.expires, lock.ms) + lock.delay - lock.ms)

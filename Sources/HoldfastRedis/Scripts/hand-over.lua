@@ -31,7 +31,7 @@ if both[1] == id and both[2] then
       call('ZREM', base .. 'q', head)
       call('HDEL', base .. 'w', head)
       call('SET', KEYS[1], head, 'PX', lease)
-      token = math.max(token + 1, us)
+      token = next_token(token + 0, us, 0)
       if not string.find(ended, string.sub(id, 17), 1, true) then
         ended = string.sub(string.sub(id, 17) .. '.' .. ended, 1, 272)
       end

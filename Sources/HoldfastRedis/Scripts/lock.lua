@@ -49,9 +49,12 @@ local function read_mark()
   return mark
 end
 
--- Returns the token that follows the last one of a lock, or the high-water mark if the lock has no record of a token.
+-- Returns the token that follows the last one of a lock, which is 0 without a record. The high-water mark counts in
+-- that case, and after the clock was set back, because earlier versions then write tokens below it. Otherwise it would
+-- only make the servers of a majority disagree more often.
 local function next_token(last, us, minimum_token)
-  return math.max((last > 0 and last or read_mark() or 0) + 1, us, minimum_token)
+  if read_mark() and (last == 0 or mark > us + 1000000) then last = math.max(last, mark) end
+  return math.max(last + 1, us, minimum_token)
 end
 
 -- Raises the high-water mark to the token of a record, and returns the time to live of the record: a minute beyond the
@@ -296,6 +299,17 @@ local function open_lock(keys, minimum_token)
     return token + 0, revoked + 0
   end
 
+  -- Returns the ids and lease ends of those of several holders that have lost the lock, and starts their lock delays.
+  -- If another client deleted or replaced the key, these are all.
+  function lock.find_vanished(value)
+    local over = call('ZRANGE', lock.ends_key, '-inf', value == lock.SHARED and lock.ms or '+inf', 'BYSCORE', 'WITHSCORES')
+    for i = 1, #over, 2 do
+      local _, _, _, delay, accepted = string.match(call('HGET', lock.holders_key, over[i]) or '', lock.HOLDER)
+      if accepted == '1' and delay ~= '0' then lock.delay_after(over[i + 1] + 0, delay) end
+    end
+    return over
+  end
+
   -- Removes one of several holders.
   function lock.remove_holder(id)
     call('ZREM', lock.ends_key, id)
@@ -479,17 +493,7 @@ local function open_lock(keys, minimum_token)
   function lock.settle(has_changed)
     local value = not lock.deletes_key and call('GET', lock.key)
     if lock.family ~= '' then
-      local over
-      if value == lock.SHARED then
-        over = call('ZRANGE', lock.ends_key, '-inf', lock.ms, 'BYSCORE', 'WITHSCORES')
-      else
-        -- Another client deleted or replaced the key, so all holders have lost the lock.
-        over = call('ZRANGE', lock.ends_key, 0, -1, 'WITHSCORES')
-      end
-      for i = 1, #over, 2 do
-        local _, _, _, delay, accepted = string.match(call('HGET', lock.holders_key, over[i]) or '', lock.HOLDER)
-        if accepted == '1' and delay ~= '0' then lock.delay_after(over[i + 1] + 0, delay) end
-      end
+      local over = lock.find_vanished(value)
       if value ~= lock.SHARED or call('ZCARD', lock.ends_key) == #over / 2 then
         call('DEL', lock.holders_key, lock.ends_key)
         if value == lock.SHARED then

@@ -32,6 +32,7 @@ struct RunOptionTests {
             holdfast run a --at-least 10m --at-most 1h -- true || exit 1
             holdfast why a > why; holdfast revoke a >> why 2>&1; grep -q 'at-least keeps.*ends by itself in' why && ! grep -q force why || exit 2
             holdfast run b --at-least 2s --at-most 1s -- true; [ $? = 78 ] || exit 3
+            holdfast run c -- holdfast run c --at-least 10m -- true 2>&1 | grep -q 'cannot keep' || exit 9
             holdfast run b --at-most 0 -- true; [ $? = 78 ] || exit 4
             """#
         )

@@ -76,9 +76,22 @@ struct ExpiryTests {
             if round < 2 { _ = try await store.release(request.key) }
             #expect(try (1...120).contains(#require(Int(try server.execute("TTL", "hf:{x}:h")))))
             try server.execute("DEL", "x", "hf:{x}:h", "hf:{x}:s", "hf:{x}:e")
+            // An earlier version does not know the high-water mark.
+            if round == 2 {
+                try server.execute("SET", "hf:{x}:h", "F1000000000000000\(String(repeating: "-", count: 32)).|")
+            }
             // This creates a record without a token.
             if round % 2 == 1 { _ = try await store.withdraw(request.key) }
         }
+    }
+
+    @Test(arguments: [LockMode.exclusive, .shared, .permit(of: 2)])
+    func `the lock delay of a holder that vanished is shown before anybody asks`(mode: LockMode) async throws {
+        let redis = try await RedisSandbox()
+        let store = try redis.store()
+        _ = try await store.acquire(Make.request("x", mode: mode, lease: Self.hour, lockDelay: .seconds(60)))
+        try redis.execute("DEL", redis.key("x"))
+        #expect(try await store.status(of: "x").restingFor != nil)
     }
 
     @Test

@@ -64,6 +64,23 @@ struct AcquireTests {
         }
     }
 
+    @Test("A delayed release waits for a store that is away while the lease lasts", arguments: [5, 60])
+    func delayedReleaseInOutage(seconds: Int) throws {
+        try Bench.run { bench in
+            let lease = try await bench.locks.acquire("a")
+            bench.store.cutOff()
+            let release = bench.start { try await lease.release(after: .seconds(300)) }
+            try await bench.sleep(.seconds(seconds))
+            bench.store.join()
+            let isConfirmed = (try? await release.value) != nil
+            #expect(isConfirmed == (seconds < 30))
+            try await bench.sleep(.seconds(299 - seconds))
+            #expect(try await bench.isFree("a") != isConfirmed)
+            try await bench.sleep(.seconds(2))
+            #expect(try await bench.isFree("a"))
+        }
+    }
+
     @Test("A wait limit is one deadline, and the error names the holder")
     func waitLimit() throws {
         try Bench.run { bench in
