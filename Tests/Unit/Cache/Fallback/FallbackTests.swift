@@ -371,7 +371,16 @@ struct FallbackCacheTests {
             _ = try await pair.secondary.invalidate(.tag("\(number)"), in: "pages", keepFor: .seconds(36000))
         }
         func process() throws -> (CacheService, SharedCache<String, String>) {
-            let service = try CacheService(tier: pair.join(), bus: bus, observer: log, clock: pair.clock)
+            // The periodic revalidation would race with the checks of what is in memory.
+            var configuration = CacheServiceConfiguration()
+            configuration.revalidationInterval = nil
+            let service = try CacheService(
+                configuration: configuration,
+                tier: pair.join(),
+                bus: bus,
+                observer: log,
+                clock: pair.clock
+            )
             let options = CacheOptions().with { $0.timeToLive = .seconds(36000) }
             return (
                 service,
