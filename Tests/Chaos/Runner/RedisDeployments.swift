@@ -163,9 +163,14 @@ struct SentinelDeployment: RedisServers {
     func tier(through ports: [UInt16]) -> String? { self.group.url }
 
     /// Gives each server the role that the Sentinels have chosen; they would take ten seconds or more to do that.
+    ///
+    /// The master must stay the same for a while, because another Sentinel can start a second failover.
     func settle() async throws -> Set<UInt16> {
+        var chosen: (port: UInt16, since: ContinuousClock.Instant) = (0, .now)
         try await self.require("both replicas follow the master") {
             guard let master = try self.group.master() else { return false }
+            if master.port != chosen.port { chosen = (master.port, .now) }
+            guard chosen.since.duration(to: .now) > .milliseconds(1500) else { return false }
             let replicas = self.servers.filter { $0 !== master }
             if !master.isMaster { try master.execute("REPLICAOF", "NO", "ONE") }
             for replica in replicas { try replica.execute("REPLICAOF", "127.0.0.1", "\(master.port)") }
