@@ -46,7 +46,8 @@ struct ServeCommand: AsyncParsableCommand {
 
             Each option is also a variable, such as HOLDFAST_SERVE_TLS_KEY, and a setting of the file: listen, \
             interval, store, access, tokenFile, insecure, rateLimit, audit.file, audit.keyFile, audit.kinds, \
-            audit.strict, tls.certificate, tls.key, tls.clients, alerts.webhook and alerts.command.
+            audit.strict, tls.certificate, tls.key, tls.clients, alerts.webhook, alerts.alertmanager and \
+            alerts.command.
 
             Alerts, such as lost locks and long waits, are printed, and sent to the webhook and the command.
             """
@@ -71,17 +72,7 @@ struct ServeCommand: AsyncParsableCommand {
     var interval: Duration?
     @OptionGroup(title: "Protection") var protection: ProtectionOptions
     @OptionGroup(title: "TLS") var tls: TLSOptions
-    @Option(
-        name: .long,
-        help: ArgumentHelp("A URL that gets alerts, in the JSON of Prometheus Alertmanager.", valueName: "url")
-    )
-    var alertsWebhook: String?
-    @Option(
-        name: .long,
-        help: ArgumentHelp("A program that gets each alert as JSON on its input.", valueName: "path"),
-        completion: .file()
-    )
-    var alertsCommand: String?
+    @OptionGroup(title: "Alerts") var alerts: AlertOptions
     @OptionGroup var storage: StoreOptions
 
     /// The largest number of connections; others wait until one ends.
@@ -124,13 +115,7 @@ struct ServeCommand: AsyncParsableCommand {
             await exposition.response(to: request)
         }
 
-        let alerts = AlertWatch(
-            webhook: self.alertsWebhook ?? settings["alerts.webhook"],
-            command: self.alertsCommand ?? settings["alerts.command"],
-            page: current
-        ) {
-            await exposition.text()
-        }
+        let alerts = try self.alerts.watch(exposition, settings: settings, page: current)
         let logger = Logger(label: "holdfast")
         let application = Application(
             router: router,
@@ -150,25 +135,5 @@ struct ServeCommand: AsyncParsableCommand {
         )
         try await application.runService()
     }
-}
-
-/// The metrics of the process and of the store.
-private struct Exposition: Sendable {
-    let dashboard: LockDashboard
-    let store: String
-    let metrics: PrometheusMetrics
-
-    func text() async -> String {
-        await self.record()
-        return self.metrics.text()
-    }
-
-    func response(to request: Request) async -> Response {
-        await self.record()
-        return self.metrics.response(to: request)
-    }
-
-    /// Without an answer of the store, the other metrics still say what is wrong.
-    private func record() async { try? await self.dashboard.recordMetrics(store: self.store, factory: self.metrics) }
 }
 #endif

@@ -15,6 +15,7 @@ struct ServeSettings {
     private static let keys: Set = [
         "listen", "interval", "store", "access", "tokenFile", "insecure", "rateLimit", "audit.file", "audit.keyFile",
         "audit.kinds", "audit.strict", "tls.certificate", "tls.key", "tls.clients", "alerts.webhook", "alerts.command",
+        "alerts.alertmanager",
     ]
 
     private let reader: ConfigReader

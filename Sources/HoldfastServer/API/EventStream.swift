@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
+import HoldfastAccess
 import HoldfastConsole
 import HoldfastCore
 import HoldfastViews
@@ -19,7 +20,12 @@ struct EventStream: Sendable {
     let feed: SurveyFeed
     /// The id of the last event that the client has seen.
     let lastEvent: String?
-    let isVisible: @Sendable (Resource) -> Bool
+    let pattern: ResourcePattern
+    let caller: Caller
+
+    private func isVisible(_ lock: Resource) -> Bool {
+        self.pattern.matches(lock) && self.caller.client.allows(.seeNames, lock: lock)
+    }
 
     /// Writes events until the client leaves or the server ends.
     @concurrent

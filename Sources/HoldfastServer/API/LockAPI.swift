@@ -188,14 +188,9 @@ public final class LockAPI: Sendable {
         }
     }
 
-    /// The value of an item in the query.
-    static func parameter(_ name: String, of request: Request) -> String? {
-        request.uri.queryParameters[Substring(name)].map(String.init)
-    }
-
     /// The lock that the query names.
     static func lock(in request: Request) throws -> Resource {
-        guard let name = Self.parameter("name", of: request) else {
+        guard let name = request.parameter("name") else {
             throw Problem.invalid("name is missing: the name of the lock")
         }
         return try RequestFields.resource(named: name)
@@ -329,9 +324,9 @@ public final class LockAPI: Sendable {
 
     /// A page of the locks that the caller may see, by name.
     private func list(_ call: Call) async throws -> Response {
-        let pattern = ResourcePattern(Self.parameter("pattern", of: call.request) ?? "*")
-        let after = try Self.parameter("after", of: call.request).map { try RequestFields.resource(named: $0) }
-        guard let limit = Int(Self.parameter("limit", of: call.request) ?? "100"), (1...1000).contains(limit) else {
+        let pattern = ResourcePattern(call.request.parameter("pattern") ?? "*")
+        let after = try call.request.parameter("after").map { try RequestFields.resource(named: $0) }
+        guard let limit = Int(call.request.parameter("limit") ?? "100"), (1...1000).contains(limit) else {
             throw Problem.invalid("limit must be a number from 1 to 1000")
         }
         let overview = try await self.overview()
@@ -386,11 +381,12 @@ public final class LockAPI: Sendable {
     /// Opens an event stream.
     private func events(_ call: Call) throws -> Response {
         let place = try self.streams.take(for: call.caller.client.name)
-        let pattern = ResourcePattern(Self.parameter("pattern", of: call.request) ?? "*")
+        let pattern = ResourcePattern(call.request.parameter("pattern") ?? "*")
         let stream = EventStream(
             feed: self.feed,
             lastEvent: call.request.headers[.lastEventID],
-            isVisible: { pattern.matches($0) && call.caller.client.allows(.seeNames, lock: $0) }
+            pattern: pattern,
+            caller: call.caller
         )
         return Response(
             status: .ok,

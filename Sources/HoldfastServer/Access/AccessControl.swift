@@ -42,15 +42,15 @@ public struct AccessControl<Context: RequestContext>: RouterMiddleware {
         let connection = (context as? any RemoteAddressRequestContext)?.remoteAddress?.ipAddress.flatMap {
             IPAddress($0)
         }
-        let caller: Caller
+        let names = (context as? ServerRequestContext)?.connection?.certificateNames ?? []
+        var caller: Caller
         do throws(ServerAccess.Refusal) {
-            caller = try self.access.caller(
-                of: request,
-                from: connection,
-                certificateNames: (context as? ServerRequestContext)?.connection?.certificateNames ?? []
-            )
+            caller = try self.access.caller(of: request, from: connection, certificateNames: names)
         } catch {
             return self.refuse(error, from: connection)
+        }
+        caller.authenticate = { [access] in
+            try? access.caller(of: request, from: connection, certificateNames: names).client
         }
         // Browsers add the password that they remember to requests of any page, but they also name that page.
         guard request.method == .get || request.method == .head || Self.isOfThisSite(request) else {

@@ -7,11 +7,13 @@ import HoldfastCore
 /// Who sent a request, as far as the server knows.
 struct Caller: Sendable {
     /// The name of the client, and what it may do.
-    let client: AccessClient
+    var client: AccessClient
     /// Its address, or an empty text.
     let address: String
     /// The name of its program.
     let program: String
+    /// Checks the credential of the request again, and returns `nil` if it is not accepted any more.
+    var authenticate: (@Sendable () -> AccessClient?)?
 
     /// The caller of the present request.
     ///
@@ -26,6 +28,21 @@ struct Caller: Sendable {
     var actor: AuditActor {
         let roles = Set(self.client.rules.map(\.role.rawValue)).sorted().joined(separator: " ")
         return AuditActor(name: self.client.name, role: roles, address: self.address.isEmpty ? nil : self.address)
+    }
+
+    /// The caller with the rules that it has now.
+    ///
+    /// Whatever outlasts its request, such as a stream or a wait, calls this before each step.
+    ///
+    /// - Throws: ``Problem`` with status 401 if the access has ended.
+    func reauthenticated() throws(Problem) -> Caller {
+        guard let authenticate else { return self }
+        guard let client = authenticate(), client.name == self.client.name else {
+            throw Problem(401, code: "unauthorized", detail: "the access of \(self.client.name) has ended")
+        }
+        var caller = self
+        caller.client = client
+        return caller
     }
 
     /// Checks that the caller may do something with a lock.
