@@ -84,7 +84,7 @@ check-examples: ## Run the examples that need no further packages, after `make t
 	@PROGRAMS="$(abspath $(BUILD))/debug" Examples/run
 
 traits: ## Test what needs further packages: macros, Hummingbird, encryption, … (ONLY=macros,…; 15 minutes the first time)
-	@.ci/bootstrap $(LIBRARIES) liblz4-dev libsnappy-dev libzstd-dev redis-server nats-server openssl libfaketime prometheus python3-venv
+	@.ci/bootstrap $(LIBRARIES) liblz4-dev libsnappy-dev libzstd-dev redis-server nats-server openssl libfaketime prometheus python3-venv curl nginx-light
 	@.ci/say "$(TRAITS_BUILD)" "compiling with swift-syntax, hummingbird, swift-crypto and others" "15 minutes"
 	@Tests/Traits/Python/Partners/install
 	@HOLDFAST_TESTS=trait,$(ALSO) $(COMPILE) .ci/quietly $(SWIFT) build $(EXTRAS) --build-tests
