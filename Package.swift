@@ -164,7 +164,8 @@ let testTargets: [Target] = [
             product("HummingbirdTesting", of: "hummingbird", for: "Hummingbird"),
             product("NIOCore", of: "swift-nio", for: "Hummingbird"),
             product("NIOHTTP1", of: "swift-nio", for: "Hummingbird"),
-        ]
+        ],
+        exclude: ["Clients"]
     ),
     tests("NATS", "Trait", nats + [product("NIOSSL", of: "swift-nio-ssl", for: "HTTPClient")]),
     // The cache libraries of Python, which `make traits` installs.

@@ -34,6 +34,7 @@ var (
 const (
 	longestCall   = 50 * time.Second // for which the server waits in one call
 	longestOutage = 30 * time.Second // after which a request for a lock fails
+	margin        = 0.1              // the part of the lease that is left for the work to stop
 )
 
 // Options says how to take a lock. The zero value waits without a limit for an exclusive lock.
@@ -66,6 +67,7 @@ type request struct {
 
 type answer struct {
 	status       int // 0 if there was no answer
+	sent         time.Time
 	retryAfter   time.Duration
 	Code         string  `json:"code"`
 	Detail       string  `json:"detail"`
@@ -77,7 +79,9 @@ type answer struct {
 }
 
 // validUntil counts from when the request was sent, because the answer may have taken long.
-func (a answer) validUntil(sent time.Time) time.Time { return sent.Add(seconds(a.Waited + a.Expires)) }
+func (a answer) validUntil() time.Time { return a.sent.Add(seconds(a.Waited + a.Expires*(1-margin))) }
+
+func (a answer) renewAt() time.Time { return a.sent.Add(seconds(a.Waited + a.RenewEvery)) }
 
 // WithLock holds a lock while work runs. The context of work ends when the lock is lost, and the result is then ErrLost.
 func WithLock(
@@ -91,7 +95,7 @@ func WithLock(
 		members.Lease = options.Lease.Seconds()
 	}
 	held := &hold{Name: name, Request: newID()}
-	grant, validUntil, err := acquire(ctx, held, members, options.Wait)
+	grant, err := acquire(ctx, held, members, options.Wait)
 	if err != nil {
 		return err
 	}
@@ -100,7 +104,7 @@ func WithLock(
 	renewing, end := context.WithCancel(context.Background())
 	lost := make(chan bool, 1)
 	go func() {
-		isLost := renew(renewing, *held, members.Lease, grant, validUntil)
+		isLost := renew(renewing, *held, members.Lease, grant)
 		if isLost {
 			stop()
 		}
@@ -116,7 +120,7 @@ func WithLock(
 	return work(working, Lock{Name: name, Token: grant.Token})
 }
 
-func acquire(ctx context.Context, held *hold, members request, wait time.Duration) (a answer, until time.Time, err error) {
+func acquire(ctx context.Context, held *hold, members request, wait time.Duration) (a answer, err error) {
 	started := time.Now()
 	answered := started
 	defer func() {
@@ -138,41 +142,44 @@ func acquire(ctx context.Context, held *hold, members request, wait time.Duratio
 		now := time.Now()
 		switch {
 		case ctx.Err() != nil && a.status != 200:
-			return a, until, ctx.Err()
-		case a.status == 200:
-			return a, a.validUntil(sent), nil
+			return a, ctx.Err()
+		case a.status == 200 && now.Before(a.renewAt()):
+			return a, nil
+		case a.status == 200: // the answer came too late; the same request restarts the lease
+			if now.Sub(answered) >= longestOutage {
+				return a, fmt.Errorf("%s: the server answers too late", held.Name)
+			}
 		case a.status == 202 || a.Code == "busy":
 			if answered = now; wait != 0 && now.Sub(started) >= wait {
-				return a, until, fmt.Errorf("%s: %w", held.Name, ErrTimeout)
+				return a, fmt.Errorf("%s: %w", held.Name, ErrTimeout)
 			}
 		case a.status == 410: // the lock came and ended while no answer arrived
 			held.Request = newID()
 		case a.isWorthRepeating() && now.Sub(answered) < longestOutage:
 			pause(ctx, a.retryAfter)
 		default:
-			return a, until, fmt.Errorf("%s: status %d: %s", held.Name, a.status, a.Detail)
+			return a, fmt.Errorf("%s: status %d: %s", held.Name, a.status, a.Detail)
 		}
 	}
 }
 
 // renew renews a lock until ctx ends, and returns true if the lock is lost.
-func renew(ctx context.Context, held hold, lease float64, grant answer, validUntil time.Time) bool {
-	every := seconds(grant.RenewEvery)
-	next := every
+func renew(ctx context.Context, held hold, lease float64, grant answer) bool {
+	next := grant.renewAt()
 	for {
-		pause(ctx, shorter(next, time.Until(validUntil)))
-		sent := time.Now()
-		if ctx.Err() != nil || !sent.Before(validUntil) {
+		pause(ctx, shorter(time.Until(next), time.Until(grant.validUntil())))
+		left, every := time.Until(grant.validUntil()), seconds(grant.RenewEvery)
+		if ctx.Err() != nil || left <= 0 {
 			return ctx.Err() == nil
 		}
-		a := call(ctx, "holds/renew", request{Holds: []hold{held}, Lease: lease}, shorter(every, validUntil.Sub(sent)))
+		a := call(ctx, "holds/renew", request{Holds: []hold{held}, Lease: lease}, shorter(every, left))
 		switch a.status {
 		case 200:
-			validUntil, next = a.validUntil(sent), every
+			grant, next = a, a.renewAt()
 		case 410:
 			return true
 		default:
-			next = every / 10
+			next = time.Now().Add(every / 10)
 		}
 	}
 }
@@ -191,6 +198,7 @@ func release(held hold) bool {
 }
 
 func call(ctx context.Context, path string, body request, timeout time.Duration) (a answer) {
+	a.sent = time.Now()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	fail := func(err error) answer { return answer{Detail: err.Error(), retryAfter: 500 * time.Millisecond} }

@@ -23,6 +23,7 @@ import uuid
 
 LONGEST_CALL = 50  # seconds that the server waits in one call
 LONGEST_OUTAGE = 30  # seconds without an answer after which a request for a lock fails
+MARGIN = 0.1  # the part of the lease that is left for the work to stop
 
 
 class LockError(Exception):
@@ -45,7 +46,8 @@ def lock(name, *, wait=None, lease=30, **options):
     ends if this program dies. `options` are members of the request, such as `mode="shared"` or `label="worker 3"`.
     """
     held = _acquire({**options, "name": name, "lease": lease}, wait)
-    threading.Thread(target=held._renew, name=f"lock {name}", daemon=True).start()
+    for job in (held._renew, held._watch):
+        threading.Thread(target=job, name=f"lock {name}", daemon=True).start()
     try:
         yield held
         held.check()
@@ -68,6 +70,7 @@ class Lock:
         self._ended = threading.Event()
         self._valid_until = 0.0
         self._renew_every = 0.0
+        self._renew_at = 0.0
 
     def check(self):
         """Raises `LockLost` if the lock is lost."""
@@ -77,29 +80,29 @@ class Lock:
 
     def _extend(self, sent, answer):
         # Counted from when the request was sent, because the answer may have taken long.
-        self._valid_until = sent + answer.get("waited_s", 0) + answer["expires_in_s"]
+        self._valid_until = sent + answer.get("waited_s", 0) + answer["expires_in_s"] * (1 - MARGIN)
         self._renew_every = answer["renew_every_s"]
+        self._renew_at = sent + answer.get("waited_s", 0) + self._renew_every
+
+    def _watch(self):
+        # Apart from the renewals, because a call can take longer than its time-out, for example to look up a name.
+        while not self._ended.wait(max(0, self._valid_until - time.monotonic())):
+            if time.monotonic() >= self._valid_until:
+                self.lost.set()
+                return
 
     def _renew(self):
-        pause = self._renew_every
-        try:
-            while not self._ended.wait(max(0, min(pause, self._valid_until - time.monotonic()))):
-                sent = time.monotonic()
-                left = self._valid_until - sent
-                if left <= 0:
-                    return
-                body = {"holds": self._holds, "lease": self._lease}
-                status, answer = _call("holds/renew", body, min(left, self._renew_every))
-                if status == 410:
-                    return
-                if status == 200:
-                    self._extend(sent, answer)
-                    if answer["results"][0].get("release_requested"):
-                        self.wanted.set()
-                pause = self._renew_every if status == 200 else self._renew_every / 10
-        finally:
-            if not self._ended.is_set():
+        while not self._ended.wait(max(0, self._renew_at - time.monotonic())) and not self.lost.is_set():
+            sent = time.monotonic()
+            status, answer = _call("holds/renew", {"holds": self._holds, "lease": self._lease}, self._renew_every)
+            if status == 200:
+                self._extend(sent, answer)
+                if answer["results"][0].get("release_requested"):
+                    self.wanted.set()
+            elif status == 410 and not self._ended.is_set():
                 self.lost.set()
+            else:
+                self._renew_at = time.monotonic() + self._renew_every / 10
 
     def _release(self):
         """Returns False if the server says that the lock was lost before."""
@@ -127,7 +130,10 @@ def _acquire(body, wait):
             if status == 200:
                 held.token = int(answer["fencing_token"])
                 held._extend(sent, answer)
-                return held
+                if now < held._renew_at:
+                    return held
+                # The answer came too late. The same request restarts the lease.
+                status, answer = 0, {"detail": "the server does not answer in time", "retry_after": 0}
             if status == 202 or answer.get("code") == "busy":
                 answered = now
                 if wait is not None and now >= started + wait:

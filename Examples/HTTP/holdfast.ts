@@ -54,11 +54,13 @@ interface Hold {
 interface Grant {
     token: bigint;
     validUntil: number;
+    renewAt: number;
     renewEvery: number;
 }
 
 const longestCall = 50; // seconds that the server waits in one call
 const longestOutage = 30; // seconds without an answer after which a request for a lock fails
+const margin = 0.1; // the part of the lease that is left for the work to stop
 
 /** Holds a lock while `work` runs. Throws a `LockError` if the lock was not acquired, or was lost before the end. */
 export async function withLock<T>(
@@ -102,7 +104,10 @@ async function acquire(hold: Hold, members: object, wait: number, signal?: Abort
             const { answer } = reply;
             status = reply.status;
             if (status === 200) {
-                return { token: BigInt(answer.fencing_token), ...times(answer, sent) };
+                const grant = { token: BigInt(answer.fencing_token), ...times(answer, sent) };
+                if (now() < grant.renewAt) return grant;
+                // The answer came too late. The same request restarts the lease.
+                if (now() - answered >= longestOutage) throw new LockError("unavailable", "the server answers too late");
             } else if (status === 202 || answer.code === "busy") {
                 answered = now();
                 if (answered >= deadline) throw new LockError("timeout", `the lock '${hold.name}' is not free`);
@@ -122,9 +127,8 @@ async function acquire(hold: Hold, members: object, wait: number, signal?: Abort
 
 /** Renews a lock until `ended`. Returns true if the lock is lost. */
 async function renew(hold: Hold, lease: number, grant: Grant, ended: AbortSignal): Promise<boolean> {
-    let pause = grant.renewEvery;
     while (true) {
-        const rest = Math.max(0, Math.min(pause, grant.validUntil - now()));
+        const rest = Math.max(0, Math.min(grant.renewAt, grant.validUntil) - now());
         await sleep(rest * 1000, undefined, { signal: ended }).catch(() => {});
         const sent = now();
         if (ended.aborted) return false;
@@ -133,7 +137,7 @@ async function renew(hold: Hold, lease: number, grant: Grant, ended: AbortSignal
         const { status, answer } = await call("holds/renew", { holds: [hold], lease }, timeout, ended);
         if (status === 410) return !ended.aborted;
         if (status === 200) Object.assign(grant, times(answer, sent));
-        pause = status === 200 ? grant.renewEvery : grant.renewEvery / 10;
+        else grant.renewAt = now() + grant.renewEvery / 10;
     }
 }
 
@@ -152,7 +156,9 @@ const now = () => performance.now() / 1000;
 
 /** Counted from when the request was sent, because the answer may have taken long. */
 function times(answer: any, sent: number) {
-    return { validUntil: sent + (answer.waited_s ?? 0) + answer.expires_in_s, renewEvery: answer.renew_every_s };
+    const start = sent + (answer.waited_s ?? 0);
+    const renewEvery = answer.renew_every_s;
+    return { validUntil: start + answer.expires_in_s * (1 - margin), renewAt: start + renewEvery, renewEvery };
 }
 
 /** Sends a request. The status is 0 if there was no answer. */

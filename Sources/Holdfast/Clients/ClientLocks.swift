@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCore
+import Synchronization
 
 /// Locks for clients outside this process, such as programs that speak HTTP.
 ///
@@ -37,14 +38,19 @@ package struct ClientLocks: Sendable {
     /// - Parameters:
     ///   - request: The request. Its wait limit and claim timeout are replaced.
     ///   - limit: How long to wait for the lock.
+    ///   - waited: How long the request has waited in earlier calls, for the observer.
     /// - Returns: The state of the request.
     /// - Throws: ``LockError`` with code ``LockError/Code/deadlock`` when the request had to end a deadlock, or with
     ///   another code when the store fails, so that the client has to repeat the request; or `CancellationError`.
-    package func acquire(_ request: LockRequest, waitingAtMost limit: Duration) async throws -> Answer {
+    package func acquire(_ request: LockRequest, waitingAtMost limit: Duration, after waited: Duration = .zero)
+        async throws -> Answer
+    {
         let deadline = self.engine.now.advanced(by: limit)
         if !self.engine.isRunning { try await self.engine.ensureRunning(for: request.id, until: deadline) }
-        var wait = ClientWait(for: request, until: deadline, in: self.engine)
-        return try await wait.run()
+        var wait = ClientWait(for: request, until: deadline, after: waited, in: self.engine)
+        let answer = try await wait.run()
+        if case .held(let grant) = answer { self.promise(until: LeaseInstant(grant.validUntil)) }
+        return answer
     }
 
     /// Withdraws a request whose client has gone and does not know its id, whether it waits or holds the lock.
@@ -54,18 +60,46 @@ package struct ClientLocks: Sendable {
     ///
     /// - Parameters:
     ///   - locks: The locks.
-    ///   - lease: The new lease of all of them.
-    /// - Returns: The result for each lock, and how long clients can rely on those that were renewed.
+    ///   - lease: The new lease of all of them, which a store with sessions shortens.
+    /// - Returns: The result for each lock, and the times of those that were renewed.
     /// - Throws: ``LockError`` when the store fails, so that the state of all locks is unknown.
     package func renew(_ locks: [GrantKey], for lease: Duration) async throws -> (
-        replies: [RenewReply], valid: Duration
+        replies: [RenewReply], timeline: LeaseTimeline
     ) {
         let lease = self.engine.effectiveLease(lease)
         let sentAt = self.engine.now
-        let replies = try await self.engine.store.renew(locks.map { Renewal(key: $0, lease: lease) })
-        let end = self.engine.timeline(lease, from: sentAt).end
-        return (replies, max(.zero, self.engine.now.duration(to: end)))
+        var replies = [RenewReply](repeating: .unknown, count: locks.count)
+        defer { self.engine.observe(.renewed(.init(replies, duration: sentAt.duration(to: self.engine.now)))) }
+        replies = try await self.engine.store.renew(locks.map { Renewal(key: $0, lease: lease) })
+        let timeline = self.engine.timeline(lease, from: sentAt)
+        self.promise(until: timeline.end)
+        return (replies, timeline)
     }
+
+    /// Renews one lock, and does not wait for the store beyond a limit.
+    ///
+    /// - Returns: The reply, and until when the lock is valid if it was renewed; `nil` without a reply.
+    package func renew(_ grant: Grant, until limit: ContinuousClock.Instant) async -> (
+        reply: RenewReply, validUntil: ContinuousClock.Instant
+    )? {
+        let key = GrantKey(id: grant.id, resource: grant.resource)
+        // The id of the call is a new one, because a client can hold one lock over two connections.
+        let answer = await self.engine.call(for: self.engine.identifiers.requestID(), until: LeaseInstant(limit)) {
+            try? await self.renew([key], for: grant.lease)
+        } late: { _ in
+        }
+        guard let (replies, timeline) = answer ?? nil, let reply = replies.first else { return nil }
+        return (reply, timeline.validUntil)
+    }
+
+    /// Notes until when a client relies on a lock, if the lock would end with the service.
+    private func promise(until end: Engine.Instant) {
+        guard self.engine.capabilities.sessionLease != nil else { return }
+        self.engine.state.withLock { $0.clientLeasesEnd = max($0.clientLeasesEnd ?? end, end) }
+    }
+
+    /// Tells the observer what happened to the lock of a client.
+    package func observe(_ event: LockEvent) { self.engine.observe(event) }
 
     /// Releases a lock.
     ///
@@ -81,12 +115,9 @@ package struct ClientLocks: Sendable {
     /// Ends a request that waits, because its client does not want the lock any more.
     ///
     /// - Parameter request: The request.
-    /// - Returns: Whether the store knew it.
-    package func withdraw(_ request: GrantKey) async -> Bool {
-        switch try? await self.engine.store.withdraw(request) {
-        case .withdrawn, .released: true
-        case .notFound, nil: false
-        }
+    /// - Returns: The reply of the store; `nil` if it did not answer.
+    package func withdraw(_ request: GrantKey) async -> WithdrawReply? {
+        try? await self.engine.store.withdraw(request)
     }
 
     /// Changes the mode of a lock; see ``LockStore/convert(_:)``.

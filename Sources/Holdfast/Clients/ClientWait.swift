@@ -15,17 +15,18 @@ struct ClientWait {
     private var event: OneShotEvent?
     private var deadlocks: DeadlockWatch
 
-    init(for request: LockRequest, until deadline: Engine.Instant, in engine: Engine) {
+    init(for request: LockRequest, until deadline: Engine.Instant, after waited: Duration, in engine: Engine) {
         self.engine = engine
         self.deadline = deadline
-        self.started = engine.now
+        let now = engine.now
+        self.started = now.advanced(by: .zero - waited)
         self.request = LockRequest(
             id: request.id,
             resource: request.resource,
             mode: request.mode,
             owner: request.owner,
             lease: engine.effectiveLease(request.lease),
-            contention: deadline > self.started ? .queue : .fail,
+            contention: deadline > now ? .queue : .fail,
             waitLimit: ClientLocks.placeTimeout,
             claimTimeout: ClientLocks.claimTimeout,
             lockDelay: request.lockDelay,

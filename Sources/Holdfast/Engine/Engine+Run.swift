@@ -35,7 +35,7 @@ extension Engine {
                 } else {
                     group.addTask { await self.keepTime() }
                 }
-                group.addTask { _ = await self.stopRequest.wait() }
+                group.addTask { await self.awaitStopRequest() }
                 // The first task to end stops the service. Holders and waiting requests are notified before the other
                 // tasks are awaited, because their deadlines are no longer monitored.
                 defer {
@@ -52,6 +52,13 @@ extension Engine {
         } catch is CancellationError {
             return
         }
+    }
+
+    /// Waits until the service is asked to stop, and then for the leases of clients that would end with it.
+    private func awaitStopRequest() async {
+        _ = await self.stopRequest.wait()
+        guard let end = self.state.withLock({ $0.clientLeasesEnd }) else { return }
+        try? await self.clock.sleep(until: end.clockInstant, tolerance: nil)
     }
 
     private func begin() -> Bool {
@@ -232,20 +239,9 @@ extension Engine {
             replies = Array(repeating: .unknown, count: cores.count)
             for core in cores { core.renewalFailed(error) }
         }
-        var counts = (renewed: 0, lost: 0, unknown: 0)
-        for (index, core) in cores.enumerated() {
-            let reply = index < replies.count ? replies[index] : .unknown
-            switch reply {
-            case .renewed: counts.renewed += 1
-            case .lost: counts.lost += 1
-            case .unknown: counts.unknown += 1
-            }
-            self.renewalEnded(core, reply: reply, sentAt: sentAt)
-        }
-        let duration = sentAt.duration(to: self.now)
-        self.observe(
-            .renewed(.init(renewed: counts.renewed, lost: counts.lost, unknown: counts.unknown, duration: duration))
-        )
+        replies += repeatElement(.unknown, count: max(0, cores.count - replies.count))
+        for (core, reply) in zip(cores, replies) { self.renewalEnded(core, reply: reply, sentAt: sentAt) }
+        self.observe(.renewed(.init(replies, duration: sentAt.duration(to: self.now))))
     }
 
     /// Repeats the withdrawal of a request.

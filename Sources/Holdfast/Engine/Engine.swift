@@ -64,6 +64,8 @@ final class Engine: Sendable {
         var phase = Phase.idle
         /// The reason why the service stopped, if the store cannot work at all.
         var failure: LockError?
+        /// When the last lease of a client outside this process ends, if the store ties locks to this process.
+        var clientLeasesEnd: Instant?
         var localQueue = LocalWaitQueue()
         var waiting: [RequestID: Waiting] = [:]
         /// Hand-overs whose signals arrived before the reply "waiting".

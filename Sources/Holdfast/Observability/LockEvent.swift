@@ -15,6 +15,8 @@ public enum LockEvent: Sendable {
     /// A batch of leases was renewed.
     case renewed(Renewals)
     /// A lock was lost while it was in use.
+    ///
+    /// For a lock that a client renews over HTTP, only the resource, the client and the reason are known.
     case lost(Grant, reason: LossReason, held: Duration)
     /// Another user asked the holder to release the lock.
     case revokeRequested(Grant)
@@ -114,4 +116,19 @@ public protocol LockObserver: Sendable {
     ///
     /// - Parameter event: The event.
     func observe(_ event: LockEvent)
+}
+
+extension LockEvent.Renewals {
+    /// Counts the replies of one call of the store.
+    init(_ replies: [RenewReply], duration: Duration) {
+        var counts = (renewed: 0, lost: 0, unknown: 0)
+        for reply in replies {
+            switch reply {
+            case .renewed: counts.renewed += 1
+            case .lost: counts.lost += 1
+            case .unknown: counts.unknown += 1
+            }
+        }
+        self.init(renewed: counts.renewed, lost: counts.lost, unknown: counts.unknown, duration: duration)
+    }
 }

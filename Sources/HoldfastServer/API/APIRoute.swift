@@ -21,10 +21,8 @@ enum APIRoute: String, CaseIterable, Sendable {
     /// The path below that of the API.
     var path: String { String(self.words[1]) }
 
-    /// The methods of each path.
-    static var methods: [String: [String]] {
-        Dictionary(grouping: Self.allCases, by: \.path).mapValues { $0.map(\.method).sorted() }
-    }
+    /// The method, and HEAD beside GET.
+    var methods: [String] { self.method == "GET" ? ["GET", "HEAD"] : [self.method] }
 
     /// Whether a limit for the number of requests applies.
     ///

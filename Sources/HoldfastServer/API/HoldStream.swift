@@ -2,83 +2,216 @@
 
 #if Hummingbird
 import Holdfast
+import HoldfastAccess
+import HoldfastAudit
 import HoldfastConsole
 import HoldfastCore
 import Hummingbird
 import NIOCore
 import ServiceLifecycle
 
-/// The body of a request for a lock that lasts as long as its connection.
-struct HoldStreamBody: Decodable {
-    let name: Resource
-    let mode: LockMode
-    let lease: Duration
-    /// How long to wait for the lock; `nil` for as long as the client is connected.
-    let wait: Duration?
-    let label: String?
-
-    init(from decoder: any Decoder) throws {
-        let fields = try RequestFields(from: decoder, known: ["name", "mode", "lease", "wait", "label"])
-        self.name = try fields.resource()
-        self.mode = try fields.mode() ?? .exclusive
-        self.lease = try fields.duration("lease") ?? .seconds(30)
-        self.wait = try fields.duration("wait")
-        self.label = try fields.text("label")
-    }
-}
-
-/// A lock that its client holds as long as it reads the response.
+/// A lock of a client that the server renews while the client receives a response.
 ///
-/// The response begins when the lock is held. Its first line is a JSON object with the fencing token. Empty lines follow,
-/// so that a client notices when the server has gone, and a pipe when its reader has. A line with the state `lost` comes
-/// last if the lock is lost.
+/// A line is sent only after a renewal, and a renewal only after the peer has acknowledged the last line. So a client
+/// that receives lines has the lock, and the lock of a client that receives none ends with its lease.
+///
+/// The lock is released only when the client itself closes the connection. After any other end, the work may still run.
 struct HoldStream: Sendable {
-    /// The time between two empty lines.
+    /// The longest time between two lines.
     private static let heartbeat: Duration = .seconds(1)
+    /// How long a wait through a proxy is silent, so that a short one ends with a status that tells its result.
+    private static let silentWait: Duration = .seconds(10)
 
-    let lease: Lease
-    let connection: ClientConnection?
+    private let body: AcquireBody
+    /// The id by which the client can renew and release the lock.
+    private let id: HoldfastCore.RequestID
+    private let request: LockRequest
+    private let call: APICall
+    private let operations: LockOperations
+    /// Records an action in the audit log, with the error that prevented it.
+    private let record: @Sendable (AuditAction, (any Error)?) -> Void
 
-    /// Writes the response until the client leaves, the lock is lost, or the server ends; then releases the lock.
-    @concurrent
-    func write(to writer: inout any ResponseBodyWriter) async throws {
-        let ended: Result<Void, any Error>
-        do { ended = .success(try await self.lines(to: &writer)) } catch { ended = .failure(error) }
-        _ = await self.lease.release()
-        try ended.get()
-        try await writer.finish(nil)
+    init(
+        _ body: AcquireBody,
+        call: APICall,
+        operations: LockOperations,
+        record: @escaping @Sendable (AuditAction, (any Error)?) -> Void
+    ) {
+        self.body = body
+        (self.id, self.request) = body.lockRequest(of: call.caller)
+        self.call = call
+        self.operations = operations
+        self.record = record
     }
 
-    @concurrent
-    private func lines(to writer: inout any ResponseBodyWriter) async throws {
-        try await self.write(
-            [
-                "state": .string("held"), "name": .string(self.lease.resource.name),
-                "fencing_token": .string(self.lease.fencingToken.description),
-                "mode": .string(self.lease.mode.description),
-            ],
-            to: &writer
-        )
-        while self.connection?.isClosed != true, !Task.isShuttingDownGracefully {
-            do { try self.lease.checkValid() } catch {
-                return try await self.write(["state": .string("lost"), "detail": .string(error.message)], to: &writer)
+    private var clients: ClientLocks { self.operations.locks.clients }
+
+    /// Whether the end of the connection means that the work has ended.
+    ///
+    /// A proxy also closes its connections when it restarts, and a client that knows the id may go on at another server.
+    private var endsWithConnection: Bool { self.body.request == nil && !self.call.isForwarded }
+
+    // MARK: - Waiting
+
+    /// Returns the response when the lock is held, or with status 202 before a proxy ends the silent call.
+    ///
+    /// - Parameter place: The place of the stream, which is released at its end.
+    /// - Returns: The response.
+    /// - Throws: The errors of ``HoldWait/next()``.
+    func response(occupying place: Places.Place) async throws -> Response {
+        var wait = HoldWait(for: self.request, atMost: self.body.wait, call: self.call, clients: self.clients)
+        var grant: Grant?
+        do {
+            try self.call.caller.require(.lock, on: self.body.name)
+            await self.call.connection?.closeIfUnreachable(for: ClientLocks.placeTimeout)
+            repeat {
+                grant = try await wait.next()
+            } while grant == nil && (self.endsWithConnection || wait.waited < Self.silentWait)
+        } catch {
+            await self.endWait(because: error)
+            throw error
+        }
+        return Response(
+            status: grant == nil ? .accepted : .ok,
+            headers: [.contentType: "application/x-ndjson", .cacheControl: "no-store", .accelBuffering: "no"],
+            body: ResponseBody { [wait, grant] writer in
+                defer { place.release() }
+                let held = if let grant { grant } else { try await self.finish(wait, writingTo: &writer) }
+                try await self.hold(held, writingTo: &writer)
+                try await writer.finish(nil)
             }
-            try await writer.write(ByteBuffer(string: "\n"))
-            try await Self.pause(on: self.connection)
+        )
+    }
+
+    /// Waits on after the response has begun.
+    ///
+    /// Nothing that it writes has a line break, because a script starts its work when it has read a line.
+    @concurrent
+    private func finish(_ wait: HoldWait, writingTo writer: inout any ResponseBodyWriter) async throws -> Grant {
+        var wait = wait
+        do {
+            while true {
+                try await writer.write(ByteBuffer(string: " "))
+                if let grant = try await wait.next() { return grant }
+            }
+        } catch {
+            await self.endWait(because: error)
+            let failure = JSONValue.object(["state": .string("failed")] + Problem(for: error).json)
+            try await writer.write(ByteBuffer(string: failure.text))
+            throw error
         }
     }
 
-    /// Waits for the next line, or until the client leaves.
-    private static func pause(on connection: ClientConnection?) async throws {
-        let sleep = { @Sendable in try await Task.sleep(for: Self.heartbeat, clock: .continuous) }
-        guard let connection else { return try await sleep() }
-        try? await connection.whileOpen(sleep)
-        try Task.checkCancellation()
+    /// Leaves the queue, unless the client can send the request again.
+    private func endWait(because error: any Error) async {
+        self.record(.acquire, error)
+        if self.body.request == nil { await self.operations.takeBack(self.request) }
     }
 
+    // MARK: - Holding
+
+    /// Keeps the lock until the client leaves or the last line is written.
     @concurrent
-    private func write(_ members: JSONObject, to writer: inout any ResponseBodyWriter) async throws {
-        try await writer.write(ByteBuffer(string: JSONValue.object(members).text + "\n"))
+    private func hold(_ grant: Grant, writingTo writer: inout any ResponseBodyWriter) async throws {
+        self.record(.acquire, nil)
+        await self.call.connection?.closeIfUnreachable(for: nil)
+        var state = HeldLock(grant)
+        do {
+            var line: JSONObject? =
+                [
+                    "state": .string("held"), "name": .string(grant.resource.name),
+                    "fencing_token": .string(grant.fencingToken.description), "mode": .string(grant.mode.description),
+                    "expires_in_s": .decimal(state.longestSilence.inSeconds, places: 3),
+                ] + (self.endsWithConnection ? [:] : ["request": .string(self.id.secret)])
+            while true {
+                if let line {
+                    let text = line["state"] == nil ? "" : JSONValue.object(line).text
+                    try await writer.write(ByteBuffer(string: text + "\n"))
+                }
+                if state.hasEnded { return }
+                line = try await self.nextLine(of: &state)
+            }
+        } catch {
+            // A connection without acknowledgements was not closed by the client, but by a time-out.
+            let isClosedByClient = state.isAcknowledged && !Task.isCancelled && !Task.isShuttingDownGracefully
+            guard self.endsWithConnection, isClosedByClient, !state.hasEnded else { return }
+            let reply = await self.clients.release(self.request.key)
+            self.clients.observe(.released(grant, reply: reply, held: .now - state.since))
+            self.record(.release, nil)
+        }
+    }
+
+    /// Renews the lock after a pause.
+    ///
+    /// - Returns: The line that says what happened, which is empty after a renewal; `nil` if nothing is known.
+    /// - Throws: `CancellationError` if the connection has ended.
+    private func nextLine(of lock: inout HeldLock) async throws -> JSONObject? {
+        let pause = min(Self.heartbeat, lock.grant.lease / 6, lock.stopAt - .now)
+        do { try await self.call.whileOpen { try await Task.sleep(for: pause, clock: .continuous) } } catch {
+            guard Task.isShuttingDownGracefully else { throw error }
+            lock.hasEnded = true
+            return [
+                "state": .string("leaving"), "request": .string(self.id.secret),
+                "expires_in_s": .decimal(max(.zero, lock.stopAt - .now).inSeconds, places: 3),
+                "detail": .string("the server ends; renew the lock at another one, or stop the work"),
+            ]
+        }
+        do { try self.call.caller.reauthenticated().require(.lock, on: self.body.name) } catch {
+            return self.lose(&lock, reason: .stopped, detail: error.detail)
+        }
+        guard .now < lock.stopAt else {
+            let cause = lock.isAcknowledged ? "the store does not answer" : "the client does not answer"
+            return self.lose(&lock, reason: .deadline, detail: "the lock was not renewed in time: \(cause)")
+        }
+        lock.isAcknowledged = await self.call.connection?.isAcknowledged ?? true
+        guard lock.isAcknowledged, let renewal = await self.clients.renew(lock.grant, until: lock.stopAt) else {
+            return nil
+        }
+        switch renewal.reply {
+        case .unknown: return nil
+        case .lost(let reason): return self.lose(&lock, reason: reason, detail: "the lock is not held any more")
+        case .renewed(let isReleaseRequested):
+            return lock.renewed(until: renewal.validUntil, isReleaseRequested: isReleaseRequested)
+        }
+    }
+
+    private func lose(_ lock: inout HeldLock, reason: LossReason, detail: String) -> JSONObject {
+        lock.hasEnded = true
+        self.operations.reportLoss(of: lock.grant, reason: reason, held: .now - lock.since)
+        return ["state": .string("lost"), "reason": .string(reason.rawValue), "detail": .string(detail)]
+    }
+}
+
+/// What a stream knows of its lock.
+private struct HeldLock {
+    let grant: Grant
+    let since = ContinuousClock.now
+    /// How long the client can rely on the lock after each line.
+    ///
+    /// Half as much again remains of the lease then, for the way of the line and the end of the work.
+    let longestSilence: Duration
+    /// Whether the peer had received all lines at the last check.
+    var isAcknowledged = true
+    /// Whether the last line was made.
+    var hasEnded = false
+    private var validUntil: ContinuousClock.Instant
+    private var isReleaseRequested = false
+
+    init(_ grant: Grant) {
+        self.grant = grant
+        self.validUntil = grant.validUntil
+        self.longestSilence = max(.zero, min(grant.lease / 2, (grant.validUntil - .now) * 2 / 3))
+    }
+
+    /// The safety margin of the lease.
+    var stopAt: ContinuousClock.Instant { self.validUntil - self.grant.lease * LeaseTimeline.Policy().marginFraction }
+
+    /// Notes a renewal, and returns its line; `nil` if the reply came too late for the promise that a line makes.
+    mutating func renewed(until end: ContinuousClock.Instant, isReleaseRequested: Bool) -> JSONObject? {
+        self.validUntil = end
+        guard end - .now >= self.longestSilence * 3 / 2 else { return nil }
+        defer { self.isReleaseRequested = isReleaseRequested }
+        return isReleaseRequested && !self.isReleaseRequested ? ["state": .string("release_requested")] : [:]
     }
 }
 #endif

@@ -10,13 +10,6 @@ import HoldfastCore
 import HoldfastViews
 public import Hummingbird
 import NIOCore
-import ServiceLifecycle
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// Locks for programs in any language, over HTTP.
 ///
@@ -29,9 +22,6 @@ import Foundation
 /// `GET /v1/openapi.yaml` describes the routes. A client takes a lock for the time of its lease, renews it, and releases it.
 /// The store knows all locks, so any server of the same store answers the next request.
 public final class LockAPI: Sendable {
-    /// The largest body of a request.
-    private static let largestBody = 64 << 10
-
     let operations: LockOperations
     let locks: LockService
     let feed: SurveyFeed
@@ -67,77 +57,60 @@ public final class LockAPI: Sendable {
     public func routes<Context: RequestContext>(for context: Context.Type = Context.self) -> RouteCollection<Context> {
         let routes = RouteCollection(context: context)
         for route in APIRoute.allCases {
-            let method = HTTPRequest.Method(route.method) ?? .get
-            routes.on(RouterPath(route.path), method: method) { request, context in
-                try await self.answer(request, to: route, over: (context as? ServerRequestContext)?.connection)
-            }
-        }
-        for (path, allowed) in APIRoute.methods {
-            let methods = Self.knownMethods.filter { !allowed.contains($0.rawValue) }
-            for method in methods {
-                routes.on(RouterPath(path), method: method) { _, _ in
-                    var problem = Problem(
-                        405,
-                        code: "methodNotAllowed",
-                        detail: "use \(allowed.joined(separator: " or "))"
-                    )
-                    problem.headers[.allow] = allowed.joined(separator: ", ")
-                    return problem.response
+            for method in Self.knownMethods {
+                routes.on(RouterPath(route.path), method: method) { request, context in
+                    let connection = (context as? ServerRequestContext)?.connection
+                    let call = APICall(request: request, caller: .current, connection: connection)
+                    let response = await self.answer(call, to: route)
+                    return method == .head ? response.createHeadResponse() : response
                 }
             }
         }
         return routes
     }
 
-    /// The methods that get an answer of their own on a route that does not have them.
+    /// The methods that each route answers, with status 405 if it does not have them.
     private static let knownMethods =
         [.get, .head, .post, .put, .patch, .delete, .options, .trace] + [HTTPRequest.Method("QUERY")].compactMap(\.self)
 
-    private func answer(
-        _ request: Request,
-        to route: APIRoute,
-        over connection: ClientConnection?
-    ) async throws -> Response {
-        let caller = Caller.current
+    private func answer(_ call: APICall, to route: APIRoute) async -> Response {
+        guard route.methods.contains(call.request.method.rawValue) else {
+            var problem = Problem(405, code: "methodNotAllowed", detail: "use \(route.method)")
+            problem.headers[.allow] = route.methods.joined(separator: ", ")
+            return problem.response
+        }
         var headers: HTTPFields = [:]
         var response: Response
         do {
-            if route.isLimited, let limiter { headers = try await limiter.admit(caller) }
-            response = try await self.call(Call(request: request, caller: caller, connection: connection), route: route)
+            if route.isLimited, let limiter { headers = try await limiter.admit(call.caller) }
+            response = try await self.call(call, route: route)
         } catch {
-            response = Self.problem(for: error).response
+            response = Problem(for: error).response
         }
         response.headers.append(contentsOf: headers)
         return response
     }
 
-    /// A request with what is known of its client.
-    struct Call: Sendable {
-        let request: Request
-        let caller: Caller
-        let connection: ClientConnection?
-    }
-
-    private func call(_ call: Call, route: APIRoute) async throws -> Response {
+    private func call(_ call: APICall, route: APIRoute) async throws -> Response {
         switch route {
         case .acquire: return try await self.acquire(call)
-        case .hold: return try await self.hold(call, body: try await self.body(of: call.request))
+        case .hold: return try await self.hold(call)
         case .renew:
-            let body = try await self.body(of: call.request, as: HoldsBody.self)
+            let body = try await call.body(as: HoldsBody.self)
             self.audit?.countRenewals(body.holds.count)
             return Self.response(try await self.operations.renew(body, for: call.caller))
         case .release:
-            let body = try await self.body(of: call.request, as: HoldsBody.self)
+            let body = try await call.body(as: HoldsBody.self)
             return try await self.recording(.release, on: body.holds.map(\.name), by: call.caller) {
                 try await self.operations.release(body, for: call.caller)
             }
         case .convert:
-            let body = try await self.body(of: call.request, as: HoldsBody.self)
+            let body = try await call.body(as: HoldsBody.self)
             return try await self.recording(.convert, on: body.holds.map(\.name), by: call.caller) {
                 try await self.operations.convert(body, for: call.caller)
             }
         case .revoke:
-            return try await self.revoke(try await self.body(of: call.request), for: call.caller)
+            return try await self.revoke(try await call.body(), for: call.caller)
         case .list: return try await self.list(call)
         case .why: return try await self.why(call)
         case .leader: return try await self.leader(call)
@@ -151,50 +124,7 @@ public final class LockAPI: Sendable {
         }
     }
 
-    // MARK: - Requests and answers
-
-    /// Reads the body of a request: JSON, or a form such as `curl -d name=nightly` sends it.
-    private func body<Body: Decodable>(of request: Request, as type: Body.Type = Body.self) async throws -> Body {
-        let buffer: ByteBuffer
-        do { buffer = try await request.body.collect(upTo: Self.largestBody) } catch is NIOTooManyBytesError {
-            throw Problem(413, code: "tooLarge", detail: "the body is larger than \(Self.largestBody) bytes")
-        }
-        let bytes = buffer.readableBytesView
-        guard let first = bytes.first(where: { $0 > 0x20 }) else {
-            throw Problem(400, code: "invalidBody", detail: "the body is empty; send a JSON object")
-        }
-        let isForm = request.headers[.contentType]?.lowercased().hasPrefix("application/x-www-form-urlencoded") == true
-        do {
-            // curl says that JSON is a form unless it is told otherwise.
-            if isForm, first != UInt8(ascii: "{"), first != UInt8(ascii: "[") {
-                return try URLEncodedFormDecoder().decode(type, from: String(decoding: bytes, as: UTF8.self))
-            }
-            return try JSONDecoder().decode(type, from: Data(bytes))
-        } catch let error as DecodingError {
-            throw Problem(
-                400,
-                code: "invalidBody",
-                detail: "the body is not a valid JSON object: \(Self.reason(error))"
-            )
-        }
-    }
-
-    private static func reason(_ error: DecodingError) -> String {
-        switch error {
-        case .dataCorrupted(let context), .typeMismatch(_, let context), .valueNotFound(_, let context),
-            .keyNotFound(_, let context):
-            TerminalText.escaped(context.debugDescription)
-        @unknown default: "it cannot be read"
-        }
-    }
-
-    /// The lock that the query names.
-    static func lock(in request: Request) throws -> Resource {
-        guard let name = request.parameter("name") else {
-            throw Problem.invalid("name is missing: the name of the lock")
-        }
-        return try RequestFields.resource(named: name)
-    }
+    // MARK: - Answers
 
     static func response(_ answer: LockOperations.Answer) -> Response {
         Self.response(.object(answer.body), status: answer.status)
@@ -208,35 +138,17 @@ public final class LockAPI: Sendable {
         )
     }
 
-    private static func problem(for error: any Error) -> Problem {
-        switch error {
-        case let problem as Problem: return problem
-        case let error as LockError: return Problem(error)
-        case is CancellationError:
-            // The client has gone, or the server ends.
-            return Problem(
-                503,
-                code: "shuttingDown",
-                detail: "the server ends; send the request again",
-                isOutcomeKnown: false
-            )
-        default: return Problem(500, code: "internal", detail: "the request failed", isOutcomeKnown: false)
-        }
-    }
-
     // MARK: - Locks
 
-    private func acquire(_ call: Call) async throws -> Response {
-        let body = try await self.body(of: call.request, as: AcquireBody.self)
+    private func acquire(_ call: APICall) async throws -> Response {
+        let body = try await call.body(as: AcquireBody.self)
         let place = body.wait > .zero ? try self.calls.take(for: call.caller.client.name) : nil
         defer { place?.release() }
         do {
             let operations = self.operations
             let answer: LockOperations.Answer
             if body.wait > .zero {
-                answer = try await cancelWhenGracefulShutdown {
-                    try await Self.whileOpen(call.connection) { try await operations.acquire(body, for: call.caller) }
-                }
+                answer = try await call.waiting(for: body.name) { try await operations.acquire(body, for: call.caller) }
             } else {
                 answer = try await operations.acquire(body, for: call.caller)
             }
@@ -248,12 +160,13 @@ public final class LockAPI: Sendable {
         }
     }
 
-    private static func whileOpen<Result: Sendable>(
-        _ connection: ClientConnection?,
-        _ body: @escaping @Sendable () async throws -> Result
-    ) async throws -> Result {
-        guard let connection else { return try await body() }
-        return try await connection.whileOpen(body)
+    private func hold(_ call: APICall) async throws -> Response {
+        let body = try await call.body(as: HoldStreamBody.self).lock
+        let place = try self.streams.take(for: call.caller.client.name)
+        let stream = HoldStream(body, call: call, operations: self.operations) { action, error in
+            self.record(action, on: body.name, by: call.caller, error: error)
+        }
+        return try await stream.response(occupying: place)
     }
 
     /// The response to a request for a lock, which is released if it does not reach its client.
@@ -318,12 +231,12 @@ public final class LockAPI: Sendable {
     ) {
         guard let audit else { return }
         var entry = AuditEntry(action, by: caller.actor, on: lock.name, reason: reason)
-        if let error { entry.outcome = .refused(code: Self.problem(for: error).code) }
+        if let error { entry.outcome = .refused(code: Problem(for: error).code) }
         audit.record(entry)
     }
 
     /// A page of the locks that the caller may see, by name.
-    private func list(_ call: Call) async throws -> Response {
+    private func list(_ call: APICall) async throws -> Response {
         let pattern = ResourcePattern(call.request.parameter("pattern") ?? "*")
         let after = try call.request.parameter("after").map { try RequestFields.resource(named: $0) }
         guard let limit = Int(call.request.parameter("limit") ?? "100"), (1...1000).contains(limit) else {
@@ -343,8 +256,8 @@ public final class LockAPI: Sendable {
         )
     }
 
-    private func why(_ call: Call) async throws -> Response {
-        let lock = try Self.lock(in: call.request)
+    private func why(_ call: APICall) async throws -> Response {
+        let lock = try call.namedLock()
         try call.caller.require(.seeNames, on: lock)
         let chain = try await self.overview().chain(from: lock).filter { status in
             call.caller.client.allows(.seeNames, lock: status.resource)
@@ -359,8 +272,8 @@ public final class LockAPI: Sendable {
         )
     }
 
-    private func leader(_ call: Call) async throws -> Response {
-        let election = try Self.lock(in: call.request)
+    private func leader(_ call: APICall) async throws -> Response {
+        let election = try call.namedLock()
         try call.caller.require(.seeNames, on: election)
         let holder = try await self.locks.holders(of: election).first { !$0.isAccepting }
         return Self.response(
@@ -379,7 +292,7 @@ public final class LockAPI: Sendable {
     }
 
     /// Opens an event stream.
-    private func events(_ call: Call) throws -> Response {
+    private func events(_ call: APICall) throws -> Response {
         let place = try self.streams.take(for: call.caller.client.name)
         let pattern = ResourcePattern(call.request.parameter("pattern") ?? "*")
         let stream = EventStream(
@@ -393,32 +306,6 @@ public final class LockAPI: Sendable {
             headers: .eventStream,
             body: ResponseBody { writer in
                 defer { place.release() }
-                try await stream.write(to: &writer)
-            }
-        )
-    }
-
-    // MARK: - A lock for the time of a connection
-
-    private func hold(_ call: Call, body: HoldStreamBody) async throws -> Response {
-        try call.caller.require(.lock, on: body.name)
-        let place = try self.streams.take(for: call.caller.client.name)
-        let locks = self.locks
-        let label = body.label ?? "\(call.caller.program) at \(call.caller.address)"
-        let options = LockOptions(waitLimit: body.wait, lease: body.lease, label: label)
-        let lease = try await cancelWhenGracefulShutdown {
-            try await Self.whileOpen(call.connection) {
-                try await locks.acquire(body.name, mode: body.mode, options: options)
-            }
-        }
-        self.record(.acquire, on: body.name, by: call.caller)
-        let stream = HoldStream(lease: lease, connection: call.connection)
-        return Response(
-            status: .ok,
-            headers: [.contentType: "application/x-ndjson", .cacheControl: "no-store", .accelBuffering: "no"],
-            body: ResponseBody { writer in
-                defer { place.release() }
-                defer { self.record(.release, on: body.name, by: call.caller) }
                 try await stream.write(to: &writer)
             }
         )

@@ -25,9 +25,11 @@ final class LockOperations: Sendable {
     /// Proxies end calls after a minute.
     static let longestWait: Duration = .seconds(50)
 
-    private let locks: LockService
+    let locks: LockService
     /// The locks that were released lately, so that a repeated release has the same answer.
     private let released = Mutex(RecentRequests(capacity: Limits.rememberedRequests))
+    /// The locks whose loss was reported lately, so that each loss counts once.
+    private let lost = Mutex(RecentRequests(capacity: Limits.rememberedRequests))
 
     init(locks: LockService) { self.locks = locks }
 
@@ -42,19 +44,7 @@ final class LockOperations: Sendable {
     /// - Throws: ``Problem`` or `LockError`, and `CancellationError` if the client has gone.
     func acquire(_ body: AcquireBody, for caller: Caller) async throws -> Answer {
         try caller.require(.lock, on: body.name)
-        var generator = SystemRandomNumberGenerator()
-        let id = body.request ?? RequestID(using: &generator)
-        let request = LockRequest(
-            id: caller.storeID(of: id),
-            resource: body.name,
-            mode: body.mode,
-            owner: caller.owner(of: id, named: body.owner, label: body.label),
-            lease: body.lease,
-            lockDelay: body.lockDelay,
-            priority: body.priority,
-            fairness: body.fairness,
-            holding: body.holding.map { caller.storeID(of: $0).reference }
-        )
+        let (id, request) = body.lockRequest(of: caller)
         let undelivered = body.request == nil ? request : nil
         do {
             let started = ContinuousClock.now
@@ -62,13 +52,16 @@ final class LockOperations: Sendable {
                 request,
                 waitingAtMost: min(body.wait, Self.longestWait)
             )
+            try caller.reauthenticated().require(.lock, on: body.name)
             var reply = try Self.answer(answer, to: request, waited: .now - started)
             reply.body = ["name": .string(body.name.name), "request": .string(id.secret)] + reply.body
             reply.undelivered = undelivered
             return reply
         } catch {
-            if let undelivered, !(error is Problem) { await self.locks.clients.abandon(undelivered) }
-            throw error
+            if let undelivered, (error as? Problem)?.code != "busy" { await self.takeBack(undelivered) }
+            guard (error as? LockError)?.code == .deadlock, !caller.client.allows(.seeNames) else { throw error }
+            // The message of the error names all locks of the cycle.
+            throw Problem(409, code: "deadlock", detail: "the request for '\(body.name.name)' was part of a deadlock")
         }
     }
 
@@ -79,12 +72,12 @@ final class LockOperations: Sendable {
     ) throws(Problem) -> Answer {
         switch answer {
         case .held(let grant):
-            let left = max(.zero, ContinuousClock.now.duration(to: grant.validUntil))
+
             let hold: JSONObject = [
                 "state": .string("held"), "fencing_token": .string(grant.fencingToken.description),
                 "mode": .string(grant.mode.description), "waited_s": .decimal(waited.inSeconds, places: 3),
             ]
-            return Answer(body: hold + Self.times(of: grant.lease, left: left))
+            return Answer(body: hold + Self.times(of: grant.lease, validUntil: grant.validUntil))
         case .waiting(let place):
             let wait: JSONObject = [
                 "state": .string("waiting"), "position": .integer(Int64(place.position + 1)),
@@ -99,20 +92,16 @@ final class LockOperations: Sendable {
                 detail: "'\(request.resource.name)' is not free; send `wait` to wait for it",
                 members: ["blockers": .array(blockers.map(LockView.json))]
             )
-        case .ended:
-            throw Problem(
-                410,
-                code: "ended",
-                detail: "the request has ended: its lock was released or taken away; send a new id for a new request"
-            )
+        case .ended: throw .ended
         }
     }
 
-    /// How long a client can rely on a lock, and when it has to renew it.
-    private static func times(of lease: Duration, left: Duration) -> JSONObject {
-        [
+    /// How long a client can rely on a lock, and when it has to renew it, which is always earlier.
+    private static func times(of lease: Duration, validUntil: ContinuousClock.Instant) -> JSONObject {
+        let left = max(.zero, validUntil - .now)
+        return [
             "expires_in_s": .decimal(left.inSeconds, places: 3),
-            "renew_every_s": .decimal((lease / 3).inSeconds, places: 3),
+            "renew_every_s": .decimal(min(lease / 3, left / 2).inSeconds, places: 3),
         ]
     }
 
@@ -131,16 +120,41 @@ final class LockOperations: Sendable {
         guard (abilities.minimumLease...abilities.maximumLease).contains(lease) else {
             throw Problem.invalid("lease must be \(abilities.minimumLease.brief) to \(abilities.maximumLease.brief)")
         }
-        let (replies, valid) = try await self.locks.clients.renew(body.holds.map { $0.key(of: caller) }, for: lease)
+        let (replies, timeline) = try await self.locks.clients.renew(body.holds.map { $0.key(of: caller) }, for: lease)
         let results = zip(body.holds, replies).map { hold, reply -> HoldResult in
             switch reply {
             case .renewed(let isWanted):
-                HoldResult(hold, result: "renewed", members: ["release_requested": .bool(isWanted)])
-            case .lost: HoldResult(hold, result: "lost", failure: .lost)
-            case .unknown: HoldResult(hold, result: "unknown", failure: .unknown)
+                return HoldResult(hold, result: "renewed", members: ["release_requested": .bool(isWanted)])
+            case .lost(let reason): return self.loss(of: hold, by: caller, reason: reason)
+            case .unknown: return HoldResult(hold, result: "unknown", failure: .unknown)
             }
         }
-        return try HoldResult.answer(results, times: Self.times(of: lease, left: valid))
+        return try HoldResult.answer(results, times: Self.times(of: timeline.lease, validUntil: timeline.validUntil))
+    }
+
+    /// The result for a lock that its client does not hold any more.
+    private func loss(of hold: HoldBody, by caller: Caller, reason: LossReason = .expired) -> HoldResult {
+        let grant = Grant(
+            id: hold.key(of: caller).id,
+            resource: hold.name,
+            mode: .exclusive,
+            owner: caller.owner(of: hold.request, named: nil, label: nil),
+            fencingToken: .zero,
+            lease: .zero,
+            validUntil: .now
+        )
+        self.reportLoss(of: grant, reason: reason, held: .zero)
+        return HoldResult(hold, result: "lost", failure: .lost)
+    }
+
+    /// Tells the observer of a loss, unless it knows of it or the client has released the lock.
+    func reportLoss(of grant: Grant, reason: LossReason, held: Duration) {
+        guard !self.released.withLock({ $0.contains(grant.id) }) else { return }
+        let isNew = self.lost.withLock { lost in
+            defer { lost.insert(grant.id) }
+            return !lost.contains(grant.id)
+        }
+        if isNew { self.locks.clients.observe(.lost(grant, reason: reason, held: held)) }
     }
 
     /// Releases locks, or withdraws requests that wait.
@@ -158,10 +172,13 @@ final class LockOperations: Sendable {
             case .alreadyLost:
                 if self.released.withLock({ $0.contains(key.id) }) { return HoldResult(hold, result: "released") }
                 // A request that waits is no lock yet.
-                guard await self.locks.clients.withdraw(key) else {
-                    return HoldResult(hold, result: "lost", failure: .lost)
+                switch await self.locks.clients.withdraw(key) {
+                case .withdrawn, .released:
+                    self.released.withLock { $0.insert(key.id) }
+                    return HoldResult(hold, result: "withdrawn")
+                case .notFound: return self.loss(of: hold, by: caller)
+                case nil: return HoldResult(hold, result: "unknown", failure: .unknown)
                 }
-                return HoldResult(hold, result: "withdrawn")
             }
         }
         return try HoldResult.answer(results)
@@ -183,7 +200,7 @@ final class LockOperations: Sendable {
                     return HoldResult(hold, result: "converted", members: ["fencing_token": .string(token.description)])
                 case .busy(let blockers): return HoldResult(hold, blockers: blockers)
                 case .waiting(let place): return HoldResult(hold, blockers: place.blockers)
-                case .lost: return HoldResult(hold, result: "lost", failure: .lost)
+                case .lost: return self.loss(of: hold, by: caller)
                 }
             } catch {
                 let message = (error as? LockError)?.message ?? "the store did not answer"

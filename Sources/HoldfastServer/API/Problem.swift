@@ -44,6 +44,13 @@ struct Problem: Error {
     /// A member of a request, or the whole request, that is not as it should be.
     static func invalid(_ detail: String) -> Problem { Problem(422, code: "invalidArgument", detail: detail) }
 
+    /// A request whose id was used for a lock that has ended.
+    static let ended = Problem(
+        410,
+        code: "ended",
+        detail: "the request has ended: its lock was released or taken away; send a new id for a new request"
+    )
+
     /// The JSON object.
     var json: JSONObject {
         [
@@ -54,6 +61,23 @@ struct Problem: Error {
 }
 
 extension Problem {
+    /// The answer to a request that ended with an error.
+    init(for error: any Error) {
+        switch error {
+        case let problem as Problem: self = problem
+        case let error as LockError: self.init(error)
+        case is CancellationError:
+            // The client has gone, or the server ends.
+            self.init(
+                503,
+                code: "shuttingDown",
+                detail: "the server ends; send the request again",
+                isOutcomeKnown: false
+            )
+        default: self.init(500, code: "internal", detail: "the request failed", isOutcomeKnown: false)
+        }
+    }
+
     /// The answer to a request for which the lock engine or the store had an error.
     init(_ error: LockError) {
         var members: JSONObject = [:]

@@ -12,7 +12,7 @@ struct AcquireBody: Decodable {
     let request: RequestID?
     let mode: LockMode
     let lease: Duration
-    let wait: Duration
+    var wait: Duration
     let label: String?
     let priority: Int
     let fairness: LockRequest.Fairness
@@ -21,8 +21,9 @@ struct AcquireBody: Decodable {
     /// The ids of the requests whose locks the owner holds meanwhile.
     let holding: [RequestID]
 
-    init(from decoder: any Decoder) throws {
-        let fields = try RequestFields(from: decoder, known: Self.names)
+    init(from decoder: any Decoder) throws { try self.init(RequestFields(from: decoder, known: Self.names)) }
+
+    fileprivate init(_ fields: RequestFields) throws {
         self.name = try fields.resource()
         self.request = try fields.requestID()
         self.mode = try fields.mode() ?? .exclusive
@@ -40,13 +41,42 @@ struct AcquireBody: Decodable {
             return id
         }
     }
+
+    /// The request for the store, and the id by which the client knows it: its own, or a new one.
+    func lockRequest(of caller: Caller) -> (id: RequestID, request: LockRequest) {
+        var generator = SystemRandomNumberGenerator()
+        let id = self.request ?? RequestID(using: &generator)
+        let request = LockRequest(
+            id: caller.storeID(of: id),
+            resource: self.name,
+            mode: self.mode,
+            owner: caller.owner(of: id, named: self.owner, label: self.label),
+            lease: self.lease,
+            lockDelay: self.lockDelay,
+            priority: self.priority,
+            fairness: self.fairness,
+            holding: self.holding.map { caller.storeID(of: $0).reference }
+        )
+        return (id, request)
+    }
+}
+
+/// The body of a request for a lock that is held over a stream, which waits without a limit by default.
+struct HoldStreamBody: Decodable {
+    private(set) var lock: AcquireBody
+
+    init(from decoder: any Decoder) throws {
+        let fields = try RequestFields(from: decoder, known: ["name", "request", "mode", "lease", "wait", "label"])
+        self.lock = try AcquireBody(fields)
+        self.lock.wait = try fields.duration("wait") ?? Limits.maximumWait
+    }
 }
 
 /// A lock that a client holds.
 struct HoldBody: Decodable {
     let name: Resource
     /// The id that the client knows.
-    private let request: RequestID
+    let request: RequestID
     /// The new mode; only for conversions.
     let mode: LockMode?
 

@@ -69,13 +69,16 @@ paths:
     post:
       operationId: hold
       tags: [locks]
-      summary: Hold a lock as long as the connection is open.
+      summary: Hold a lock while you receive the response.
       description: |
-        The response begins when you hold the lock, and goes on until you close the connection, which releases the lock.
-        Its first line is a JSON object, and empty lines follow. A line with the state `lost` comes last if the lock is
-        lost. The server renews the lock meanwhile.
+        The first line is a JSON object with the state `held`, the `fencing_token` and `expires_in_s`. The server renews the
+        lock while TCP acknowledges what it sends, and writes a line after each renewal: an empty one, or one with the state
+        `release_requested`. The last line has the state `lost`, or `leaving` when the server ends; the lock then stays
+        yours for that line's `expires_in_s`, and you can renew it with its `request`. Stop your work also when the response
+        ends, or when no line has come for the `expires_in_s` of the first one.
 
-        `curl -fsN -d name=nightly http://127.0.0.1:8600/v1/locks/hold`
+        Closing the connection releases the lock. Through a proxy, or if you send a `request`, the lock ends with its lease
+        instead, or when you release the `request` of the first line.
       requestBody:
         required: true
         content:
@@ -86,6 +89,11 @@ paths:
       responses:
         "200":
           description: You hold the lock.
+          content: { application/x-ndjson: { schema: { type: string } } }
+        "202":
+          description: |
+            You have waited for 10 s through a proxy or with a `request`. Spaces follow until the first line says that you
+            hold the lock. If the wait fails, a problem with the state `failed` comes without a line break.
           content: { application/x-ndjson: { schema: { type: string } } }
         default: { $ref: "#/components/responses/Problem" }
   /locks/revoke:
@@ -352,6 +360,7 @@ components:
       required: [name]
       properties:
         name: { $ref: "#/components/schemas/Name" }
+        request: { $ref: "#/components/schemas/RequestID" }
         mode: { $ref: "#/components/schemas/Mode" }
         lease:
           $ref: "#/components/schemas/Lease"

@@ -5,6 +5,7 @@ import Holdfast
 import HoldfastAccess
 import HoldfastConsole
 import HoldfastCore
+import Synchronization
 import Testing
 
 @testable import HoldfastServer
@@ -156,6 +157,36 @@ struct LockOperationsTests {
             }
             #expect(outcomes.sorted() == [200, 409])
         }
+    }
+
+    @Test func `renewals are counted, and each loss once, but not a renewal after a release`() async throws {
+        final class Counts: LockObserver {
+            let events = Mutex<[String]>([])
+
+            func observe(_ event: LockEvent) {
+                switch event {
+                case .renewed(let counts): self.events.withLock { $0.append("\(counts.renewed) of 1 renewed") }
+                case .lost(let grant, _, _): self.events.withLock { $0.append("\(grant.resource.name) lost") }
+                default: break
+                }
+            }
+        }
+        let counts = Counts()
+        try await withLockService(store: MemoryStore(), observer: counts) { locks in
+            let operations = LockOperations(locks: locks)
+            func take(_ name: String) async throws -> HoldsBody {
+                let id = try await Self.acquire(#"{"name":"\#(name)"}"#, from: operations).1.request ?? ""
+                return try Self.body(#"{"lease":30,"holds":[{"name":"\#(name)","request":"\#(id)"}]}"#)
+            }
+            let (a, b, c) = (try await take("a"), try await take("b"), try await take("c"))
+            _ = try await operations.renew(a, for: Self.caller)
+            _ = try await operations.release(c, for: Self.caller)
+            for name in ["a", "b"] { _ = try await locks.forceRelease(try Resource(name)) }
+            for holds in [a, c] { _ = try? await operations.renew(holds, for: Self.caller) }
+            for holds in [a, b] { _ = try? await operations.release(holds, for: Self.caller) }
+        }
+        let expected = ["1 of 1 renewed", "0 of 1 renewed", "a lost", "0 of 1 renewed", "b lost"]
+        #expect(counts.events.withLock { $0 } == expected)
     }
 
     @Test func `only callers with the permission for a name can lock it`() async throws {

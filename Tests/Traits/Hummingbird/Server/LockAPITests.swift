@@ -89,6 +89,20 @@ struct LockAPITests {
         }
     }
 
+    @Test("A plus sign in a query is a space, and HEAD has the status of GET")
+    func conventions() async throws {
+        try await withServer { client in
+            _ = try await Self.send(#"{"name":"a b+c","label":"worker"}"#, to: "/locks/acquire", over: client)
+            for path in ["/locks/leader?name=a+b%2Bc", "/locks/why?name=a+b%2Bc", "/locks?pattern=a+*"] {
+                let response = try await client.execute(uri: "/v1\(path)", method: .get)
+                #expect(String(buffer: response.body).contains("worker"), "\(path)")
+            }
+            for (path, status) in [("/locks", 200), ("/events", 200), ("/locks/why", 422), ("/locks/hold", 405)] {
+                #expect(try await client.execute(uri: "/v1\(path)", method: .head).status.code == status, "\(path)")
+            }
+        }
+    }
+
     @Test("A client that leaves while it waits leaves the queue, and its lock goes to the next one")
     func disconnect() async throws {
         try await withServer { client in

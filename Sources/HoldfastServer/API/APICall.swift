@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#if Hummingbird
+import HoldfastAccess
+import HoldfastConsole
+import HoldfastCore
+import Hummingbird
+import NIOCore
+import ServiceLifecycle
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
+
+/// A request to the API, with what is known of its client.
+struct APICall: Sendable {
+    /// The largest body of a request.
+    private static let largestBody = 64 << 10
+    /// How often the access of a client that waits is checked.
+    private static let accessCheckInterval: Duration = .seconds(1)
+
+    let request: Request
+    let caller: Caller
+    let connection: ClientConnection?
+
+    var isForwarded: Bool { self.request.headers.contains { $0.name.canonicalName == "x-forwarded-for" } }
+
+    /// Reads the body: JSON, or a form such as `curl -d name=nightly` sends it.
+    func body<Body: Decodable>(as type: Body.Type = Body.self) async throws -> Body {
+        let buffer: ByteBuffer
+        do { buffer = try await self.request.body.collect(upTo: Self.largestBody) } catch is NIOTooManyBytesError {
+            throw Problem(413, code: "tooLarge", detail: "the body is larger than \(Self.largestBody) bytes")
+        }
+        let bytes = buffer.readableBytesView
+        guard let first = bytes.first(where: { $0 > 0x20 }) else {
+            throw Problem(400, code: "invalidBody", detail: "the body is empty; send a JSON object")
+        }
+        let isForm =
+            self.request.headers[.contentType]?.lowercased().hasPrefix("application/x-www-form-urlencoded") == true
+        do {
+            // curl says that JSON is a form unless it is told otherwise.
+            if isForm, first != UInt8(ascii: "{"), first != UInt8(ascii: "[") {
+                return try URLEncodedFormDecoder().decode(type, from: String(decoding: bytes, as: UTF8.self))
+            }
+            return try JSONDecoder().decode(type, from: Data(bytes))
+        } catch let error as DecodingError {
+            throw Problem(
+                400,
+                code: "invalidBody",
+                detail: "the body is not a valid JSON object: \(Self.reason(error))"
+            )
+        }
+    }
+
+    private static func reason(_ error: DecodingError) -> String {
+        switch error {
+        case .dataCorrupted(let context), .typeMismatch(_, let context), .valueNotFound(_, let context),
+            .keyNotFound(_, let context):
+            TerminalText.escaped(context.debugDescription)
+        @unknown default: "it cannot be read"
+        }
+    }
+
+    /// The lock that the query names.
+    func namedLock() throws -> Resource {
+        guard let name = self.request.parameter("name") else {
+            throw Problem.invalid("name is missing: the name of the lock")
+        }
+        return try RequestFields.resource(named: name)
+    }
+
+    /// Waits for a lock, and cancels the wait when the client leaves, its access ends, or the server ends.
+    ///
+    /// - Returns: The result of the function, also if it succeeded in spite of the cancellation.
+    /// - Throws: ``Problem`` if the access has ended, or the error of the function.
+    func waiting<Result: Sendable>(
+        for lock: Resource,
+        _ body: @escaping @Sendable () async throws -> Result
+    ) async throws -> Result {
+        let checkAccess = { @Sendable in try self.caller.reauthenticated().require(.lock, on: lock) }
+        do {
+            return try await withThrowingTaskGroup(of: Result?.self) { group in
+                group.addTask { try await self.whileOpen(body) }
+                group.addTask {
+                    try? await {
+                        while true {
+                            try await Task.sleep(for: Self.accessCheckInterval, clock: .continuous)
+                            try checkAccess()
+                        }
+                    }()
+                    return nil
+                }
+                while let result = try await group.next() {
+                    group.cancelAll()
+                    if let result { return result }
+                }
+                throw CancellationError()
+            }
+        } catch is CancellationError {
+            try checkAccess()
+            throw CancellationError()
+        }
+    }
+
+    /// Calls a function, and cancels it when the client leaves or the server ends.
+    func whileOpen<Result: Sendable>(_ body: @escaping @Sendable () async throws -> Result) async throws -> Result {
+        try await cancelWhenGracefulShutdown {
+            guard let connection = self.connection else { return try await body() }
+            return try await connection.whileOpen(body)
+        }
+    }
+}
+#endif
