@@ -7,10 +7,18 @@ package import HoldfastCore
 ///
 /// What begins and ends between two reads is missing.
 package struct LockHistory: Sendable {
+    /// How much of the history a reader has seen.
+    package struct Position: Sendable, Hashable {
+        /// The number of reads.
+        fileprivate let reads: Int
+        /// The number of changes.
+        fileprivate let changes: Int
+    }
+
     /// A change, and when it was seen.
     package struct Entry: Sendable {
-        /// The number of the change, from 0.
-        package let number: Int
+        /// The position after the change.
+        package let end: Position
         /// The time of day.
         package let clock: String
         /// The change.
@@ -38,13 +46,15 @@ package struct LockHistory: Sendable {
     /// The number of changes that are kept.
     private static let limit = 1000
 
-    /// How many locks were acquired in a second between the last two reads; `nil` before the second one.
-    package private(set) var rate: Double?
-    /// The number of the next change.
-    package private(set) var nextNumber = 0
+    /// The position after the last read.
+    package private(set) var end = Position(reads: 0, changes: 0)
     /// Distinguishes the numbers of this history from those of other processes.
     private let origin = String(UInt32.random(in: 0 ... .max), radix: 36)
     private var entries: [Entry] = []
+    /// The locks that were acquired between the last two reads.
+    private var acquired: [Resource] = []
+    /// The nanoseconds before each read, for the reads after which there was no longer pause.
+    private var pauses: [(read: Int, length: Int64)] = []
     private var last: (time: Int64, statuses: [Resource: ResourceStatus])?
 
     /// Creates an empty history.
@@ -58,32 +68,60 @@ package struct LockHistory: Sendable {
     ///   - clock: The time of day.
     package mutating func add(_ overview: LockOverview, at time: Int64, clock: String) {
         defer { self.last = (time, overview.statuses) }
+        self.end = Position(reads: self.end.reads + 1, changes: self.end.changes)
+        let pause = self.last.map { time - $0.time } ?? .max
+        self.pauses = self.pauses.filter { $0.length > pause } + [(self.end.reads, pause)]
         guard let last else { return }
         let changes = StatusChange.between(last.statuses, and: overview.statuses)
-        self.rate = Double(changes.count { $0.kind == .acquired }) * 1e9 / Double(max(1, time - last.time))
+        self.acquired = changes.filter { $0.kind == .acquired }.map(\.resource)
         for change in changes {
-            self.entries.append(
-                Entry(number: self.nextNumber, clock: clock, change: change, time: time, previousTime: last.time)
-            )
-            self.nextNumber += 1
+            self.end = Position(reads: self.end.reads, changes: self.end.changes + 1)
+            self.entries.append(Entry(end: self.end, clock: clock, change: change, time: time, previousTime: last.time))
         }
         self.entries.removeFirst(max(0, self.entries.count - Self.limit))
     }
 
-    /// The changes from a number on.
-    package func entries(from number: Int) -> ArraySlice<Entry> {
-        self.entries.suffix(max(0, self.nextNumber - number))
+    /// How many of some locks were acquired in a second between the last two reads; `nil` before the second one.
+    package func rate(where isCounted: (Resource) -> Bool = { _ in true }) -> Double? {
+        guard self.end.reads > 1, let pause = self.pauses.last else { return nil }
+        return Double(self.acquired.count(where: isCounted)) * 1e9 / Double(max(1, pause.length))
     }
 
-    /// The name of a change, which is different in each process.
-    package func id(of number: Int) -> String { "\(self.origin)-\(number)" }
+    // MARK: - Following the changes
 
-    /// The number after the change with a name; `nil` if changes since then are not known any more.
-    package func number(after id: String) -> Int? {
-        let parts = id.split(separator: "-", maxSplits: 1)
-        guard parts.count == 2, parts[0] == self.origin, let number = Int(parts[1]) else { return nil }
-        return (self.nextNumber - self.entries.count...self.nextNumber).contains(number + 1) ? number + 1 : nil
+    /// The changes after a position, as far as they are kept.
+    package func entries(after position: Position) -> ArraySlice<Entry> {
+        self.entries.suffix(max(0, self.end.changes - position.changes))
     }
+
+    /// Whether changes after a position are not kept any more.
+    package func hasDropped(after position: Position) -> Bool {
+        self.end.changes - position.changes > self.entries.count
+    }
+
+    /// Whether the store was not read for some time after a position.
+    package func hasPause(longerThan limit: Duration, after position: Position) -> Bool {
+        self.pauses.contains { $0.read > position.reads && $0.length > limit.nanoseconds }
+    }
+
+    /// The position of a reader that knows of what was dropped and of all pauses, and has yet to get the kept changes.
+    package func resumption(after position: Position) -> Position {
+        Position(reads: self.end.reads, changes: self.end.changes - self.entries(after: position).count)
+    }
+
+    /// The name of a position, which is different in each process.
+    package func id(of position: Position) -> String { "\(self.origin)-\(position.reads)-\(position.changes)" }
+
+    /// The position with a name; `nil` if it is not one of this history.
+    package func position(of id: String) -> Position? {
+        let parts = id.split(separator: "-")
+        guard parts.count == 3, parts[0] == self.origin, let reads = Int(parts[1]), let changes = Int(parts[2]),
+            reads <= self.end.reads, changes <= self.end.changes
+        else { return nil }
+        return Position(reads: reads, changes: changes)
+    }
+
+    // MARK: - One resource
 
     /// The changes of a resource, the first one first.
     package func changes(of resource: Resource) -> [Entry] { self.entries.filter { $0.change.resource == resource } }

@@ -46,7 +46,7 @@ package struct TopPage: Sendable {
         var parts = [count(overview.holders, of: "holder"), count(overview.waiters, of: "waiter")]
         if let wait = overview.oldestWait { parts[1] += " (up to \(DurationText.short(wait)))" }
         if !overview.deadlocks.isEmpty { parts.append(count(overview.deadlocks.count, of: "deadlock").uppercased()) }
-        if let rate = state.history.rate { parts.append("\(Self.decimal(rate)) acquired/s") }
+        if let rate = state.history.rate() { parts.append("\(Self.decimal(rate)) acquired/s") }
         return parts.joined(separator: ", ")
     }
 
@@ -60,7 +60,7 @@ package struct TopPage: Sendable {
         let hasDeadlock = state.overview?.deadlocks.isEmpty == false
         let totals = self.fitted(Self.totals(of: state), to: size)
         var lines = [
-            self.fitted(self.title(of: state), to: size),
+            self.fitted(self.title(of: state, columns: size.columns), to: size),
             hasDeadlock ? self.style.red(totals) : totals,
             self.fitted(self.menu(of: state), to: size),
         ]
@@ -78,9 +78,11 @@ package struct TopPage: Sendable {
         return lines + [self.footer(of: state, size: size)]
     }
 
-    private func title(of state: TopState) -> String {
+    private func title(of state: TopState, columns: Int) -> String {
         let pause = state.isPaused ? "   PAUSED" : ""
-        return "holdfast top   \(self.store)   \(state.clock)   every \(DurationText.short(self.interval))\(pause)"
+        let (start, end) = ("holdfast top   ", "   \(state.clock)   every \(DurationText.short(self.interval))\(pause)")
+        let room = max(1, columns - start.count - end.count)
+        return start + FittedTable.shortened([self.store], to: room, ellipsis: self.ellipsis).joined() + end
     }
 
     private func menu(of state: TopState) -> String {
@@ -109,9 +111,11 @@ package struct TopPage: Sendable {
         let count = max(1, room - 1)
         let first = state.selected / count * count
         let rows = state.rows[first..<min(first + count, state.rows.count)]
-        var table = TextTable(state.list.columns)
-        for row in rows { table.append(row.cells) }
-        let text = table.lines(style: .plain).map { self.fitted("  \($0)", to: size) }
+        let optional =
+            state.list == .blockers
+            ? ["TOKEN", "WAITERS", "MODE", "SINCE", "LEASE LEFT"] : ["TOKEN", "MODE", "LEASE LEFT"]
+        let table = self.table(state.list.columns, rows: rows.map(\.cells), optional: optional)
+        let text = table.lines(width: size.columns - 2).map { self.fitted("  \($0)", to: size) }
         let body = zip(text.dropFirst(), zip(rows.indices, rows)).map { line, row in
             // The mark shows the selection without colors too.
             if row.0 == state.selected { return self.style.reversed(">\(line.dropFirst())") }
@@ -125,12 +129,19 @@ package struct TopPage: Sendable {
         let name = TerminalText.escaped(resource.name)
         var lines = [""]
         if let overview = state.overview, let status = overview.statuses[resource] {
-            lines += StatusView.holders([status]).lines(style: .plain) + [""]
-            if !status.waiters.isEmpty { lines += StatusView.waiters(status).lines(style: .plain).prefix(12) + [""] }
+            // The explanation has the name in full, and the optional columns.
+            let optional = ["RESOURCE", "WAITERS", "MODE", "SINCE"]
+            let holders = status.holders.map { StatusView.row(for: $0, of: status) }
+            let waiters = status.waiters.prefix(11).enumerated().map { StatusView.row(for: $1, at: $0) }
+            let tables = [
+                self.table(StatusView.holderColumns, rows: holders, optional: optional),
+                self.table(StatusView.waiterColumns, rows: waiters, optional: []),
+            ]
+            for table in tables where !table.rows.isEmpty { lines += table.lines(width: columns) + [""] }
             let why = WhyView(resource, statuses: overview.chain(from: resource)).lines
             lines += why.flatMap { Self.wrapped($0, columns: columns) } + [""]
         } else {
-            lines += ["'\(name)' is free", ""]
+            lines += Self.wrapped("'\(name)' is free", columns: columns) + [""]
         }
         let changes = state.history.changes(of: resource)
         lines.append(changes.isEmpty ? "no changes since this program started" : "changes, the last one first:")
@@ -143,14 +154,24 @@ package struct TopPage: Sendable {
 
     // MARK: - Text
 
-    /// A text that fits into a line of the terminal.
-    private func fitted(_ text: String, to size: TerminalSize) -> String {
-        let text = TerminalText.prefix(of: text, columns: size.columns)
-        if self.isUnicode { return text }
-        return String(String.UnicodeScalarView(text.unicodeScalars.map { $0.isASCII ? $0 : "?" }))
+    private var ellipsis: Character { self.isUnicode ? "…" : "~" }
+
+    private func table(_ columns: [TextTable.Column], rows: [[String]], optional: [String]) -> FittedTable {
+        let rows = rows.map { $0.map { self.printable(TerminalText.escaped($0)) } }
+        return FittedTable(columns: columns, rows: rows, optional: optional, ellipsis: self.ellipsis)
     }
 
-    /// Breaks a text between words.
+    /// A text that fits into a line of the terminal.
+    private func fitted(_ text: String, to size: TerminalSize) -> String {
+        TerminalText.prefix(of: self.printable(text), columns: size.columns)
+    }
+
+    /// A text in the characters that the terminal has.
+    private func printable(_ text: String) -> String {
+        self.isUnicode ? text : String(String.UnicodeScalarView(text.unicodeScalars.map { $0.isASCII ? $0 : "?" }))
+    }
+
+    /// Breaks a text between words, and within words that are longer than a line.
     static func wrapped(_ text: String, columns: Int) -> [String] {
         var lines = [""]
         for word in text.split(separator: " ", omittingEmptySubsequences: false) {
@@ -161,6 +182,11 @@ package struct TopPage: Sendable {
                 lines[lines.count - 1] += " \(word)"
             } else {
                 lines.append("  \(word)")
+            }
+            while columns > 1, let line = lines.last, TerminalText.width(of: line) > columns {
+                let start = TerminalText.prefix(of: line, columns: columns)
+                guard !start.isEmpty else { break }
+                lines[(lines.count - 1)...] = [start, String(line.dropFirst(start.count))]
             }
         }
         return lines

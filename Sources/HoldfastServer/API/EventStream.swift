@@ -6,62 +6,112 @@ import HoldfastConsole
 import HoldfastCore
 import HoldfastViews
 import Hummingbird
-import NIOCore
-import ServiceLifecycle
 
 /// The changes of locks as server-sent events.
 ///
 /// They come from the reads of the store that all viewers share. A client that connects again sends the id of its last
-/// event, and gets what it missed, or an event `gap` if that is not known any more.
+/// event, and gets what it missed. An event `gap` comes first whenever changes may be missing.
 struct EventStream: Sendable {
-    /// The longest time without a line, so that proxies keep the connection.
-    private static let heartbeat: Duration = .seconds(15)
-
     let feed: SurveyFeed
     /// The id of the last event that the client has seen.
     let lastEvent: String?
     let pattern: ResourcePattern
     let caller: Caller
+    var connection: ClientConnection?
+    /// A read from before the response, so that no change after its head is missing.
+    var start: SurveyFeed.Snapshot?
 
-    private func isVisible(_ lock: Resource) -> Bool {
-        self.pattern.matches(lock) && self.caller.client.allows(.seeNames, lock: lock)
-    }
-
-    /// Writes events until the client leaves or the server ends.
+    /// Writes events until the client leaves, its access ends, or the server ends.
     @concurrent
     func write(to writer: inout any ResponseBodyWriter) async throws {
-        try await writer.write(ByteBuffer(string: "retry: 2000\n\n"))
-        var history = try await self.feed.latest().history
-        var next = history.nextNumber
-        if let lastEvent {
-            if let number = history.number(after: lastEvent) {
-                next = number
-            } else {
-                try await writer.write(
-                    ByteBuffer(string: Self.text(of: "gap", id: history.id(of: next - 1), data: [:]))
-                )
-            }
+        var cursor = EventCursor(
+            lastEvent: self.lastEvent ?? self.start.map { $0.history.id(of: $0.history.end) },
+            pattern: self.pattern,
+            interval: self.feed.interval
+        )
+        let stream = FeedStream(feed: self.feed, caller: self.caller, connection: self.connection)
+        try await stream.write(to: &writer) { cursor.events(in: $0, for: $1) }
+    }
+}
+
+/// What one client has been told, and the events that each read adds to it.
+///
+/// A pure value.
+struct EventCursor: Sendable {
+    /// Why changes may be missing.
+    private enum Gap: String {
+        /// The id of the client is from another server, or from this one before a restart.
+        case unknownID
+        /// More changes happened than the history keeps.
+        case overflow
+        /// A read of the store failed.
+        case outage
+        /// Two reads were too far apart.
+        case unread
+        /// The client may see other names than before.
+        case accessChanged
+    }
+
+    /// How much later than planned a read can come without a gap.
+    private static let tolerance: Duration = .milliseconds(1500)
+    /// The number of reads without an event after which the client gets the current id.
+    private static let readsBetweenIDs = 10
+
+    private let lastEvent: String?
+    private let pattern: ResourcePattern
+    private let longestPause: Duration
+    private var position: LockHistory.Position?
+    private var rules: [AccessRule]?
+    /// A gap that is reported with the next successful read.
+    private var gap: Gap?
+    private var isInOutage = false
+    private var silentReads = Self.readsBetweenIDs
+
+    /// Creates the cursor of a new connection.
+    ///
+    /// - Parameters:
+    ///   - lastEvent: The id to continue after; `nil` to begin at the first read.
+    ///   - pattern: The locks that the client asked for.
+    ///   - interval: The planned time between two reads.
+    init(lastEvent: String?, pattern: ResourcePattern, interval: Duration) {
+        self.lastEvent = lastEvent
+        self.pattern = pattern
+        self.longestPause = interval + Self.tolerance
+    }
+
+    /// Returns the text of the events up to a read; empty if there are none.
+    mutating func events(in snapshot: SurveyFeed.Snapshot, for caller: Caller) -> String {
+        let (history, visible) = (snapshot.history, snapshot.visible(to: caller))
+        if let rules, rules != caller.client.rules { self.gap = .accessChanged }
+        self.rules = caller.client.rules
+        defer { self.isInOutage = visible.problem != nil }
+        if let problem = visible.problem {
+            self.gap = .outage
+            // The id is none of any history, so that a client that connects again with it gets the gap too.
+            return self.isInOutage ? "" : Self.text(of: "unavailable", id: "outage", data: ["detail": .string(problem)])
         }
-        var silentSince = ContinuousClock.now
-        while !Task.isShuttingDownGracefully {
-            var text = ""
-            for entry in history.entries(from: next) where self.isVisible(entry.change.resource) {
-                text += Self.text(
-                    of: entry.change.kind.rawValue,
-                    id: history.id(of: entry.number),
-                    data: Self.data(of: entry)
-                )
-            }
-            next = history.nextNumber
-            if text.isEmpty, .now - silentSince >= Self.heartbeat { text = ": alive\n\n" }
-            if !text.isEmpty {
-                try await writer.write(ByteBuffer(string: text))
-                silentSince = .now
-            }
-            try await Task.sleep(for: self.feed.interval, clock: .continuous)
-            history = try await self.feed.latest().history
+
+        let known = self.position ?? (self.lastEvent.map(history.position(of:)) ?? history.end)
+        let position = known ?? history.end
+        var text = ""
+        if let gap = self.gap ?? (known == nil ? .unknownID : self.gap(after: position, in: history)) {
+            let id = history.id(of: history.resumption(after: position))
+            text = Self.text(of: "gap", id: id, data: ["reason": .string(gap.rawValue)])
         }
-        try await writer.finish(nil)
+        for entry in visible.changes(after: position) where self.pattern.matches(entry.change.resource) {
+            text += Self.text(of: entry.change.kind.rawValue, id: history.id(of: entry.end), data: Self.data(of: entry))
+        }
+        (self.position, self.gap) = (history.end, nil)
+
+        // An id without an event lets a client continue that has not got one, or none for a long time.
+        if text.isEmpty, self.silentReads >= Self.readsBetweenIDs { text = "id:\(history.id(of: history.end))\n\n" }
+        self.silentReads = text.isEmpty ? self.silentReads + 1 : 0
+        return text
+    }
+
+    private func gap(after position: LockHistory.Position, in history: LockHistory) -> Gap? {
+        if history.hasDropped(after: position) { return .overflow }
+        return history.hasPause(longerThan: self.longestPause, after: position) ? .unread : nil
     }
 
     private static func data(of entry: LockHistory.Entry) -> JSONObject {

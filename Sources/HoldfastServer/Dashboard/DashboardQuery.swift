@@ -20,29 +20,28 @@ struct DashboardQuery: Sendable, Hashable {
     ///
     /// - Throws: `HTTPError` with status 400 and the name of the item that is wrong.
     init(_ request: Request) throws {
-        let parameters = request.uri.queryParameters
-        if let text = parameters["list"] { self.list = try Self.choice(text, of: "list") }
+        if let text = request.parameter("list") { self.list = try Self.choice(text, of: "list") }
         self.order = self.list.usualOrder
-        if let text = parameters["order"] { self.order = try Self.choice(text, of: "order") }
-        if let text = parameters["filter"] { self.filter = String(text) }
-        if let text = parameters["limit"] {
+        if let text = request.parameter("order") { self.order = try Self.choice(text, of: "order") }
+        if let text = request.parameter("filter") { self.filter = text }
+        if let text = request.parameter("limit") {
             guard let limit = Int(text), (1...Self.maximumRows).contains(limit) else {
                 throw HTTPError(.badRequest, message: "limit must be a number from 1 to \(Self.maximumRows)")
             }
             self.limit = limit
         }
-        if let text = parameters["lock"] {
-            do { self.lock = try Resource(String(text)) } catch {
+        if let text = request.parameter("lock") {
+            do { self.lock = try Resource(text) } catch {
                 throw HTTPError(.badRequest, message: "lock must be the name of a lock")
             }
         }
     }
 
     private static func choice<Choice: RawRepresentable<String> & CaseIterable>(
-        _ text: Substring,
+        _ text: String,
         of name: String
     ) throws -> Choice {
-        guard let choice = Choice(rawValue: String(text)) else {
+        guard let choice = Choice(rawValue: text) else {
             let choices = Choice.allCases.map(\.rawValue).joined(separator: ", ")
             throw HTTPError(.badRequest, message: "\(name) must be one of \(choices)")
         }

@@ -9,9 +9,11 @@ import HoldfastViews
 
 /// The JSON of the dashboard, which its page draws.
 struct DashboardView {
-    let snapshot: SurveyFeed.Snapshot
+    let state: VisibleState
     let query: DashboardQuery
-    let caches: CacheReport?
+    /// The time between two reads of the store.
+    let interval: Duration
+    var caches: CacheReport?
     /// The path of the API, if the viewer may revoke the selected lock.
     var api: String?
     /// The alerts that fire now.
@@ -22,17 +24,18 @@ struct DashboardView {
 
     /// The answer to a query.
     var json: JSONValue {
-        let overview = self.snapshot.overview
+        let overview = self.state.overview
         let rows = self.query.list.rows(of: overview, by: self.query.order, matching: self.query.filter)
         var members: JSONObject = [
-            "read_at": .string(self.snapshot.clock),
-            "complete": .bool(self.snapshot.isComplete),
-            "problem": .optional(self.snapshot.problem),
+            "read_at": .string(self.state.clock),
+            "interval_s": StatusView.seconds(self.interval),
+            "complete": .bool(self.state.isComplete),
+            "problem": .optional(self.state.problem),
             "locks": .integer(Int64(overview.resources.count)),
             "holders": .integer(Int64(overview.holders)),
             "waiters": .integer(Int64(overview.waiters)),
             "oldest_wait_s": StatusView.seconds(overview.oldestWait),
-            "acquired_per_s": self.snapshot.history.rate.map { .decimal($0, places: 1) } ?? .null,
+            "acquired_per_s": self.state.rate.map { .decimal($0, places: 1) } ?? .null,
             "deadlocks": .array(overview.deadlocks.map { .string($0.description) }),
             "alerts": .array(self.alerts.map(JSONValue.string)),
             "list": .string(self.query.list.rawValue),
@@ -50,21 +53,20 @@ struct DashboardView {
     }
 
     private func lock(_ resource: Resource) -> JSONValue {
-        let overview = self.snapshot.overview
-        let own = LockOverview(overview.statuses[resource].map { [$0] } ?? [])
+        let chain = self.state.chain(from: resource)
+        let own = LockOverview(chain.filter { $0.resource == resource })
         func rows(_ list: LockList) -> JSONValue {
             .array(list.rows(of: own, by: .name, matching: "").prefix(self.query.limit).map(\.json))
         }
-        let chain = overview.chain(from: resource)
         return .object([
             "resource": .string(resource.name),
             "api": .optional(self.api),
             "holders": rows(.holders),
             "waiters": rows(.waiters),
-            "why": .array(WhyView(resource, statuses: chain).lines.map(JSONValue.string)),
+            "why": .array(self.state.why(resource).map(JSONValue.string)),
             "graph": WaitGraphView(chain).drawing,
             "spans": .array(
-                self.snapshot.history.spans(of: resource).suffix(Self.maximumSpans).map { span in
+                self.state.spans(of: resource).suffix(Self.maximumSpans).map { span in
                     .object([
                         "who": .string(span.owner), "mode": .string(span.mode.description),
                         "start_s": .decimal(span.start, places: 2),
@@ -73,7 +75,7 @@ struct DashboardView {
                 }
             ),
             "changes": .array(
-                self.snapshot.history.changes(of: resource).reversed().prefix(self.query.limit).map { entry in
+                self.state.changes(of: resource).reversed().prefix(self.query.limit).map { entry in
                     .object([
                         "at": .string(entry.clock), "event": .string(entry.change.kind.rawValue),
                         "who": .optional(entry.change.owner?.description),

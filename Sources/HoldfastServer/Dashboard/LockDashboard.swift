@@ -10,7 +10,6 @@ import HoldfastCore
 import HoldfastHTTP
 public import Hummingbird
 import NIOCore
-import ServiceLifecycle
 import Synchronization
 
 /// A page that shows who holds and who waits for locks, live, and the caches of this process.
@@ -33,12 +32,8 @@ import Synchronization
 ///
 /// The store is read at most once in each interval, regardless of the number of viewers, and not at all without viewers.
 public final class LockDashboard: Sendable {
-    /// The time between two parts of the first read.
-    private static let partInterval: Duration = .milliseconds(50)
-
     let feed: SurveyFeed
     private let caches: CacheService?
-    private let interval: Duration
     private let api: String?
     private let alerts: CurrentAlerts?
     private let viewers = Places(capacity: 400)
@@ -52,6 +47,7 @@ public final class LockDashboard: Sendable {
         let query: DashboardQuery
         /// What the viewer may do.
         let rules: [AccessRule]
+        let problem: String?
     }
 
     /// Creates a dashboard.
@@ -73,7 +69,6 @@ public final class LockDashboard: Sendable {
         self.alerts = alerts
         self.feed = SurveyFeed(locks: locks, interval: interval)
         self.caches = caches
-        self.interval = max(interval, .milliseconds(100))
     }
 
     /// Returns the routes of the page and its data.
@@ -95,17 +90,19 @@ public final class LockDashboard: Sendable {
                 )
             )
         }
-        routes.get("events") { request, _ in try self.events(for: DashboardQuery(request)) }
+        routes.get("events") { request, context in
+            try self.events(for: DashboardQuery(request), over: (context as? ServerRequestContext)?.connection)
+        }
         routes.get("explain") { request, _ in try await self.explanation(for: request) }
         return routes
     }
 
     /// Explains a key of a cache.
     private func explanation(for request: Request) async throws -> Response {
-        guard let caches = self.caches, let cache = request.uri.queryParameters["cache"],
-            let key = request.uri.queryParameters["key"]
+        guard let caches = self.caches, let cache = request.parameter("cache"),
+            let key = request.parameter("key")
         else { throw HTTPError(.badRequest, message: "name a cache and a key: ?cache=NAME&key=KEY") }
-        guard Caller.current.client.allows(.seeNames, cache: String(cache)) else {
+        guard Caller.current.client.allows(.seeNames, cache: cache) else {
             throw HTTPError(.forbidden, message: "\(Caller.current.client.name) may not see this cache")
         }
         do {
@@ -116,14 +113,14 @@ public final class LockDashboard: Sendable {
                     .xContentTypeOptions: "nosniff",
                 ],
                 body: ResponseBody(
-                    byteBuffer: ByteBuffer(string: "\(try await caches.explain(String(key), in: String(cache)))")
+                    byteBuffer: ByteBuffer(string: "\(try await caches.explain(key, in: cache))")
                 )
             )
         } catch let error as CacheError { throw HTTPError(.notFound, message: error.message) }
     }
 
     private func state(in snapshot: SurveyFeed.Snapshot, for query: DashboardQuery, caller: Caller) -> String {
-        let selection = Selection(query: query, rules: caller.client.rules)
+        let selection = Selection(query: query, rules: caller.client.rules, problem: snapshot.problem)
         let known = self.shown.withLock { $0.number == snapshot.number ? $0.texts[selection] : nil }
         if let known { return known }
         let text = self.newState(in: snapshot, for: query, caller: caller)
@@ -135,15 +132,10 @@ public final class LockDashboard: Sendable {
     }
 
     private func newState(in snapshot: SurveyFeed.Snapshot, for query: DashboardQuery, caller: Caller) -> String {
-        var snapshot = snapshot
-        if !caller.client.allows(.seeNames) {
-            snapshot.overview = LockOverview(
-                snapshot.overview.resources.filter { caller.client.allows(.seeNames, lock: $0.resource) }
-            )
-        }
-        var view = DashboardView(snapshot: snapshot, query: query, caches: self.caches?.report())
-        // Alerts can name locks and caches.
-        if caller.client.allows(.seeNames) { view.alerts = self.alerts?.lines ?? [] }
+        let state = snapshot.visible(to: caller)
+        var view = DashboardView(state: state, query: query, interval: self.feed.interval)
+        view.caches = self.caches.flatMap(state.report)
+        view.alerts = self.alerts.map(state.lines) ?? []
         if let lock = query.lock, caller.client.allows(.operate, lock: lock) { view.api = self.api }
         return view.json.text
     }
@@ -167,24 +159,15 @@ public final class LockDashboard: Sendable {
         )
     }
 
-    /// Sends the state at each read of the store, until the viewer leaves.
-    private func events(for query: DashboardQuery) throws -> Response {
+    /// Sends the state at each read of the store, until the viewer leaves or its access ends.
+    private func events(for query: DashboardQuery, over connection: ClientConnection?) throws -> Response {
         let caller = Caller.current
         let viewer: Places.Place
         do { viewer = try self.viewers.take(for: caller.client.name) } catch { return error.response }
+        let stream = FeedStream(feed: self.feed, caller: caller, connection: connection, acceptsPart: true)
         let body = ResponseBody { writer in
             defer { viewer.release() }
-            try await writer.write(ByteBuffer(string: "retry: 2000\n\n"))
-            while !Task.isShuttingDownGracefully {
-                let snapshot = try await self.feed.latest(acceptingPart: true)
-                try await writer.write(
-                    ByteBuffer(string: "data: \(self.state(in: snapshot, for: query, caller: caller))\n\n")
-                )
-                // The first read of a large store is shown while it goes on.
-                let isPart = !snapshot.isComplete && snapshot.problem == nil
-                try await Task.sleep(for: isPart ? Self.partInterval : self.interval, clock: .continuous)
-            }
-            try await writer.finish(nil)
+            try await stream.write(to: &writer) { "data: \(self.state(in: $0, for: query, caller: $1))\n\n" }
         }
         return Response(
             status: .ok,

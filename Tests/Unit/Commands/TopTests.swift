@@ -180,6 +180,57 @@ struct TopTests {
         }
     }
 
+    @Test(arguments: LockList.allCases, [true, false])
+    func `on 80 columns, rows with long names say who and for how long, and differ`(
+        list: LockList,
+        isUnicode: Bool
+    ) throws {
+        let names = [(1, 26), (1, 27), (2, 26), (2, 27)].map { tenant, day in
+            "tenants/3f2504e0-4f89-11d3-9a0c-0305e82c330\(tenant)/exports/2026-12-\(day)/customers.parquet"
+        }
+        let locks = try (names + [String(repeating: "世界🚀", count: 15), "nightly"]).map { name in
+            var status = try self.lock(name, heldBy: 1, waiters: [42], for: 42)
+            let process = ProcessIdentity(
+                instance: 1,
+                host: "ip-10-0-12-7.eu-central-1.compute.internal",
+                pid: 4_194_303,
+                started: 1,
+                program: "com.example.billing.ExportWorker"
+            )
+            let owner = OwnerID(process: process, serial: 1, label: String(repeating: "月次 report ", count: 8) + "end")
+            (status.holders[0].owner, status.waiters[0].owner) = (owner, owner)
+            return status
+        }
+        var state = self.state(locks, list: list)
+        let size = TerminalSize(columns: 80, lines: 40)
+        let page = self.page(of: state, size: size, isUnicode: isUnicode)
+        let rows = page[4..<10].map { String($0.dropFirst(2)) }
+        #expect(Set(rows).count == 6 && rows.contains { $0.contains("nightly ") }, "\(rows)")
+        for row in rows {
+            #expect(["com", "ip-", "4194303", "42s"].allSatisfy { row.contains($0) } && row.hasSuffix("nd"), "\(row)")
+        }
+        #expect(Set(rows.map { TerminalText.width(of: $0) }).count == 1 && TerminalText.width(of: "🚀") == 2)
+
+        _ = state.handle(.key(.character("/")))
+        for key in "2/exports/*27" { _ = state.handle(.key(.character(key))) }
+        for _ in 0..<2 { _ = state.handle(.key(.enter)) }
+        let lock = self.page(of: state, size: size, isUnicode: isUnicode)
+        #expect(lock.joined().contains(names[3]) && lock.contains { $0.contains("TOKEN") && $0.contains("LABEL") })
+    }
+
+    @Test
+    func `a long name of the store leaves room for the time and the pause`() {
+        var state = self.state([])
+        _ = state.handle(.key(.character(" ")))
+        let page = TopPage(
+            store: String(repeating: "/var", count: 40),
+            interval: .seconds(1),
+            style: .plain,
+            isUnicode: true
+        )
+        #expect(page.lines(of: state, size: Self.size)[0].hasSuffix("12:00:01   every 1.0s   PAUSED"))
+    }
+
     @Test
     func `names of other programs cannot control the terminal`() throws {
         var status = try self.lock("a", heldBy: 1)

@@ -118,6 +118,23 @@ final class Browser: Sendable {
         try await self.call("Input.dispatchKeyEvent", event)
     }
 
+    /// Presses or releases the left button of the mouse.
+    ///
+    /// - Parameters:
+    ///   - type: `mousePressed` or `mouseReleased`.
+    ///   - point: Where, as ``center(of:)`` returns it.
+    /// - Throws: An error if the browser does not answer.
+    func mouse(_ type: String, at point: [Double]) async throws {
+        let event: [String: Any] = ["type": type, "x": point[0], "y": point[1], "button": "left", "clickCount": 1]
+        try await self.call("Input.dispatchMouseEvent", event)
+    }
+
+    /// The middle of the element that an expression of JavaScript returns.
+    func center(of element: String) async throws -> [Double] {
+        try await self.value("(r => [r.x + r.width / 2, r.y + r.height / 2])(\(element).getBoundingClientRect())")
+            .split(separator: ",").compactMap { Double($0) }
+    }
+
     /// The value of an expression of JavaScript, as text.
     func value(_ expression: String) async throws -> String {
         let answer = try await self.call("Runtime.evaluate", ["expression": "String(\(expression))"])

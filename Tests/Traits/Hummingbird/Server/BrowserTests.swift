@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
+import CommandTestSupport
+import Glibc
 import Holdfast
 import HoldfastCache
 import HoldfastCore
@@ -140,8 +142,8 @@ struct BrowserTests {
                 }
                 try await browser.press("Enter")
                 try await browser.wait(for: "!document.getElementById('lock').hidden")
+                try await browser.wait(for: "document.getElementById('lock').textContent.includes('is held by')")
                 #expect(try await browser.value("document.querySelector('#lock h2').textContent") == name)
-                #expect(try await browser.value("document.querySelector('#lock p').textContent").contains("is held by"))
                 try await browser.takeScreenshot("lock")
 
                 let controls = ["button", "combobox", "searchbox", "textbox"]
@@ -154,8 +156,105 @@ struct BrowserTests {
 
                 try await browser.press("Escape")
                 try await browser.wait(for: "document.getElementById('lock').hidden")
+                #expect(try await browser.value("document.activeElement.dataset.lock") == name)
             }
         }
+    }
+
+    @Test("Updates keep marked text, the focus and the scroll position, and a click opens its lock in the window")
+    func updates() async throws {
+        try await Self.withPage { browser, _, locks in
+            var held: [any Sendable] = []
+            func acquire(_ name: String) async throws { held.append(try await locks.acquire(try Resource(name))) }
+            func isShown(_ count: Int) async throws {
+                try await browser.wait(for: "document.querySelectorAll('#rows tbody tr').length == \(count)")
+            }
+            try await browser.show(width: 600, height: 400)
+            for number in 100..<195 { try await acquire("orders/\(number)") }
+            try await isShown(95)
+            let button = "document.querySelector('[data-lock=\"orders/180\"]')"
+            _ = try await browser.value(
+                "\(button).focus(), getSelection().selectAllChildren(\(button).parentNode.nextSibling)"
+            )
+            let marked = try await browser.value("getSelection()")
+            let point = try await browser.center(of: button)
+            try await acquire("a")
+            try await isShown(96)
+            #expect(try await browser.value("getSelection()") == marked && !marked.isEmpty)
+            #expect(try await browser.value("document.activeElement == \(button)") == "true")
+            #expect(abs(try await browser.center(of: button)[1] - point[1]) < 2)
+
+            // A new row takes the place of the pressed one.
+            try await browser.mouse("mousePressed", at: point)
+            try await acquire("orders/179b")
+            try await browser.wait(for: "state.holders == 97")
+            try await browser.mouse("mouseReleased", at: point)
+            try await browser.wait(for: "document.getElementById('lock').textContent.includes('revoke orders/180')")
+            #expect((0...400).contains(try await browser.center(of: "document.querySelector('#lock h2')")[1]))
+            try await browser.takeScreenshot("small")
+
+            // The times in the sentence of the command change.
+            let advice =
+                "[...document.querySelectorAll('#lock p')].find(p => p.textContent.includes('revoke')).firstChild"
+            let before = try await browser.value(
+                "(t => (getSelection().setBaseAndExtent(t, t.data.indexOf('holdfast revoke'), t, t.length), t.data))(\(advice))"
+            )
+            _ = try await browser.value("document.getElementById('lock').scrollTop = 50")
+            try await eventually { try await browser.value("\(advice).data") != before }
+            #expect(try await browser.value("getSelection()") == "holdfast revoke orders/180")
+            #expect(try await browser.value("document.getElementById('lock').scrollTop") == "50")
+            withExtendedLifetime(held) {}
+        }
+    }
+
+    @Test("Behind nginx with a prefix: revoking, a restart, a silent server, and the end of the access")
+    func proxy() async throws {
+        let (directory, browser) = (try TestDirectory(), try await Browser())
+        let port = try SparePort.reserve()
+        async let script: Void = directory.serverScript(
+            """
+            holdfast tokens new on-call --role operator --file access.json >token
+            holdfast acquire 'a b+c' --lease 5m >/dev/null
+            serve --access access.json
+            cat >nginx.conf <<END
+            daemon off; master_process off; pid nginx.pid; events {}
+            http { access_log off; client_body_temp_path t; proxy_temp_path t; fastcgi_temp_path t; uwsgi_temp_path t;
+              scgi_temp_path t; server { listen 127.0.0.1:\(port);
+                location /holdfast/ { proxy_pass $U/; proxy_set_header Host \\$http_host; } } }
+            END
+            nginx -e stderr -p "$D" -c nginx.conf & N=$!
+            await curl -so /dev/null http://127.0.0.1:\(port)
+            echo >ready
+            await test -d stop; kill $S; wait $S
+            await test -d start; PORT=${U##*:} serve --access access.json
+            await test -d freeze; kill -STOP $S
+            await test -d thaw; kill -CONT $S
+            await test -d revoke; sed -i 's/on-call/renamed/' access.json
+            await test -d end; kill $S $N
+            """
+        )
+        func step(_ name: String, until status: String) async throws {
+            try #require(mkdir("\(directory.path)/\(name)", 0o700) == 0)
+            try await browser.wait(for: "document.getElementById('live').textContent.includes('\(status)')")
+        }
+        try await eventually("nginx does not start") { TestDirectory.bytes(of: directory.path + "/ready").count == 1 }
+        try await browser.call("Network.enable")
+        let headers = ["Authorization": "Bearer \(directory.text("token"))"]
+        try await browser.call("Network.setExtraHTTPHeaders", ["headers": headers])
+        try await browser.visit("http://127.0.0.1:\(port)/holdfast?lock=a+b%2Bc")
+        try await browser.wait(for: "document.getElementById('lock')?.textContent.includes('is held by')")
+        _ = try await browser.value(
+            "window.prompt = () => 'it hangs', document.querySelectorAll('#lock p button')[1].click()"
+        )
+        try await browser.wait(for: "/holders removed: 1.*is free/.test(document.getElementById('lock').textContent)")
+        try await step("stop", until: "status 502")
+        try await step("start", until: "live")
+        try await step("freeze", until: "connection lost")
+        try await step("thaw", until: "live")
+        try await step("revoke", until: "signed out")
+        #expect(try await browser.value("document.querySelector('main').innerText.trim()") == "")
+        try await step("end", until: "signed out")
+        try await script
     }
 }
 #endif

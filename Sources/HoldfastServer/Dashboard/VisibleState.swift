@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#if Hummingbird
+import Holdfast
+import HoldfastAccess
+import HoldfastAlerts
+import HoldfastCache
+import HoldfastCore
+import HoldfastViews
+
+/// The part of a read of the store that one client may see.
+///
+/// All routes and streams that show locks get them here. The result depends only on the rules of the client, so clients
+/// with the same rules can share an answer.
+struct VisibleState: Sendable {
+    fileprivate let snapshot: SurveyFeed.Snapshot
+    fileprivate let client: AccessClient
+
+    private var seesAll: Bool { self.client.allows(.seeNames) }
+
+    /// Whether the client may see a lock.
+    func shows(_ lock: Resource) -> Bool { self.client.allows(.seeNames, lock: lock) }
+
+    /// The time of day of the last successful read.
+    var clock: String { self.snapshot.clock }
+    /// Whether all locks were read.
+    var isComplete: Bool { self.snapshot.isComplete }
+    /// Why the last read failed; without the message of the store if that could name a hidden lock.
+    var problem: String? { self.snapshot.problem.map { self.seesAll ? $0 : "the locks cannot be read" } }
+
+    /// The locks by name.
+    var resources: LazyFilterSequence<[ResourceStatus]> {
+        self.snapshot.overview.resources.lazy.filter { self.shows($0.resource) }
+    }
+
+    /// The locks, with totals, blockers and deadlocks among them alone.
+    ///
+    /// - Complexity: O(*n*) in the number of locks, unless the client may see all.
+    var overview: LockOverview { self.seesAll ? self.snapshot.overview : LockOverview(Array(self.resources)) }
+
+    /// A lock and those that its holders wait for, up to the first hidden one.
+    func chain(from lock: Resource) -> [ResourceStatus] {
+        LockOverview(self.snapshot.overview.chain(from: lock).filter { self.shows($0.resource) }).chain(from: lock)
+    }
+
+    /// Explains why a lock is not free.
+    ///
+    /// A lock is called free only if a complete and current read shows that.
+    func why(_ lock: Resource) -> [String] {
+        guard self.shows(lock) else { return ["you may not see this lock"] }
+        let chain = self.chain(from: lock)
+        guard !chain.isEmpty || self.isComplete && self.problem == nil else {
+            return ["the state of this lock is not known until the store has been read"]
+        }
+        return WhyView(lock, statuses: chain).lines
+    }
+
+    // MARK: - History
+
+    /// How many locks were acquired in a second between the last two reads.
+    var rate: Double? { self.snapshot.history.rate(where: self.shows) }
+
+    /// The times for which owners held a lock.
+    func spans(of lock: Resource) -> [LockHistory.Span] {
+        self.shows(lock) ? self.snapshot.history.spans(of: lock) : []
+    }
+
+    /// The changes of a lock, the first one first.
+    func changes(of lock: Resource) -> [LockHistory.Entry] {
+        self.shows(lock) ? self.snapshot.history.changes(of: lock) : []
+    }
+
+    /// The changes of all locks after a position.
+    func changes(after position: LockHistory.Position) -> [LockHistory.Entry] {
+        self.snapshot.history.entries(after: position).filter { self.shows($0.change.resource) }
+    }
+
+    // MARK: - Caches and alerts
+
+    /// The report of the caches, whose number of loads is 0 unless the client may see all.
+    func report(of caches: CacheService) -> CacheReport? {
+        var report = caches.report()
+        guard !self.seesAll else { return report }
+        report.caches = report.caches.filter { self.client.allows(.seeNames, cache: $0.key) }
+        report.loads = 0
+        return report.caches.isEmpty ? nil : report
+    }
+
+    /// The alerts that fire now; none unless the client may see all, because they are about all locks and caches.
+    func lines(of alerts: CurrentAlerts) -> [String] { self.seesAll ? alerts.lines : [] }
+}
+
+extension SurveyFeed.Snapshot {
+    /// What a caller may see of this read.
+    func visible(to caller: Caller) -> VisibleState { VisibleState(snapshot: self, client: caller.client) }
+}
+#endif
