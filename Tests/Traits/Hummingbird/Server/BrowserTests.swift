@@ -189,7 +189,7 @@ struct BrowserTests {
             try await acquire("orders/179b")
             try await browser.wait(for: "state.holders == 97")
             try await browser.mouse("mouseReleased", at: point)
-            try await browser.wait(for: "document.getElementById('lock').textContent.includes('revoke orders/180')")
+            try await browser.wait(for: "document.getElementById('lock').textContent.includes('holdfast revoke')")
             #expect((0...400).contains(try await browser.center(of: "document.querySelector('#lock h2')")[1]))
             try await browser.takeScreenshot("small")
 
@@ -201,7 +201,7 @@ struct BrowserTests {
             )
             _ = try await browser.value("document.getElementById('lock').scrollTop = 50")
             try await eventually { try await browser.value("\(advice).data") != before }
-            #expect(try await browser.value("getSelection()") == "holdfast revoke orders/180")
+            #expect(try await browser.value("getSelection()") == "holdfast revoke 'orders/180'")
             #expect(try await browser.value("document.getElementById('lock').scrollTop") == "50")
             withExtendedLifetime(held) {}
         }
@@ -252,7 +252,11 @@ struct BrowserTests {
         try await step("freeze", until: "connection lost")
         try await step("thaw", until: "live")
         try await step("revoke", until: "signed out")
-        #expect(try await browser.value("document.querySelector('main').innerText.trim()") == "")
+        #expect(
+            try await browser.value(
+                "document.getElementById('rows').textContent + document.getElementById('lock').textContent"
+            ) == ""
+        )
         try await step("end", until: "signed out")
         try await script
     }
