@@ -28,6 +28,9 @@ public final class AccessFile: Sendable {
         }
     }
 
+    /// Returns why a server cannot use a policy; `nil` if it can.
+    package typealias Check = @Sendable (AccessPolicy) -> String?
+
     private struct State {
         var policy: AccessPolicy
         /// The stamp of the file, unless a further change could leave it as it is.
@@ -38,14 +41,22 @@ public final class AccessFile: Sendable {
         var failure: AccessPolicyError?
         var nextLook: ContinuousClock.Instant
 
+        init(_ content: PolicyStorage.Content, from path: String, check: Check) throws(AccessPolicyError) {
+            self.policy = try AccessPolicy(bytes: content.bytes, source: path)
+            if let problem = check(self.policy) { throw AccessPolicyError(problem, source: path) }
+            self.stamp = content.stamp.isFinal ? content.stamp : nil
+            self.bytes = content.bytes
+            self.nextLook = .now + AccessFile.interval
+        }
+
         /// Uses what was read, unless it is broken or the same as before.
-        mutating func take(_ content: PolicyStorage.Content, from path: String) -> Event? {
+        mutating func take(_ content: PolicyStorage.Content, from file: AccessFile) -> Event? {
             self.failure = nil
             self.stamp = content.stamp.isFinal ? content.stamp : nil
             guard content.bytes != self.bytes else { return nil }
             self.bytes = content.bytes
             do throws(AccessPolicyError) {
-                self.policy = try AccessPolicy(bytes: content.bytes, source: path)
+                self.policy = try State(content, from: file.path, check: file.check).policy
                 return .changed
             } catch {
                 return .refused(error)
@@ -64,6 +75,7 @@ public final class AccessFile: Sendable {
 
     /// The file.
     public let path: String
+    private let check: Check
     private let report: @Sendable (Event) -> Void
     private let state: Mutex<State>
 
@@ -73,18 +85,31 @@ public final class AccessFile: Sendable {
     ///   - path: The file.
     ///   - report: Is called when a changed file was read or refused, once for each change.
     /// - Throws: ``AccessPolicyError`` with the file, the line, and the cause.
-    public init(_ path: String, report: @escaping @Sendable (Event) -> Void = { _ in }) throws(AccessPolicyError) {
-        let content = try PolicyStorage.read(path)
+    public convenience init(
+        _ path: String,
+        report: @escaping @Sendable (Event) -> Void = { _ in }
+    ) throws(AccessPolicyError) {
+        try self.init(path, check: { _ in nil }, report: report)
+    }
+
+    /// Reads a policy, which counts as broken, now and after each change, if `check` finds a problem.
+    package init(
+        _ path: String,
+        check: @escaping Check,
+        report: @escaping @Sendable (Event) -> Void
+    ) throws(AccessPolicyError) {
         self.path = path
+        self.check = check
         self.report = report
-        self.state = Mutex(
-            State(
-                policy: try AccessPolicy(bytes: content.bytes, source: path),
-                stamp: content.stamp.isFinal ? content.stamp : nil,
-                bytes: content.bytes,
-                nextLook: .now + Self.interval
-            )
-        )
+        self.state = Mutex(try State(PolicyStorage.read(path), from: path, check: check))
+    }
+
+    /// Reads the file now, whether it looks changed or not.
+    ///
+    /// - Throws: ``AccessPolicyError``; the former policy then stays in use.
+    package func reload() throws(AccessPolicyError) {
+        let state = try State(PolicyStorage.read(self.path), from: self.path, check: self.check)
+        self.state.withLock { $0 = state }
     }
 
     /// Returns the current policy.
@@ -108,7 +133,7 @@ public final class AccessFile: Sendable {
 
     private func readAgain(into state: inout State) -> Event? {
         do throws(AccessPolicyError) {
-            return state.take(try PolicyStorage.read(self.path), from: self.path)
+            return state.take(try PolicyStorage.read(self.path), from: self)
         } catch {
             return state.take(error)
         }

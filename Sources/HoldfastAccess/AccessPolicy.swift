@@ -127,7 +127,7 @@ public struct AccessPolicy: Sendable {
                 throw AccessPolicyError("there are two clients \(client.name)")
             }
             for certificate in client.certificates {
-                guard let other = certificates.updateValue(index, forKey: certificate) else { continue }
+                guard let other = certificates.updateValue(index, forKey: Self.key(of: certificate)) else { continue }
                 throw AccessPolicyError(
                     "the certificate \(AccessPolicyError.quoted(certificate)) belongs to \(clients[other].name) and to "
                         + "\(client.name); remove it from one of them"
@@ -179,9 +179,12 @@ public struct AccessPolicy: Sendable {
         return client
     }
 
+    /// The form in which names of certificates are compared: an IPv6 address has many spellings.
+    private static func key(of name: String) -> String { IPAddress(name)?.description ?? name }
+
     private func client(withCertificate names: [String]) throws(AccessRefusal) -> RegisteredClient {
         for name in names {
-            if let index = self.certificates[name] { return self.clients[index] }
+            if let index = self.certificates[Self.key(of: name)] { return self.clients[index] }
         }
         throw AccessRefusal(reason: .unknown, client: nil)
     }

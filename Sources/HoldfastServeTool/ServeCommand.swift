@@ -40,14 +40,17 @@ struct ServeCommand: AsyncParsableCommand {
               /livez    200 while the process handles requests
               /readyz   200 while the store grants locks, else 503
 
-            Without tokens, the server answers only on this machine, and every program of it may take and revoke locks. \
+            Without tokens, the server answers only on this machine, and every program of it may take and revoke locks; \
+            requests that come through a proxy may only read. \
             `holdfast tokens` makes tokens, and says what each client may do. Clients send them as \
             `Authorization: Bearer TOKEN`; browsers ask for them as a password.
 
-            Each option is also a variable, such as HOLDFAST_SERVE_TLS_KEY, and a setting of the file: listen, \
-            interval, store, access, tokenFile, insecure, rateLimit, audit.file, audit.keyFile, audit.kinds, \
-            audit.strict, tls.certificate, tls.key, tls.clients, alerts.webhook, alerts.alertmanager and \
-            alerts.command.
+            The settings of the file are listen, interval, store, access, tokenFile, insecure, rateLimit, audit.file, \
+            audit.keyFile, audit.kinds, audit.strict, tls.certificate, tls.key, tls.clients, alerts.webhook, \
+            alerts.alertmanager and alerts.command. Each is also a variable: audit.keyFile is \
+            HOLDFAST_SERVE_AUDIT_KEY_FILE. Options come first, then variables, then the file.
+
+            The signal HUP reloads the certificates, the access file and the token file, and reopens the audit log.
 
             Alerts, such as lost locks and long waits, are printed, and sent to the webhook and the command.
             """
@@ -80,60 +83,100 @@ struct ServeCommand: AsyncParsableCommand {
 
     /// Serves until a signal arrives.
     func run() async throws {
-        let settings = try ServeSettings(file: self.config, environment: ProcessInfo.processInfo.environment)
-        guard let address = ListenAddress(self.listen ?? settings["listen"] ?? "127.0.0.1:8600") else {
-            throw CommandFailure(
-                ExitStatus.configuration,
-                message: "--listen must be a port, or an address and a port such as 127.0.0.1:8600"
-            )
-        }
-        let protection = try await self.protection.protection(settings, listeningOn: address)
-        let interval = try self.interval ?? settings["interval"].map(DurationText.parse) ?? .seconds(1)
-        let server = try self.tls.server(settings)
-        var storage = self.storage
-        if storage.store == nil, storage.storeFile == nil, Environment.process["HOLDFAST_STORE"] == nil {
-            storage.store = settings["store"]
-        }
+        let settings = try self.settings()
+        let address = try Self.address(settings)
+        let protection = try Protection(settings, listeningOn: address)
+        let transport = try Transport(settings)
+        let interval = try self.interval ?? settings.value(of: "interval", DurationText.parse) ?? .seconds(1)
+        let storage = try self.storage(settings)
         let store = try storage.open()
         let (name, shown) = (store.capabilities.name, try storage.name())
         let metrics = PrometheusMetrics()
         let locks = try LockService(store: store, observer: MetricsObserver(store: name, factory: metrics))
         let current = CurrentAlerts()
         let dashboard = LockDashboard(locks: locks, interval: interval, api: "v1", alerts: current)
-        let api = LockAPI(locks: locks, dashboard: dashboard, limit: protection.limit, audit: protection.audit)
         let exposition = Exposition(dashboard: dashboard, store: name, metrics: metrics)
 
-        let router = Router(context: ServerRequestContext.self)
-        router.add(middleware: UnknownPath())
-        let health = HealthCheck(locks: locks)
-        router.get("livez") { _, _ in HealthReport() }
-        router.get("readyz") { _, _ in await health.report() }
-        let pages = router.group().add(middleware: AccessControl(protection.access, audit: protection.audit))
+        let alerts = try self.alerts.watch(exposition, settings: settings, page: current)
+        let audit = try await protection.openAuditLog()
+        let api = LockAPI(locks: locks, dashboard: dashboard, limit: protection.limit, audit: audit)
+
+        let router = Self.router(health: HealthCheck(locks: locks))
+        let pages = router.group().add(middleware: AccessControl(protection.access, audit: audit))
         pages.group().add(middleware: Permission(.seeNames)).addRoutes(dashboard.routes())
         pages.addRoutes(api.routes(), atPath: "v1")
         pages.group().add(middleware: Permission(.scrape)).get("metrics") { request, _ in
             await exposition.response(to: request)
         }
 
-        let alerts = try self.alerts.watch(exposition, settings: settings, page: current)
+        let reloading = Reloading(steps: protection.reloads + transport.reloads, audit: audit)
         let logger = Logger(label: "holdfast")
         let application = Application(
             router: router,
-            server: server.builder,
+            server: transport.builder,
             configuration: .init(
                 address: .hostname(address.host, port: address.port),
                 serverName: "holdfast",
                 availableConnectionsDelegate: .maximum(Self.maximumConnections, logger: logger)
             ),
             // The last one ends first, so that the audit log records what the others do at their ends.
-            services: (protection.audit.map { [AuditWriting(log: $0)] } ?? []) + [locks, alerts],
+            services: (audit.map { [AuditWriting(log: $0)] } ?? []) + [locks, alerts, reloading],
             onServerRunning: { channel in
                 let port = channel.localAddress?.port ?? address.port
                 let host = address.host.contains(":") ? "[\(address.host)]" : address.host
-                Output.note("\(shown) is served at \(server.scheme)://\(host):\(port)")
+                Output.note("\(shown) is served at \(transport.scheme)://\(host):\(port)")
             }
         )
         try await application.runService()
+    }
+
+    /// The router with the routes that need no token.
+    private static func router(health: HealthCheck) -> Router<ServerRequestContext> {
+        let router = Router(context: ServerRequestContext.self, options: .autoGenerateHeadEndpoints)
+        router.add(middleware: HeadResponses())
+        router.add(middleware: UnknownPath())
+        router.get("livez") { _, _ in HealthReport() }
+        router.get("readyz") { _, _ in await health.report() }
+        return router
+    }
+
+    // MARK: - Settings
+
+    private func settings() throws -> ServeSettings {
+        try ServeSettings.refuseRepeatedOptions(in: CommandLine.arguments)
+        var options = self.protection.values.merging(self.tls.values) { first, _ in first }
+        options["listen"] = self.listen
+        let settings = try ServeSettings(
+            file: self.config,
+            environment: ProcessInfo.processInfo.environment,
+            options: options
+        )
+        try settings.checkCombinations()
+        return settings
+    }
+
+    private static func address(_ settings: ServeSettings) throws -> ListenAddress {
+        guard let address = ListenAddress(settings["listen"] ?? "127.0.0.1:8600") else {
+            throw CommandFailure(
+                setting: "\(settings.origin(of: "listen")) must be a port, or an address and a port such as 127.0.0.1:8600"
+            )
+        }
+        return address
+    }
+
+    /// The options of the store, with the setting `store` unless an option replaces it.
+    private func storage(_ settings: ServeSettings) throws -> StoreOptions {
+        var storage = self.storage
+        guard storage.store == nil, storage.storeFile == nil, let url = settings["store"] else { return storage }
+        // This variable is meant for all commands, and may be set for another reason.
+        if let other = Environment.process["HOLDFAST_STORE"], URLText.trimmed(other) != URLText.trimmed(url) {
+            throw CommandFailure(
+                setting: "\(settings.origin(of: "store")) and HOLDFAST_STORE name different stores; remove one"
+            )
+        }
+        storage.store = url
+        do { _ = try storage.url() } catch { throw settings.failure(of: "store", error: error) }
+        return storage
     }
 }
 #endif

@@ -1,76 +1,119 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
-import Configuration
-import Glibc
 import HoldfastCommands
 import HoldfastConsole
-import Yams
+import HoldfastCore
 
-/// Settings of `holdfast serve` from the environment and from a file in YAML or JSON.
+/// The settings of `holdfast serve`: options come first, then variables, then the file.
 ///
-/// The environment comes first: `HOLDFAST_SERVE_TLS_KEY` replaces `tls: { key: … }`.
-struct ServeSettings {
+/// The setting `tls.key` is the option `--tls-key` and the variable `HOLDFAST_SERVE_TLS_KEY`. Nothing that somebody has
+/// written is ignored, because the server would run without a protection that they rely on.
+struct ServeSettings: Sendable {
+    /// The text of a setting, and where it stands.
+    struct Value {
+        let text: String
+        /// The option, the variable, or the file with the line and the key.
+        let origin: String
+    }
+
     /// The settings that a file can have.
-    private static let keys: Set = [
+    static let keys = [
         "listen", "interval", "store", "access", "tokenFile", "insecure", "rateLimit", "audit.file", "audit.keyFile",
         "audit.kinds", "audit.strict", "tls.certificate", "tls.key", "tls.clients", "alerts.webhook", "alerts.command",
         "alerts.alertmanager",
     ]
+    private static let prefix = "HOLDFAST_SERVE_"
 
-    private let reader: ConfigReader
+    private let values: [String: Value]
 
     /// Reads the settings.
     ///
     /// - Parameters:
     ///   - path: The file; `nil` for none.
     ///   - environment: The environment of the process.
-    /// - Throws: ``CommandFailure`` if the file cannot be read, is no YAML or has an unknown setting.
-    init(file path: String?, environment: [String: String]) throws {
-        // An empty variable was probably not filled in, and says nothing.
-        let variables = environment.filter { !$0.value.isEmpty }
-        let values = try path.map(Self.values) ?? [:]
-        self.reader = ConfigReader(providers: [
-            EnvironmentVariablesProvider(environmentVariables: variables).prefixKeys(with: "holdfast.serve"),
-            InMemoryProvider(name: path, values: values),
-        ])
+    ///   - options: The values of the options, by the keys of their settings.
+    /// - Throws: ``CommandFailure`` if the file cannot be read, or a setting is unknown or empty.
+    init(file path: String?, environment: [String: String], options: [String: String?]) throws {
+        var given: [String: Value] = [:]
+        for case (let key, let text?) in options { given[key] = Value(text: text, origin: Self.option(for: key)) }
+        let sources = [given, try Self.values(in: environment), try path.map { try SettingsFile($0).values() } ?? [:]]
+        // An empty value was probably meant to be filled in.
+        if let empty = sources.flatMap(\.values).first(where: { URLText.trimmed($0.text).isEmpty }) {
+            throw CommandFailure(setting: "\(empty.origin) is empty; give it a value, or leave it out")
+        }
+        self.values = sources.reduce([:]) { $0.merging($1) { first, _ in first } }
     }
 
-    private static func values(in path: String) throws -> [AbsoluteConfigKey: ConfigValue] {
-        let shown = TerminalText.escaped(path)
-        func failure(_ message: String) -> CommandFailure {
-            CommandFailure(ExitStatus.configuration, message: message)
+    /// Refuses an option that stands twice in the arguments, of which the parser would take the last.
+    ///
+    /// A later `--listen` replaces an earlier one, since the server prints its address.
+    static func refuseRepeatedOptions(in arguments: [String]) throws {
+        let names = arguments.map { $0.prefix { $0 != "=" } }
+        for option in (Self.keys + ["config", "storeFile"]).map(Self.option) where option != "--listen" {
+            guard names.count(where: { $0 == option }) > 1 else { continue }
+            throw CommandFailure(setting: "\(option) is given twice; remove one")
         }
-        let descriptor = Glibc.open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw failure("cannot read \(shown): \(Errno.text)") }
-        defer { close(descriptor) }
-        let text = try SecretFile.text(from: descriptor, named: shown)
-        let root: Node?
-        do { root = try Yams.compose(yaml: text) } catch { throw failure("\(shown) is not valid YAML: \(error)") }
-        guard let root else { return [:] }
-        guard root.mapping != nil else { throw failure("\(shown) has no settings; write one as `listen: 8600`") }
+    }
 
-        var values: [AbsoluteConfigKey: ConfigValue] = [:]
-        func add(_ node: Node, at path: [String]) throws {
-            if let mapping = node.mapping {
-                for (key, value) in mapping { try add(value, at: path + [key.string ?? ""]) }
-                return
+    // MARK: - Names
+
+    private static func words(of key: String) -> [Substring] {
+        key.map { $0.isUppercase ? ".\($0.lowercased())" : "\($0)" }.joined().split(separator: ".")
+    }
+
+    private static func option(for key: String) -> String {
+        key == "audit.file" ? "--audit" : "--" + Self.words(of: key).joined(separator: "-")
+    }
+
+    private static func variable(for key: String) -> String {
+        Self.prefix + Self.words(of: key).joined(separator: "_").uppercased()
+    }
+
+    private static func values(in environment: [String: String]) throws -> [String: Value] {
+        // The token itself is only a variable.
+        let keys = Dictionary(uniqueKeysWithValues: (Self.keys + ["token"]).map { (Self.variable(for: $0), $0) })
+        var values: [String: Value] = [:]
+        for (name, text) in environment where name.uppercased().hasPrefix(Self.prefix) {
+            if let key = keys[name] {
+                values[key] = Value(text: text, origin: name)
+            } else if !Self.isOfKubernetes(name, text: text) {
+                let known = keys.keys.sorted().map { $0.dropFirst(Self.prefix.count) }.joined(separator: ", ")
+                throw CommandFailure(setting: "unknown variable \(name); after \(Self.prefix) can come \(known)")
             }
-            let name = path.joined(separator: ".")
-            let line = node.mark.map { ":\($0.line)" } ?? ""
-            guard Self.keys.contains(name) else {
-                let known = Self.keys.sorted().joined(separator: ", ")
-                throw failure("\(shown)\(line): unknown setting \(TerminalText.escaped(name)); known are \(known)")
-            }
-            guard let text = node.scalar?.string else { throw failure("\(shown)\(line): \(name) must have one value") }
-            values[AbsoluteConfigKey(path)] = ConfigValue(.string(text), isSecret: false)
         }
-        try add(root, at: [])
         return values
     }
 
+    /// Whether Kubernetes sets a variable for a service whose name begins with `holdfast-serve`.
+    private static func isOfKubernetes(_ name: String, text: String) -> Bool {
+        name.contains(/_SERVICE_(HOST$|PORT)|_PORT_[0-9]+_(TCP|UDP|SCTP)/)
+            || name.hasSuffix("_PORT") && text.contains(/^(tcp|udp|sctp):\/\//)
+    }
+
+    // MARK: - Values
+
     /// A setting; `nil` if it is missing.
-    subscript(key: String) -> String? { self.reader.string(forKey: ConfigKey(key)) }
+    subscript(key: String) -> String? { self.values[key]?.text }
+
+    /// Where a setting stands, for messages.
+    func origin(of key: String) -> String { self.values[key]?.origin ?? key }
+
+    /// Whether a setting comes from an option.
+    func isOption(_ key: String) -> Bool { self.origin(of: key) == Self.option(for: key) }
+
+    /// What a setting stands for; `nil` if it is missing.
+    ///
+    /// - Throws: ``CommandFailure`` with the origin of the setting and the error of `parse`.
+    func value<Parsed>(of key: String, _ parse: (String) throws -> Parsed) throws -> Parsed? {
+        do { return try self[key].map(parse) } catch { throw self.failure(of: key, error: error) }
+    }
+
+    /// The failure for a setting that cannot be used.
+    func failure(of key: String, error: any Error) -> CommandFailure {
+        let reason = (error as? CommandFailure)?.message ?? (error as? LockError)?.message ?? "\(error)"
+        return CommandFailure(setting: "\(self.origin(of: key)): \(reason)")
+    }
 
     /// Whether a switch is on.
     ///
@@ -79,12 +122,42 @@ struct ServeSettings {
         switch self[key]?.lowercased() {
         case nil, "false", "no", "off", "0": return false
         case "true", "yes", "on", "1": return true
-        case .some:
-            throw CommandFailure(
-                ExitStatus.configuration,
-                message: "\(key) must be true or false"
-            )
+        case .some: throw CommandFailure(setting: "\(self.origin(of: key)) must be true or false")
         }
     }
+
+    // MARK: - Combinations
+
+    /// Refuses settings that have no effect without another one, or beside another one.
+    ///
+    /// - Throws: ``CommandFailure`` that names both.
+    func checkCombinations() throws {
+        let needs = [
+            ("tls.certificate", "tls.key"), ("tls.key", "tls.certificate"), ("tls.clients", "tls.certificate"),
+            ("tls.clients", "access"), ("audit.keyFile", "audit.file"), ("audit.kinds", "audit.file"),
+            ("audit.strict", "audit.file"),
+        ]
+        for (key, other) in needs where try self.isSet(key) && !self.isSet(other) {
+            throw CommandFailure(
+                setting: "\(self.origin(of: key)) has no effect without \(other) (\(Self.option(for: other))); "
+                    + "add that, or remove this"
+            )
+        }
+        // The variable with the token is the default of --token-file.
+        let ways = ["access", "tokenFile", "insecure"] + (self.isOption("tokenFile") ? [] : ["token"])
+        let chosen = try ways.filter(self.isSet).map(self.origin)
+        guard chosen.count < 2 else {
+            throw CommandFailure(setting: "\(chosen[0]) and \(chosen[1]) cannot be combined; use one of them")
+        }
+    }
+
+    private func isSet(_ key: String) throws -> Bool {
+        ["insecure", "audit.strict"].contains(key) ? try self.isOn(key) : self[key] != nil
+    }
+}
+
+extension CommandFailure {
+    /// Creates the failure for a mistake in the settings.
+    init(setting message: String) { self.init(ExitStatus.configuration, message: TerminalText.escaped(message)) }
 }
 #endif

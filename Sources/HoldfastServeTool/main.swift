@@ -6,6 +6,7 @@ import HoldfastConsole
 import ArgumentParser
 import HoldfastCommands
 
+Reloading.catchSignal()
 await HoldfastProgram.run {
     try ServeCommand.parseAsRoot()
 } otherwise: { error in

@@ -107,6 +107,9 @@ public final class AuditLog: Sendable {
     /// Stop it after everything that records entries. A second call returns at once while the first one runs.
     public func run() async { await self.run(clock: ContinuousClock()) }
 
+    /// Begins a new file without waiting for the next write, if the file was moved away.
+    package func reopen() { self.state.withLock { $0.wake }?.yield() }
+
     /// Writes with a clock of its own, for tests.
     func run<C: Clock>(clock: C) async where C.Duration == Duration {
         let (wakes, wake) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))

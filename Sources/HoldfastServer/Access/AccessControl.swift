@@ -26,7 +26,7 @@ public struct AccessControl<Context: RequestContext>: RouterMiddleware {
     ///
     /// - Parameters:
     ///   - access: The clients that the server knows.
-    ///   - audit: Records who was admitted and who was refused.
+    ///   - audit: Records who was admitted and who was refused, also by a route with status 403.
     public init(_ access: ServerAccess, audit: AuditLog? = nil) {
         self.access = access
         self.audit = audit
@@ -39,46 +39,89 @@ public struct AccessControl<Context: RequestContext>: RouterMiddleware {
         context: Context,
         next: @concurrent (Request, Context) async throws -> Response
     ) async throws -> Response {
-        let connection = (context as? any RemoteAddressRequestContext)?.remoteAddress?.ipAddress.flatMap {
-            IPAddress($0)
+        let peer = (context as? any RemoteAddressRequestContext)?.remoteAddress?.ipAddress.flatMap { IPAddress($0) }
+        let connection = (context as? ServerRequestContext)?.connection
+        let identify: @Sendable () -> Result<Caller, ServerAccess.Refusal> = {
+            self.caller(of: request, from: peer, over: connection)
         }
-        let names = (context as? ServerRequestContext)?.connection?.certificateNames ?? []
         var caller: Caller
-        do throws(ServerAccess.Refusal) {
-            caller = try self.access.caller(of: request, from: connection, certificateNames: names)
-        } catch {
-            return self.refuse(error, from: connection)
+        switch identify() {
+        case .success(let found): caller = found
+        case .failure(let refusal): return Self.response(to: refusal, over: connection)
         }
-        caller.authenticate = { [access] in
-            try? access.caller(of: request, from: connection, certificateNames: names).client
-        }
-        // Browsers add the password that they remember to requests of any page, but they also name that page.
-        guard request.method == .get || request.method == .head || Self.isOfThisSite(request) else {
-            return Problem(403, code: "forbidden", detail: "a page of another site sent this request").response
-        }
+        caller.authenticate = { try? identify().get().client }
         if self.known.insert(caller) { self.audit?.record(AuditEntry(.accessGranted, by: caller.actor)) }
-        return try await Caller.$current.withValue(caller) { try await next(request, context) }
+
+        var status: HTTPResponse.Status?
+        defer { if status == .forbidden { self.recordRefusal(of: request, by: caller.actor, code: "forbidden") } }
+        do {
+            let response = try await Caller.$current.withValue(caller) { try await next(request, context) }
+            status = response.status
+            return response
+        } catch let error as any HTTPResponseError {
+            status = error.status
+            throw error
+        }
     }
 
-    private func refuse(_ refusal: ServerAccess.Refusal, from address: IPAddress?) -> Response {
-        if case .foreignHost = refusal {
-            return Problem(421, code: "foreignHost", detail: "use http://localhost, or a token").response
+    /// Finds out who sends a request, at its start and while it lasts, and records a refusal.
+    private func caller(
+        of request: Request,
+        from peer: IPAddress?,
+        over connection: ClientConnection?
+    ) -> Result<Caller, ServerAccess.Refusal> {
+        var name: String?
+        do throws(ServerAccess.Refusal) {
+            let caller = try self.access.caller(
+                of: request,
+                from: peer,
+                certificateNames: connection?.certificate?() ?? [],
+                isForwarded: request.hasProxyHeader || connection?.speaksLikeProxy == true
+            )
+            name = caller.client.name
+            guard request.onlyReads || request.isOfThisSite else { throw .otherSite }
+            return .success(caller)
+        } catch {
+            let code: String
+            switch error {
+            // Browsers ask without a password first.
+            case .noCredential where connection?.certificate == nil: return .failure(error)
+            case .noCredential: code = AccessRefusal.Reason.unknown.rawValue
+            case .refused(let refusal): (name, code) = (refusal.client, refusal.reason.rawValue)
+            case .foreignHost: code = "foreignHost"
+            case .forwarded: code = "forwarded"
+            case .otherSite: code = "otherSite"
+            }
+            let address = self.access.address(of: request, from: peer)
+            self.recordRefusal(of: request, by: AuditActor(name: name, address: address?.description), code: code)
+            return .failure(error)
         }
-        if case .refused(let reason) = refusal {
-            var entry = AuditEntry(.accessDenied, by: AuditActor(name: reason.client, address: address?.description))
-            entry.outcome = .refused(code: reason.reason.rawValue)
-            self.audit?.record(entry)
-        }
-        var response = Problem(401, code: "unauthorized", detail: "send a valid token: Authorization: Bearer TOKEN")
-            .response
-        response.headers[.wwwAuthenticate] = "Basic realm=\"holdfast\""
-        return response
     }
 
-    /// Whether a request comes from a page of this server, or from no page.
-    private static func isOfThisSite(_ request: Request) -> Bool {
-        guard let origin = request.headers[.origin] else { return true }
-        return origin.split(separator: "/").last.map(String.init) == request.head.authority
+    private func recordRefusal(of request: Request, by actor: AuditActor, code: String) {
+        var entry = AuditEntry(.accessDenied, by: actor, outcome: .refused(code: code))
+        entry.details["route"] = "\(request.method.rawValue) \(request.uri.path)"
+        self.audit?.record(entry)
+    }
+
+    private static func response(to refusal: ServerAccess.Refusal, over connection: ClientConnection?) -> Response {
+        let advice = "start the server with --access or --token-file, or with --insecure if the proxy checks callers"
+        switch refusal {
+        case .foreignHost:
+            let detail = "a server without tokens answers only as localhost; for other host names, \(advice)"
+            return Problem(421, code: "foreignHost", detail: detail).response
+        case .forwarded:
+            let detail = "a server without tokens changes nothing for requests that come through a proxy; \(advice)"
+            return Problem(403, code: "forbidden", detail: detail).response
+        case .otherSite:
+            return Problem(403, code: "forbidden", detail: "a page of another site sent this request").response
+        case .noCredential, .refused:
+            var problem = Problem(401, code: "unauthorized", detail: "send a valid token: Authorization: Bearer TOKEN")
+            problem.headers[.wwwAuthenticate] = "Basic realm=\"holdfast\""
+            // Only a new connection can present another certificate.
+            if connection?.certificate != nil { problem.headers[.connection] = "close" }
+            return problem.response
+        }
     }
 }
 
@@ -95,9 +138,5 @@ private final class KnownCallers: Sendable {
             return true
         }
     }
-}
-
-extension HTTPField.Name {
-    fileprivate static let origin = Self(valid: "Origin")
 }
 #endif

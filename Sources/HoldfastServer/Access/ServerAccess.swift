@@ -12,16 +12,20 @@ public struct ServerAccess: Sendable {
     enum Kind: Sendable {
         case thisMachine
         case everybody
-        case secret([UInt8])
+        case secret(@Sendable () -> String)
         case policy(AccessFile)
     }
 
     let kind: Kind
 
+    /// Whoever calls a server without tokens through a proxy.
+    private static let forwarded = AccessClient(name: "forwarded", rules: [AccessRule(.viewer), AccessRule(.scraper)])
+
     /// Every program of this machine, without a token.
     ///
     /// Requests must name this machine as their host. A page of another site could otherwise call a server on this
-    /// machine, under a name that leads to 127.0.0.1.
+    /// machine, under a name that leads to 127.0.0.1. Requests that a proxy has forwarded can come from anywhere, and may
+    /// only read.
     public static let thisMachine = ServerAccess(kind: .thisMachine)
 
     /// Everybody who reaches the server, without a token.
@@ -33,7 +37,12 @@ public struct ServerAccess: Sendable {
     /// - Returns: The access.
     public static func secret(_ secret: String) -> ServerAccess {
         precondition(!secret.isEmpty, "the secret is empty")
-        return ServerAccess(kind: .secret(Array(secret.utf8)))
+        return .secret(current: { secret })
+    }
+
+    /// Everybody who knows a secret that can change.
+    package static func secret(current: @escaping @Sendable () -> String) -> ServerAccess {
+        ServerAccess(kind: .secret(current))
     }
 
     /// The clients in a file, each with a token or a certificate and with rules.
@@ -50,6 +59,10 @@ public struct ServerAccess: Sendable {
         case refused(AccessRefusal)
         /// The request names another host than this machine.
         case foreignHost
+        /// A proxy has forwarded a change to a server without tokens.
+        case forwarded
+        /// A page of another site has sent a change.
+        case otherSite
     }
 
     /// Finds out who sent a request.
@@ -58,45 +71,51 @@ public struct ServerAccess: Sendable {
     ///   - request: The request.
     ///   - connection: The address from which the server was called.
     ///   - certificateNames: The names in the certificate of the client.
+    ///   - isForwarded: Whether the request shows that it came through a proxy.
     /// - Returns: The caller.
     /// - Throws: ``Refusal``.
     func caller(
         of request: Request,
         from connection: IPAddress?,
-        certificateNames: [String]
+        certificateNames: [String],
+        isForwarded: Bool = false
     ) throws(Refusal) -> Caller {
         let program = Self.program(in: request)
         let token = request.headers[.authorization].flatMap { AccessCredential(authorization: $0) }
-        func caller(_ client: AccessClient, at address: IPAddress? = connection) -> Caller {
+        let address = self.address(of: request, from: connection)
+        func caller(_ client: AccessClient) -> Caller {
             Caller(client: client, address: address?.description ?? "", program: program)
         }
         switch self.kind {
         case .everybody: return caller(.local)
         case .thisMachine:
+            guard request.onlyReads || !isForwarded else { throw .forwarded }
             let name = ListenAddress(request.head.authority ?? "")?.host ?? request.head.authority ?? ""
             guard ListenAddress.isLoopback(name) else { throw .foreignHost }
-            return caller(.local)
+            return caller(isForwarded ? Self.forwarded : .local)
         case .secret(let secret):
             guard case .token(let given) = token else { throw .noCredential }
-            guard ConstantTime.isEqual(SHA256.hash(Array(given.utf8)), to: SHA256.hash(secret)) else {
+            guard ConstantTime.isEqual(SHA256.hash(Array(given.utf8)), to: SHA256.hash(Array(secret().utf8))) else {
                 throw .refused(AccessRefusal(reason: .unknown, client: nil))
             }
             return caller(AccessClient(name: "token", rules: AccessClient.local.rules))
         case .policy(let file):
-            let policy = file.policy()
-            let header = HTTPField.Name(policy.proxies.header.rawValue)
-            let address = policy.proxies.caller(
-                behind: connection,
-                forwardedFor: header.map { request.headers[values: $0] } ?? []
-            )
             let certificate = certificateNames.isEmpty ? nil : AccessCredential.certificate(names: certificateNames)
             guard let credential = token ?? certificate else { throw .noCredential }
             do throws(AccessRefusal) {
-                return caller(try policy.client(for: credential, from: address), at: address)
+                return caller(try file.policy().client(for: credential, from: address))
             } catch {
                 throw .refused(error)
             }
         }
+    }
+
+    /// The address of the caller: that of the connection, or the one behind the proxies of the policy.
+    func address(of request: Request, from connection: IPAddress?) -> IPAddress? {
+        guard case .policy(let file) = self.kind else { return connection }
+        let proxies = file.policy().proxies
+        let values = HTTPField.Name(proxies.header.rawValue).map { request.headers[values: $0] }
+        return proxies.caller(behind: connection, forwardedFor: values ?? [])
     }
 
     /// The program that sent a request: the first word of the header `User-Agent`, without its version.

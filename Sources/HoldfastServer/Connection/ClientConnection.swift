@@ -10,7 +10,8 @@ import Synchronization
 final class ClientConnection: Sendable {
     private struct State {
         var isClosed = false
-        var certificateNames: [String] = []
+        var certificate: ConnectionHandler.Certificate?
+        var speaksLikeProxy = false
         /// The event of the request that waits for the end of the connection.
         var watcher: OneShotEvent?
     }
@@ -40,10 +41,16 @@ final class ClientConnection: Sendable {
     /// Whether the client has gone.
     var isClosed: Bool { self.state.withLock { $0.isClosed } }
 
-    /// The names in the certificate of the client, if the server asked for one.
-    var certificateNames: [String] {
-        get { self.state.withLock { $0.certificateNames } }
-        set { self.state.withLock { $0.certificateNames = newValue } }
+    /// The certificate of the client, if it has sent one.
+    var certificate: ConnectionHandler.Certificate? {
+        get { self.state.withLock { $0.certificate } }
+        set { self.state.withLock { $0.certificate = newValue } }
+    }
+
+    /// Whether ``ProxyDetector`` takes the client for a proxy.
+    var speaksLikeProxy: Bool {
+        get { self.state.withLock { $0.speaksLikeProxy } }
+        set { self.state.withLock { $0.speaksLikeProxy = newValue } }
     }
 
     /// Records that the client has gone.

@@ -17,6 +17,9 @@ public final class ConnectionHandler: ChannelInboundHandler, RemovableChannelHan
     /// Requests, which pass unchanged.
     public typealias InboundOut = HTTPRequestPart
 
+    /// Returns the names in the certificate of a client, or none once the server does not trust it any more.
+    package typealias Certificate = @Sendable () -> [String]
+
     /// What the connection waits for.
     private enum Phase {
         /// The head of a request.
@@ -32,7 +35,7 @@ public final class ConnectionHandler: ChannelInboundHandler, RemovableChannelHan
     /// How often the time is checked.
     private static let checkInterval: TimeAmount = .seconds(5)
 
-    private let certificateNames: @Sendable (ChannelPipeline.SynchronousOperations) -> [String]
+    private let certificate: @Sendable (ChannelPipeline.SynchronousOperations) -> Certificate?
     private var connection: ClientConnection?
     private var phase = Phase.head
     private var deadline = NIODeadline.distantFuture
@@ -44,12 +47,23 @@ public final class ConnectionHandler: ChannelInboundHandler, RemovableChannelHan
     public init(
         certificateNames: @escaping @Sendable (ChannelPipeline.SynchronousOperations) -> [String] = { _ in [] }
     ) {
-        self.certificateNames = certificateNames
+        self.certificate = { pipeline in
+            let names = certificateNames(pipeline)
+            guard !names.isEmpty else { return nil }
+            return { names }
+        }
+    }
+
+    /// Creates the handler of a connection whose certificate can lose its validity.
+    package init(certificate: @escaping @Sendable (ChannelPipeline.SynchronousOperations) -> Certificate?) {
+        self.certificate = certificate
     }
 
     /// Registers the connection.
     public func handlerAdded(context: ChannelHandlerContext) {
-        self.connection = ClientConnection.open(context.channel)
+        let connection = ClientConnection.open(context.channel)
+        self.connection = connection
+        ProxyDetector(connection).add(to: context.pipeline.syncOperations)
         self.deadline = .now() + Self.requestTimeout
         let (loop, channel) = (context.eventLoop, context.channel)
         let handler = NIOLoopBound(self, eventLoop: loop)
@@ -69,7 +83,7 @@ public final class ConnectionHandler: ChannelInboundHandler, RemovableChannelHan
         switch self.unwrapInboundIn(data) {
         case .head:
             if self.phase == .head, self.deadline < .distantFuture {
-                self.connection?.certificateNames = self.certificateNames(context.pipeline.syncOperations)
+                self.connection?.certificate = self.certificate(context.pipeline.syncOperations)
             }
             (self.phase, self.deadline) = (.body, .now() + Self.requestTimeout)
         case .body: break

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#if Hummingbird
+import Glibc
+import HoldfastCommands
+import HoldfastConsole
+import Yams
+
+/// A file with settings, in YAML or JSON, in which `tls.key: …` and `tls: { key: … }` are the same.
+struct SettingsFile {
+    private let path: String
+
+    init(_ path: String) { self.path = path }
+
+    /// The values by their keys.
+    ///
+    /// - Throws: ``CommandFailure`` if the file cannot be read, or a setting is unknown or given twice.
+    func values() throws -> [String: ServeSettings.Value] {
+        guard let root = try self.document() else { return [:] }
+        guard let mapping = root.mapping else {
+            throw CommandFailure(setting: "\(self.path) has no settings; write one as `listen: 8600`")
+        }
+        var values: [String: ServeSettings.Value] = [:]
+        try self.add(mapping, prefix: "", to: &values)
+        return values
+    }
+
+    private func add(_ mapping: Node.Mapping, prefix: String, to values: inout [String: ServeSettings.Value]) throws {
+        for (name, node) in mapping {
+            let key = prefix + (name.string ?? "")
+            let place = "\(self.path):\(name.mark?.line ?? 1)"
+            if let member = ServeSettings.keys.first(where: { $0.hasPrefix("\(key).") }) {
+                guard let group = node.mapping, !group.isEmpty else {
+                    throw CommandFailure(setting: "\(place): \(key) must contain settings, such as \(member)")
+                }
+                try self.add(group, prefix: "\(key).", to: &values)
+                continue
+            }
+            guard ServeSettings.keys.contains(key) else {
+                let known = ServeSettings.keys.sorted().joined(separator: ", ")
+                throw CommandFailure(setting: "\(place): unknown setting \(key); known are \(known)")
+            }
+            guard let text = node.null == nil ? node.scalar?.string : "" else {
+                throw CommandFailure(setting: "\(place): \(key) must have one value")
+            }
+            guard values.updateValue(.init(text: text, origin: "\(place): \(key)"), forKey: key) == nil else {
+                throw CommandFailure(setting: "\(place): \(key) is given twice; remove one")
+            }
+        }
+    }
+
+    private func document() throws -> Node? {
+        let descriptor = Glibc.open(self.path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw CommandFailure(setting: "cannot read \(self.path): \(Errno.text)") }
+        defer { close(descriptor) }
+        let text = try SecretFile.text(from: descriptor, named: TerminalText.escaped(self.path))
+        // The descriptions of these errors quote the file, which can contain a password.
+        do {
+            let parser = try Parser(yaml: text)
+            var documents: [Node] = []
+            while let root = try parser.nextRoot() { if root.null == nil { documents.append(root) } }
+            guard documents.count < 2 else {
+                throw CommandFailure(setting: "\(self.path) has several YAML documents; remove the --- between them")
+            }
+            return documents.first
+        } catch YamlError.duplicatedKeysInMapping(let keys, let context) {
+            let key = keys.first ?? "a setting"
+            throw CommandFailure(setting: "\(self.path):\(context.mark.line): \(key) is given twice; remove one")
+        } catch YamlError.scanner(_, let problem, let mark, _), YamlError.parser(_, let problem, let mark, _),
+            YamlError.composer(_, let problem, let mark, _)
+        {
+            throw CommandFailure(setting: "\(self.path):\(mark.line): this is not valid YAML: \(problem)")
+        } catch is YamlError {
+            throw CommandFailure(setting: "\(self.path) is not valid YAML; save it as UTF-8 text")
+        }
+    }
+}
+#endif
