@@ -160,24 +160,27 @@ extension TestDirectory {
     /// Runs a script as ``shell(_:store:)`` does, but in this directory and with its stderr in the file `said`.
     ///
     /// `holdfast` is on its path, and `await COMMAND` repeats a command until it succeeds.
-    package func script(_ script: String, store: String? = nil) async throws -> GuardedChild.End {
+    package func script(_ script: String, store: String? = nil, launcher: [String] = []) async throws
+        -> GuardedChild.End
+    {
         let start = """
             cd $D; exec 2> said; mkdir bin; ln -s "$HOLDFAST" bin/holdfast; PATH=$D/bin:$PATH
             await() { for _ in $(seq 1200); do "$@" && return; sleep 0.05; done; exit 99; }
 
             """
-        return try await self.shell(start + script, store: store)
+        return try await self.shell(start + script, store: store, launcher: launcher)
     }
 
     /// Runs a script in which `$HOLDFAST` is the program and `$D` this directory, with the given store or that of the
-    /// directory.
-    package func shell(_ script: String, store: String? = nil) async throws -> GuardedChild.End {
+    /// directory. `launcher` is a command that gets the shell as its arguments.
+    package func shell(_ script: String, store: String? = nil, launcher: [String] = []) async throws -> GuardedChild.End
+    {
         let environment = [
             "PATH=\(Environment.process["PATH"] ?? "/usr/bin:/bin")", "HOME=\(self.path)", "D=\(self.path)",
             "HOLDFAST=\(HoldfastProcess.program)", "HOLDFAST_STORE=\(store ?? "sqlite:\(self.path)/locks.db")",
         ]
         let child = try GuardedChild(
-            ["/bin/sh", "-c", script].map { CText($0) },
+            (launcher + ["/bin/sh", "-c", script]).map { CText($0) },
             environment: environment.map { CText($0) },
             deadline: BootTime.now + 240_000_000_000
         )

@@ -29,7 +29,9 @@ extension TestDirectory {
             }
 
             """
-        let end = try await self.script(start + script, store: store)
+        // The sockets of NIO are inherited, so a connection of another test would stay open until the script ends.
+        let closing = #"for fd in /proc/$$/fd/*; do fd=${fd##*/}; ((fd > 2)) && exec {fd}>&-; done; exec "$0" "$@""#
+        let end = try await self.script(start + script, store: store, launcher: ["/bin/bash", "--norc", "-c", closing])
         #expect(end.status == 0, "\(self.text("said"))\n\(self.text("serve.log"))", sourceLocation: sourceLocation)
     }
 }
