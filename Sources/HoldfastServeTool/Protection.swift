@@ -35,7 +35,10 @@ struct Protection {
         listeningOn address: ListenAddress
     ) throws -> (ServerAccess, [Reloading.Step]) {
         let asksForCertificates = settings["tls.clients"] != nil
-        if let file = try settings.value(of: "access", { try Self.policy(in: $0, withCertificates: asksForCertificates) }) {
+        if let file = try settings.value(
+            of: "access",
+            { try Self.policy(in: $0, withCertificates: asksForCertificates) }
+        ) {
             return (.policy(file), [Reloading.Step(setting: "access") { try file.reload() }])
         }
         if let file = try settings.value(of: "tokenFile", TokenFile.init) {

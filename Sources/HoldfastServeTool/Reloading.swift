@@ -29,7 +29,9 @@ struct Reloading: Service {
     let steps: [Step]
     let audit: AuditLog?
 
-    /// Keeps HUP from ending the process. One that arrives during the start takes effect when the service runs.
+    /// Keeps HUP from ending the process.
+    ///
+    /// One that arrives during the start takes effect when the service runs.
     static func catchSignal() {
         signal(SIGHUP, SIG_IGN)
         _ = Self.hangups

@@ -158,7 +158,8 @@ struct ServeCommand: AsyncParsableCommand {
     private static func address(_ settings: ServeSettings) throws -> ListenAddress {
         guard let address = ListenAddress(settings["listen"] ?? "127.0.0.1:8600") else {
             throw CommandFailure(
-                setting: "\(settings.origin(of: "listen")) must be a port, or an address and a port such as 127.0.0.1:8600"
+                setting:
+                    "\(settings.origin(of: "listen")) must be a port, or an address and a port such as 127.0.0.1:8600"
             )
         }
         return address

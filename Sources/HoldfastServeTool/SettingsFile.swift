@@ -54,6 +54,10 @@ struct SettingsFile {
         guard descriptor >= 0 else { throw CommandFailure(setting: "cannot read \(self.path): \(Errno.text)") }
         defer { close(descriptor) }
         let text = try SecretFile.text(from: descriptor, named: TerminalText.escaped(self.path))
+        // A template that failed leaves such a file.
+        guard !text.allSatisfy(\.isWhitespace) else {
+            throw CommandFailure(setting: "\(self.path) is empty; write settings into it, or leave --config out")
+        }
         // The descriptions of these errors quote the file, which can contain a password.
         do {
             let parser = try Parser(yaml: text)

@@ -49,6 +49,7 @@ struct ProtectionTests {
             grep hidden refusal && exit 1
             file 'c.yaml:1: access is empty' 'access:'
             file 'tokenFile is empty' '{"tokenFile": null}'
+            file 'c.yaml is empty' ''
             file 'tls must contain settings' 'tls: {}'
             file 'several YAML documents' 'interval: 1s' '---' 'access: a'
             file 'c.yaml:1: interval: ' 'interval: soon'
@@ -79,7 +80,7 @@ struct ProtectionTests {
             export HOLDFAST_SERVE_SERVICE_HOST=10.0.0.1 HOLDFAST_SERVE_SERVICE_PORT_HTTP=80 HOLDFAST_SERVE_PORT=tcp://10.0.0.1:80
             export HOLDFAST_SERVE_PORT_80_TCP_PROTO=tcp HOLDFAST_SERVE_RATE_LIMIT=1/1h
             serve --config c.yaml
-            answers 200 /v1/locks -u :secret; answers 429 /v1/locks -u :secret
+            answers 401 /v1/locks; answers 200 /v1/locks -u :secret -i; grep -qi ^ratelimit body || exit 1
             await grep -q access.granted audit.log
             """#
         )
@@ -181,14 +182,17 @@ struct ProtectionTests {
             certificate client unknown ca; answers 401 /state $client; answers 401 /state
             certificate client common middle; cat middle.pem >>client.pem; answers 200 /state $client
 
-            # Streams of clients of both authorities are open when one is removed.
+            # Connections of clients of both authorities are open when one is removed.
             certificate client common ca; certificate removed common other
-            curl -siN $client "$U/v1/events" >kept & kept=$!
-            curl -siN --cert removed.pem --key removed.key "$U/v1/events" >ended & ended=$!
-            await grep -q 200 kept; await grep -q 200 ended
+            for name in client removed; do
+                mkfifo $name.in; openssl s_client -quiet -connect "${U#*//}" -cert $name.pem -key $name.key <$name.in >$name.out 2>&1 &
+            done
+            exec 3>client.in 4>removed.in
+            ask() { for fd in 3 4; do printf '%s /state HTTP/1.1\r\nHost: localhost\r\n\r\n' $1 >&$fd; done; }
+            ask HEAD; await grep -q '200 OK' client.out; await grep -q '200 OK' removed.out
             cp ca.pem clients.pem; reload 'tls is reloaded'
-            holdfast acquire after >/dev/null
-            await grep -q after kept; wait $ended; grep after ended && exit 1
+            ask GET; await grep -q '^{' client.out; await grep -q '^{' removed.out
+            grep -q '401 Unauthorized' removed.out && ! grep -q '401 Unauthorized' client.out || fail "$(cat *.out)"
             answers 000 /state --cert removed.pem --key removed.key
 
             certificate new localhost other subjectAltName=IP:127.0.0.1

@@ -3,10 +3,12 @@
 #if Hummingbird
 import Foundation
 import HoldfastAccess
+import HoldfastAudit
 import HoldfastHTTP
 import HoldfastTesting
 import Hummingbird
 import HummingbirdTesting
+import NIOCore
 import Testing
 
 @testable import HoldfastServer
@@ -95,6 +97,36 @@ struct AccessTests {
             let anonymous = try await client.execute(uri: "/v1/locks", method: .get)
             #expect(anonymous.status == .unauthorized)
         }
+    }
+
+    @Test("A request that lasts follows its rules, and ends with its token")
+    func reauthentication() async throws {
+        let folder = try TemporaryDirectory.make(prefix: "access")
+        defer { TemporaryDirectory.remove(folder) }
+        let path = folder + "/access.json"
+        let (token, other) = (try ClientToken.random(for: "client"), try ClientToken.random(for: "client"))
+        @Sendable func write(_ token: ClientToken, role: AccessRole, made: Date = .now) throws {
+            try AccessPolicy("{}").adding(token, rule: AccessRule(role), expiringAfter: .seconds(3600), at: made)
+                .text.write(toFile: path, atomically: true, encoding: .utf8)
+        }
+        try write(token, role: .locker)
+        let file = try AccessFile(path)
+        let router = Router(context: ServerRequestContext.self)
+        router.add(middleware: AccessControl(.policy(file)))
+        router.get("/") { _, _ in
+            var seen: [String] = []
+            let changes: [(ClientToken, Date)] = [(token, .now), (token, .now - 7200), (other, .now)]
+            for (token, made) in changes {
+                try write(token, role: .viewer, made: made)
+                try file.reload()
+                seen.append((try? Caller.current.reauthenticated().actor.role) ?? "ended")
+            }
+            return seen.joined(separator: " ")
+        }
+        let answer = try await Application(router: router).test(.router) { client in
+            try await client.execute(uri: "/", method: .get, headers: [.authorization: "Bearer \(token.text)"]).body
+        }
+        #expect(String(buffer: answer) == "viewer ended ended")
     }
 
     @Test("An address has a port, and a host that may be an IPv6 address")
