@@ -165,15 +165,14 @@ struct ServeCommand: AsyncParsableCommand {
         return address
     }
 
-    /// The options of the store, with the setting `store` unless an option replaces it.
+    /// The options of the store, with the setting `store` unless an option or `HOLDFAST_STORE` replaces it.
     private func storage(_ settings: ServeSettings) throws -> StoreOptions {
         var storage = self.storage
         guard storage.store == nil, storage.storeFile == nil, let url = settings["store"] else { return storage }
         // This variable is meant for all commands, and may be set for another reason.
         if let other = Environment.process["HOLDFAST_STORE"], URLText.trimmed(other) != URLText.trimmed(url) {
-            throw CommandFailure(
-                setting: "\(settings.origin(of: "store")) and HOLDFAST_STORE name different stores; remove one"
-            )
+            Output.note("HOLDFAST_STORE replaces \(TerminalText.escaped(settings.origin(of: "store")))")
+            return storage
         }
         storage.store = url
         do { _ = try storage.url() } catch { throw settings.failure(of: "store", error: error) }

@@ -174,7 +174,8 @@ package struct WhyView: Sendable {
         }
         let process = owner.process
         let label = owner.label.map { " (\(TerminalText.escaped($0)))" } ?? ""
-        return
-            "\(TerminalText.escaped(process.program))\(label), pid \(process.pid) on \(TerminalText.escaped(process.host))"
+        // Clients over HTTP have no process id, and `kill 0` would end the reader's own processes.
+        let pid = process.pid == 0 ? "" : ", pid \(process.pid)"
+        return "\(TerminalText.escaped(process.program))\(label)\(pid) on \(TerminalText.escaped(process.host))"
     }
 }

@@ -25,7 +25,8 @@ struct APICall: Sendable {
     let caller: Caller
     let connection: ClientConnection?
 
-    var isForwarded: Bool { self.request.headers.contains { $0.name.canonicalName == "x-forwarded-for" } }
+    /// Whether the request shows that it came through a proxy.
+    var isForwarded: Bool { self.request.isForwarded(over: self.connection) }
 
     /// Reads the body: JSON, or a form such as `curl -d name=nightly` sends it.
     func body<Body: Decodable>(as type: Body.Type = Body.self) async throws -> Body {

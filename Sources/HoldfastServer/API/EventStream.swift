@@ -17,15 +17,15 @@ struct EventStream: Sendable {
     let lastEvent: String?
     let pattern: ResourcePattern
     let caller: Caller
-    var connection: ClientConnection?
+    let connection: ClientConnection?
     /// A read from before the response, so that no change after its head is missing.
-    var start: SurveyFeed.Snapshot?
+    let start: SurveyFeed.Snapshot
 
     /// Writes events until the client leaves, its access ends, or the server ends.
     @concurrent
     func write(to writer: inout any ResponseBodyWriter) async throws {
         var cursor = EventCursor(
-            lastEvent: self.lastEvent ?? self.start.map { $0.history.id(of: $0.history.end) },
+            lastEvent: self.lastEvent ?? self.start.history.id(of: self.start.history.end),
             pattern: self.pattern,
             interval: self.feed.interval
         )

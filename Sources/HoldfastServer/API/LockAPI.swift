@@ -114,7 +114,7 @@ public final class LockAPI: Sendable {
         case .list: return try await self.list(call)
         case .why: return try await self.why(call)
         case .leader: return try await self.leader(call)
-        case .events: return try self.events(call)
+        case .events: return try await self.events(call)
         case .description:
             return Response(
                 status: .ok,
@@ -237,16 +237,15 @@ public final class LockAPI: Sendable {
 
     /// A page of the locks that the caller may see, by name.
     private func list(_ call: APICall) async throws -> Response {
+        try call.caller.requireSome(.seeNames)
         let pattern = ResourcePattern(call.request.parameter("pattern") ?? "*")
         let after = try call.request.parameter("after").map { try RequestFields.resource(named: $0) }
         guard let limit = Int(call.request.parameter("limit") ?? "100"), (1...1000).contains(limit) else {
             throw Problem.invalid("limit must be a number from 1 to 1000")
         }
-        let overview = try await self.overview()
-        let rest = overview.resources.drop { status in after.map { status.resource <= $0 } ?? false }
-        let found = rest.lazy.filter { status in
-            pattern.matches(status.resource) && call.caller.client.allows(.seeNames, lock: status.resource)
-        }.prefix(limit + 1)
+        let locks = try await self.state(for: call.caller).resources
+        let rest = locks.drop { status in after.map { status.resource <= $0 } ?? false }
+        let found = rest.filter { pattern.matches($0.resource) }.prefix(limit + 1)
         let page = Array(found)
         return Self.response(
             .object([
@@ -259,14 +258,13 @@ public final class LockAPI: Sendable {
     private func why(_ call: APICall) async throws -> Response {
         let lock = try call.namedLock()
         try call.caller.require(.seeNames, on: lock)
-        let chain = try await self.overview().chain(from: lock).filter { status in
-            call.caller.client.allows(.seeNames, lock: status.resource)
-        }
+        let state = try await self.state(for: call.caller)
+        let chain = state.chain(from: lock)
         let deadlocks = WaitForGraph(chain).deadlocks
         return Self.response(
             .object([
                 "name": .string(lock.name), "free": .bool(chain.isEmpty),
-                "why": .array(WhyView(lock, statuses: chain).lines.map(JSONValue.string)),
+                "why": .array(state.why(lock).map(JSONValue.string)),
                 "deadlocks": .array(deadlocks.map { .string($0.description) }),
             ])
         )
@@ -285,21 +283,24 @@ public final class LockAPI: Sendable {
     }
 
     /// The locks as they were read last, at most a second ago unless the store is slow.
-    private func overview() async throws -> LockOverview {
-        let snapshot = try await self.feed.latest()
-        if let problem = snapshot.problem { throw LockError(.storeUnavailable, problem) }
-        return snapshot.overview
+    private func state(for caller: Caller) async throws -> VisibleState {
+        let state = try await self.feed.latest().visible(to: caller)
+        if let problem = state.problem { throw LockError(.storeUnavailable, problem) }
+        return state
     }
 
     /// Opens an event stream.
-    private func events(_ call: APICall) throws -> Response {
+    private func events(_ call: APICall) async throws -> Response {
+        try call.caller.requireSome(.seeNames)
         let place = try self.streams.take(for: call.caller.client.name)
         let pattern = ResourcePattern(call.request.parameter("pattern") ?? "*")
         let stream = EventStream(
             feed: self.feed,
             lastEvent: call.request.headers[.lastEventID],
             pattern: pattern,
-            caller: call.caller
+            caller: call.caller,
+            connection: call.connection,
+            start: try await self.feed.latest()
         )
         return Response(
             status: .ok,

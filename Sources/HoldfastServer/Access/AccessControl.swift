@@ -76,7 +76,7 @@ public struct AccessControl<Context: RequestContext>: RouterMiddleware {
                 of: request,
                 from: peer,
                 certificateNames: connection?.certificate?() ?? [],
-                isForwarded: request.hasProxyHeader || connection?.speaksLikeProxy == true
+                isForwarded: request.isForwarded(over: connection)
             )
             name = caller.client.name
             guard request.onlyReads || request.isOfThisSite else { throw .otherSite }

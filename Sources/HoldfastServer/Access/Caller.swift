@@ -57,6 +57,14 @@ struct Caller: Sendable {
         )
     }
 
+    /// Checks that the caller may do something with at least one name.
+    ///
+    /// - Throws: ``Problem`` with status 403.
+    func requireSome(_ permission: AccessPermission) throws(Problem) {
+        guard !self.client.allowsSome(permission) else { return }
+        throw Problem(403, code: "forbidden", detail: "\(self.client.name) may not \(permission.rawValue)")
+    }
+
     /// The id by which the store knows a request of this caller.
     ///
     /// It depends on the name of the client, so that nobody can use an id that another client has chosen badly. It is also

@@ -20,11 +20,7 @@ public struct Permission<Context: RequestContext>: RouterMiddleware {
         context: Context,
         next: @concurrent (Request, Context) async throws -> Response
     ) async throws -> Response {
-        let client = Caller.current.client
-        guard client.allowsSome(self.permission) else {
-            return Problem(403, code: "forbidden", detail: "\(client.name) may not \(self.permission.rawValue)")
-                .response
-        }
+        do { try Caller.current.requireSome(self.permission) } catch { return error.response }
         return try await next(request, context)
     }
 }

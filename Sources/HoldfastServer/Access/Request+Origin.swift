@@ -9,9 +9,10 @@ extension Request {
     /// Whether the method changes nothing.
     var onlyReads: Bool { self.method == .get || self.method == .head }
 
-    /// Whether the request has a header that proxies add.
-    var hasProxyHeader: Bool {
-        self.headers.contains { field in
+    /// Whether the request has a header that proxies add, or its connection is that of a proxy.
+    func isForwarded(over connection: ClientConnection?) -> Bool {
+        if connection?.speaksLikeProxy == true { return true }
+        return self.headers.contains { field in
             let name = field.name.canonicalName
             return name == "forwarded" || name == "via" || name == "x-real-ip" || name.hasPrefix("x-forwarded-")
         }

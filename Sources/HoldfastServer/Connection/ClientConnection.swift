@@ -16,7 +16,10 @@ final class ClientConnection: Sendable {
         var watcher: OneShotEvent?
     }
 
+    let channel: any Channel
     private let state = Mutex(State())
+
+    private init(_ channel: any Channel) { self.channel = channel }
 
     /// The connections of this process.
     ///
@@ -28,7 +31,7 @@ final class ClientConnection: Sendable {
     }
 
     static func open(_ channel: any Channel) -> ClientConnection {
-        let connection = ClientConnection()
+        let connection = ClientConnection(channel)
         self.all.withLock { $0[ObjectIdentifier(channel)] = connection }
         return connection
     }

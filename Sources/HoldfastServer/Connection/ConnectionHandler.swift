@@ -96,6 +96,8 @@ public final class ConnectionHandler: ChannelInboundHandler, RemovableChannelHan
     /// Notes that the client sends nothing more.
     public func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case ChannelEvent.inputClosed = event { self.connection?.close() }
+        // A client that does not read its stream would keep the server from ending.
+        if event is ChannelShouldQuiesceEvent, !context.channel.isWritable { context.close(promise: nil) }
         context.fireUserInboundEventTriggered(event)
     }
 

@@ -78,9 +78,7 @@ struct FeedStream: Sendable {
     /// The caller with the rules that it has now.
     private func admitted() throws(Problem) -> Caller {
         let caller = try self.caller.reauthenticated()
-        guard caller.client.allowsSome(.seeNames) else {
-            throw Problem(403, code: "forbidden", detail: "\(caller.client.name) may not see names")
-        }
+        try caller.requireSome(.seeNames)
         return caller
     }
 

@@ -244,7 +244,9 @@ paths:
       description: |
         The events are `acquired`, `ended`, `waiting`, `left` and `resting`. They come from reads of the store every second,
         so a lock that is held for a shorter time may be missing. After a lost connection, send the id of the last event as
-        `Last-Event-ID`, as browsers do, to get the events that you missed; an event `gap` says that there were more.
+        `Last-Event-ID`, as browsers do, to get the events that you missed; an event `gap` says that there may have been
+        more, so read the list again. `unavailable` says that the store does not answer, and `denied` that your access has
+        ended.
       parameters:
         - $ref: "#/components/parameters/Pattern"
         - name: Last-Event-ID

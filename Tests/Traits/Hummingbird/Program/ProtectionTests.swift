@@ -53,7 +53,6 @@ struct ProtectionTests {
             file 'tls must contain settings' 'tls: {}'
             file 'several YAML documents' 'interval: 1s' '---' 'access: a'
             file 'c.yaml:1: interval: ' 'interval: soon'
-            file 'store and HOLDFAST_STORE' 'store: "memory:"'
             file 'tls.clients has no effect without tls.certificate' 'tls.clients: ca.pem'
             file 'audit.strict has no effect' 'audit: {strict: true, kinds: access}'
             (export HOLDFAST_SERVE_ACESS=a; refused HOLDFAST_SERVE_ACESS) || exit 1

@@ -220,7 +220,7 @@ struct BrowserTests {
             daemon off; master_process off; pid nginx.pid; events {}
             http { access_log off; client_body_temp_path t; proxy_temp_path t; fastcgi_temp_path t; uwsgi_temp_path t;
               scgi_temp_path t; server { listen 127.0.0.1:\(port);
-                location /holdfast/ { proxy_pass $U/; proxy_set_header Host \\$http_host; } } }
+                location /holdfast/ { proxy_pass $U/; } } }
             END
             nginx -e stderr -p "$D" -c nginx.conf & N=$!
             await curl -so /dev/null http://127.0.0.1:\(port)
