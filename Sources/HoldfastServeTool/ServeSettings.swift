@@ -76,7 +76,9 @@ struct ServeSettings: Sendable {
         var values: [String: Value] = [:]
         for (name, text) in environment where name.uppercased().hasPrefix(Self.prefix) {
             if let key = keys[name] {
-                values[key] = Value(text: text, origin: name)
+                // Templates leave variables empty, which is harmless unless they protect something.
+                let isOptional = ["listen", "interval", "insecure"].contains(key) || key.hasPrefix("alerts.")
+                if !text.isEmpty || !isOptional { values[key] = Value(text: text, origin: name) }
             } else if !Self.isOfKubernetes(name, text: text) {
                 let known = keys.keys.sorted().map { $0.dropFirst(Self.prefix.count) }.joined(separator: ", ")
                 throw CommandFailure(setting: "unknown variable \(name); after \(Self.prefix) can come \(known)")
