@@ -715,6 +715,7 @@ let package = Package(
                 "HoldfastRedis",
                 "HoldfastZooKeeper",
                 "HoldfastAccess",
+                "HoldfastAlerts",
                 "HoldfastAudit",
                 "HoldfastCache",
                 "HoldfastCodec",

@@ -5,41 +5,56 @@ import AsyncHTTPClient
 import HoldfastAlerts
 import HoldfastConsole
 import HoldfastHummingbird
+import HoldfastServer
 import NIOCore
 import NIOHTTP1
 import ServiceLifecycle
 
-/// Prints alerts, and sends them where the settings say.
+/// Prints outages of the store and alerts, and sends the alerts where the settings say.
 struct AlertWatch: Service {
     private let alerts: AlertService
+    private let monitor: StoreMonitor
 
     /// Creates the service.
     ///
     /// - Parameters:
-    ///   - webhook: A URL that gets alerts.
-    ///   - command: A program that gets alerts.
-    ///   - page: Keeps alerts for the page.
-    ///   - metrics: Returns the metrics as text for Prometheus.
-    init(webhook: String?, command: String?, page: CurrentAlerts, metrics: @escaping @Sendable () async -> String) {
-        var sinks: [any AlertSink] = [page, LogAlertSink { Output.note(TerminalText.escaped($0)) }]
-        if let webhook { sinks.append(WebhookAlertSink(url: webhook, send: Self.send)) }
-        if let command { sinks.append(CommandAlertSink([command])) }
+    ///   - exposition: The metrics.
+    ///   - sinks: Where alerts go besides the log.
+    init(_ exposition: Exposition, sinks: [any AlertSink]) {
         var configuration = AlertConfiguration()
-        configuration.onFailure = { Output.note(TerminalText.escaped($0)) }
-        self.alerts = AlertService(sinks: sinks, configuration: configuration) {
-            MetricSample.samples(in: await metrics())
+        configuration.onFailure = Self.log
+        self.alerts = AlertService(sinks: sinks + [LogAlertSink(write: Self.log)], configuration: configuration) {
+            MetricSample.samples(in: await exposition.text())
         }
+        self.monitor = exposition.monitor
     }
 
     /// Watches until the server shuts down.
-    func run() async throws { await cancelWhenGracefulShutdown { await self.alerts.run() } }
+    func run() async throws {
+        await cancelWhenGracefulShutdown {
+            async let monitoring: Void = self.monitor.run(log: Self.log)
+            await self.alerts.run()
+            await monitoring
+        }
+    }
 
-    private static func send(to url: String, headers: [String: String], body: [UInt8]) async throws -> Int {
+    private static func log(_ line: String) { Output.note(TerminalText.escaped(line)) }
+
+    /// Sends a POST request, and returns the status of the answer.
+    static func send(to url: String, headers: [String: String], body: [UInt8]) async throws -> Int {
         var request = HTTPClientRequest(url: url)
         request.method = .POST
         for (name, value) in headers { request.headers.add(name: name, value: value) }
         request.body = .bytes(body)
-        return Int(try await HTTPClient.shared.execute(request, timeout: .seconds(30)).status.code)
+        var configuration = HTTPClient.Configuration()
+        // The delivery is repeated anyway, and the log gets the cause at once.
+        configuration.connectionPool.retryConnectionEstablishment = false
+        return try await HTTPClient.withHTTPClient(configuration: configuration) { client in
+            let response = try await client.execute(request, timeout: .seconds(30))
+            // After 301, 302 and 303 the client goes on with GET, so the alerts have not arrived.
+            let redirect = response.history.map(\.responseHead.status.code).first { (301...303).contains($0) }
+            return Int(redirect ?? response.status.code)
+        }
     }
 }
 #endif

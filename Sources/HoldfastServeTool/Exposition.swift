@@ -8,21 +8,23 @@ import Hummingbird
 
 /// The metrics of the process and of the store.
 struct Exposition: Sendable {
-    let dashboard: LockDashboard
-    let store: String
-    let metrics: PrometheusMetrics
+    /// Keeps the gauges of the store while it runs.
+    let monitor: StoreMonitor
+    private let metrics: PrometheusMetrics
+
+    init(dashboard: LockDashboard, store: String, metrics: PrometheusMetrics) {
+        self.monitor = StoreMonitor(of: dashboard, store: store, factory: metrics)
+        self.metrics = metrics
+    }
 
     func text() async -> String {
-        await self.record()
+        await self.monitor.record()
         return self.metrics.text()
     }
 
     func response(to request: Request) async -> Response {
-        await self.record()
+        await self.monitor.record()
         return self.metrics.response(to: request)
     }
-
-    /// Without an answer of the store, the other metrics still say what is wrong.
-    private func record() async { try? await self.dashboard.recordMetrics(store: self.store, factory: self.metrics) }
 }
 #endif

@@ -79,6 +79,18 @@ public enum LockNames {
     ///
     /// Dimensions: ``store``.
     public static let oldestWaitSeconds = "holdfast_lock_oldest_wait_seconds"
+    /// Gauge: the longest time that a holder has had a lock for which others wait, in seconds.
+    ///
+    /// Dimensions: ``store``.
+    public static let oldestBlockerSeconds = "holdfast_lock_oldest_blocker_seconds"
+    /// Gauge: the seconds since the last complete survey, or since the start if there was none.
+    ///
+    /// Dimensions: ``store``.
+    public static let surveyAgeSeconds = "holdfast_lock_survey_age_seconds"
+    /// Gauge: 1 while the store works, otherwise 0.
+    ///
+    /// Dimensions: ``store``.
+    public static let storeUp = "holdfast_store_up"
 
     /// Counter: what became of the times of a schedule.
     ///

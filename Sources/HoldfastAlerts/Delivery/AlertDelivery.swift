@@ -32,6 +32,15 @@ final class AlertDelivery: Sendable {
         self.wake.yield()
     }
 
+    /// Repeats the firing alerts as often as the sink needs them, until the task is cancelled.
+    func refresh<C: Clock>(clock: C) async where C.Instant == ContinuousClock.Instant {
+        guard let interval = self.sink.refreshInterval.map({ max($0, .seconds(1)) }) else { return }
+        while (try? await clock.sleep(until: clock.now.advanced(by: interval), tolerance: nil)) != nil {
+            self.queue.withLock { $0.refresh() }
+            self.wake.yield()
+        }
+    }
+
     /// Delivers until the task is cancelled.
     func run<C: Clock>(clock: C) async where C.Instant == ContinuousClock.Instant {
         for await _ in self.additions {

@@ -48,6 +48,17 @@ struct AlertDeliveryQueue: Sendable {
         self.omitted += sorted.count - self.capacity
     }
 
+    /// Adds a reminder of each alert that fires.
+    mutating func refresh() {
+        self.add(
+            self.firing.values.map { alert in
+                var reminder = alert
+                reminder.isReminder = true
+                return reminder
+            }
+        )
+    }
+
     /// The newer message, in the place of the older one.
     private static func merge(_ older: Entry, with alert: Alert) -> Entry {
         var entry = Entry(alert: alert, number: older.number)

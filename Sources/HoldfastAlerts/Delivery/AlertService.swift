@@ -61,7 +61,10 @@ public struct AlertService: Sendable {
     where C.Instant == ContinuousClock.Instant {
         let deliveries = self.sinks.map { AlertDelivery(to: $0, configuration: self.configuration) }
         await withTaskGroup(of: Void.self) { group in
-            for delivery in deliveries { group.addTask { await delivery.run(clock: clock) } }
+            for delivery in deliveries {
+                group.addTask { await delivery.run(clock: clock) }
+                group.addTask { await delivery.refresh(clock: clock) }
+            }
             await self.evaluate(clock: clock, date: date) { alerts in
                 for delivery in deliveries { delivery.add(alerts) }
             }

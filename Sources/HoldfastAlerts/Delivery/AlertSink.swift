@@ -16,6 +16,8 @@ public protocol AlertSink: Sendable {
     var grouping: AlertGrouping { get }
     /// How long one delivery may take. After that it is cancelled and counts as failed.
     var timeLimit: Duration { get }
+    /// How often the sink needs all firing alerts again, because its receiver forgets them; `nil` if it does not.
+    var refreshInterval: Duration? { get }
 
     /// Delivers alerts.
     ///
@@ -33,6 +35,8 @@ extension AlertSink {
     public var grouping: AlertGrouping { .together }
     /// 30 s.
     public var timeLimit: Duration { .seconds(30) }
+    /// `nil`.
+    public var refreshInterval: Duration? { nil }
 }
 
 /// Which alerts are delivered in one notification.

@@ -66,17 +66,7 @@ struct AlertmanagerMessage: Encodable, Sendable {
         self.truncatedAlerts = notification.omitted
     }
 
-    /// The message as JSON.
-    ///
-    /// - Returns: The bytes.
-    /// - Throws: `EncodingError`, which does not happen with texts and numbers.
-    func json() throws -> [UInt8] {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        return Array(try encoder.encode(self))
-    }
-
-    private static func entry(_ alert: Alert, externalURL: String) -> Entry {
+    static func entry(_ alert: Alert, externalURL: String) -> Entry {
         var labels = alert.labels
         labels["alertname"] = alert.name
         labels["severity"] = alert.severity.rawValue
@@ -125,5 +115,17 @@ struct AlertmanagerMessage: Encodable, Sendable {
         }
         let digits = String(hash, radix: 16)
         return String(repeating: "0", count: 16 - digits.count) + digits
+    }
+}
+
+extension Encodable {
+    /// The message as JSON.
+    ///
+    /// - Returns: The bytes.
+    /// - Throws: `EncodingError`, which does not happen with texts and numbers.
+    func json() throws -> [UInt8] {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        return Array(try encoder.encode(self))
     }
 }

@@ -63,7 +63,7 @@ extension AlertRule {
         for: .seconds(900),
         per: ["cache"]
     ).says(
-        "The hit rate of the cache {cache} fell below its average of a day.",
+        "The hit rate of the cache {cache} is lower than on the day before.",
         advice: "Compare removals by cause: many evictions mean that the memory is too small for the traffic, many "
             + "invalidations that a program invalidates more than it has to.",
         nextStep: "holdfast cache stats {cache}"
@@ -148,10 +148,4 @@ extension AlertRule {
         nextStep: "look for the errors in the log of the program",
         severity: .critical
     )
-
-    private func provided(_ measure: AlertMeasure, is limit: AlertLimit) -> AlertRule {
-        var rule = self
-        rule.provided = Condition(measure, is: limit)
-        return rule
-    }
 }

@@ -3,14 +3,65 @@
 extension AlertRule {
     /// The rules for locks and caches.
     ///
-    /// Those that `holdfast monitoring export` also writes for Prometheus have the same names and limits.
+    /// `holdfast monitoring export` writes the same rules for Prometheus.
     public static let builtIn = Self.locks + Self.caches
+
+    /// The built-in rules, and those that only Prometheus can evaluate.
+    static let all = Self.builtIn + [Self.jobNotRun]
 
     /// The rules for locks and scheduled jobs.
     public static let locks = [
         Self.lockLost, Self.workOutlivedLease, Self.renewalsUnanswered, Self.deadlocks, Self.lockWaitSlow,
-        Self.lockWaitLong, Self.lockRequestsFail, Self.jobFailed,
+        Self.lockWaitLong, Self.lockRequestsFail, Self.jobFailed, Self.storeDown, Self.surveyStale, Self.holderBlocks,
     ]
+
+    /// The store does not grant locks.
+    ///
+    /// `holdfast serve` exports the metric.
+    public static let storeDown = AlertRule(
+        "HoldfastStoreDown",
+        when: .value(of: "holdfast_store_up"),
+        is: .below(1),
+        for: .seconds(30),
+        per: ["store"]
+    ).says(
+        "The {store} store does not grant locks.",
+        advice: "It does not answer, or refuses requests. Holders may lose their locks when their leases end. The log "
+            + "of the server has the cause.",
+        nextStep: "holdfast doctor",
+        severity: .critical
+    ).ending(after: .seconds(30))
+
+    /// The store grants locks, but they have not been read for two minutes.
+    ///
+    /// `holdfast serve` exports the metrics.
+    public static let surveyStale = AlertRule(
+        "HoldfastSurveyStale",
+        when: .value(of: "holdfast_lock_survey_age_seconds"),
+        is: .above(120),
+        for: .seconds(60),
+        per: ["store"]
+    ).provided(.value(of: "holdfast_store_up"), is: .above(0)).says(
+        "The locks of the {store} store have not been read for a long time.",
+        advice: "The figures of holders and waiters are old or missing, so a holder that hangs causes no alert. The "
+            + "store may refuse to list its locks, or have too many.",
+        nextStep: "holdfast ls"
+    )
+
+    /// A holder has had its lock for more than 15 minutes, and others wait for it.
+    ///
+    /// Unlike ``lockWaitLong``, it also fires if the waiters give up and others come. `holdfast serve` exports the metric.
+    public static let holderBlocks = AlertRule(
+        "HoldfastHolderBlocks",
+        when: .value(of: "holdfast_lock_oldest_blocker_seconds"),
+        is: .above(900),
+        for: .seconds(300),
+        per: ["store"]
+    ).says(
+        "A holder has had its lock for a long time, and others wait for it.",
+        advice: "It renews its lease, but its work may hang. holdfast revoke NAME asks it to release the lock.",
+        nextStep: "holdfast top --list blockers"
+    )
 
     /// Work lost its lock while it ran.
     public static let lockLost = AlertRule(
@@ -140,6 +191,42 @@ extension AlertRule {
         advice: "The run is not repeated. The log of the program has the error.",
         nextStep: "holdfast ls"
     )
+
+    /// A scheduled job has not succeeded within an hour of its time.
+    ///
+    /// It needs the time of day and the metrics of all hosts.
+    private static var jobNotRun: AlertRule {
+        let (due, success) = ("holdfast_job_due_timestamp_seconds", "holdfast_job_last_success_timestamp_seconds")
+        var rule = AlertRule("HoldfastJobNotRun", when: .value(of: MetricSelector(due)), is: .above(0), for: .seconds(300))
+        // The first condition holds even if no process is left. A restart moves the due time on, so the second one
+        // remembers the times that were seen to be due, and compares them with the last success.
+        rule.query = """
+            max by (job, schedule) (max_over_time(\(due)[2d])) < time() - 3600
+            or max by (job, schedule) (max_over_time((\(due) < time())[2d:1m] offset 1h))
+              > max by (job, schedule) (
+                max_over_time(\(success)[3d]) or 0 * \(due))
+            """
+        return rule.says(
+            "The scheduled job {schedule} has not succeeded within an hour of its time.",
+            advice: "It failed, hangs, or no process could run it. The logs of the programs have the outcome of each run.",
+            nextStep: "holdfast why {schedule}",
+            severity: .critical
+        )
+    }
+
+    /// The rule with a second condition.
+    func provided(_ measure: AlertMeasure, is limit: AlertLimit) -> AlertRule {
+        var rule = self
+        rule.provided = Condition(measure, is: limit)
+        return rule
+    }
+
+    /// The rule with another time for which the condition must be over.
+    private func ending(after calm: Duration) -> AlertRule {
+        var rule = self
+        rule.calm = calm
+        return rule
+    }
 
     /// The rule with texts for people.
     func says(

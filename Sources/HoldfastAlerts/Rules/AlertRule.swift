@@ -61,6 +61,8 @@ public struct AlertRule: Sendable, Hashable {
     public var advice = ""
     /// The first command to run.
     public var nextStep = ""
+    /// The condition in the language of Prometheus, for a rule that no measure can express.
+    var query: String?
 
     /// Creates a rule.
     ///

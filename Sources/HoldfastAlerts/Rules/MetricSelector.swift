@@ -9,7 +9,7 @@
 /// let failed = MetricSelector("http_requests_total").where("status", is: "500", "503")
 /// ```
 public struct MetricSelector: Sendable, Hashable, ExpressibleByStringLiteral {
-    private struct Match: Sendable, Hashable {
+    struct Match: Sendable, Hashable {
         let label: String
         let values: Set<String>
         let isIncluded: Bool
@@ -17,7 +17,7 @@ public struct MetricSelector: Sendable, Hashable, ExpressibleByStringLiteral {
 
     /// The name of the metric.
     public let name: String
-    private var matches: [Match] = []
+    private(set) var matches: [Match] = []
 
     /// Selects all series of a metric.
     ///

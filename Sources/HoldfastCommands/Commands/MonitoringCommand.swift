@@ -2,6 +2,7 @@
 
 package import ArgumentParser
 import Glibc
+import HoldfastAlerts
 import HoldfastConsole
 
 /// `holdfast monitoring`.
@@ -32,13 +33,14 @@ package struct MonitoringExportCommand: ParsableCommand {
               holdfast.rules.yml       alert rules, for rule_files in prometheus.yml
               holdfast.dashboard.json  a dashboard, to import in Grafana
 
-            They use the metrics that services export with MetricsObserver and CacheMetricsObserver.
+            They use the metrics of `holdfast serve`, and those that services export with MetricsObserver and \
+            CacheMetricsObserver.
             """
     )
 
     /// The files by name.
     package static let files = [
-        (name: "holdfast.rules.yml", text: AlertRule.file),
+        (name: "holdfast.rules.yml", text: AlertRule.prometheusFile),
         (name: "holdfast.dashboard.json", text: GrafanaDashboard.file),
     ]
 

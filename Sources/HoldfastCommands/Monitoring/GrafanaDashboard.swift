@@ -51,11 +51,46 @@ package enum GrafanaDashboard {
         Line(query: "sum by (\(dimension)) (\(metric){\(Self.selector)})", legend: legend ?? "{{\(dimension)}}")
     }
 
+    /// Returns a gauge of a whole store, which several servers may report, for each of them.
+    private static func ofStore(_ metric: String, as legend: String) -> Line {
+        Line(query: "\(metric){\(Self.selector)}", legend: "\(legend), {{instance}}")
+    }
+
     private static var hitRate: Line {
         let reads = "rate(\(CacheNames.requestsTotal){\(Self.selector)}\(Self.range))"
         let hits = reads.replacing("{", with: #"{result=~"hit|negative|stale","#)
         return Line(query: "sum by (cache) (\(hits)) / sum by (cache) (\(reads))", legend: "{{cache}}")
     }
+
+    static let store = [
+        Panel(
+            title: "Store is up",
+            description: "1 while the store grants locks to holdfast serve, otherwise 0.",
+            unit: "short",
+            lines: [Self.ofStore(LockNames.storeUp, as: "{{store}}")]
+        ),
+        Panel(
+            title: "Holders and waiters",
+            description: "Of all locks of the store. The lines have gaps while the store cannot be read.",
+            unit: "short",
+            lines: [Self.ofStore(LockNames.holders, as: "holders"), Self.ofStore(LockNames.waiters, as: "waiters")]
+        ),
+        Panel(
+            title: "Longest wait",
+            description: "The oldest waiting request, and the oldest hold of a lock for which others wait.",
+            unit: "s",
+            lines: [
+                Self.ofStore(LockNames.oldestWaitSeconds, as: "wait"),
+                Self.ofStore(LockNames.oldestBlockerSeconds, as: "hold"),
+            ]
+        ),
+        Panel(
+            title: "Age of the figures",
+            description: "The time since the locks of the store were last read.",
+            unit: "s",
+            lines: [Self.ofStore(LockNames.surveyAgeSeconds, as: "{{store}}")]
+        ),
+    ]
 
     static let locks = [
         Panel(
@@ -175,7 +210,7 @@ package enum GrafanaDashboard {
     package static var file: String {
         var panels: [JSONValue] = []
         var top = 0
-        for (title, group) in [("Locks", Self.locks), ("Caches", Self.caches)] {
+        for (title, group) in [("Store", Self.store), ("Locks", Self.locks), ("Caches", Self.caches)] {
             let row: JSONObject = [
                 "id": .integer(Int64(panels.count + 1)), "type": .string("row"), "title": .string(title),
                 "collapsed": .bool(false), "panels": .array([]),

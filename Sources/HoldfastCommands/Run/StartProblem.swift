@@ -40,9 +40,23 @@ package struct StartProblem: Sendable {
     ///   - error: The error number of `exec`.
     package init(of command: CText, error: Int32) {
         let name = String(decoding: command.bytes, as: UTF8.self)
-        let searchPath = Environment.process["PATH"] ?? "/bin:/usr/bin"
-        let paths = name.contains("/") ? [name] : searchPath.split(separator: ":").map { "\($0)/\(name)" }
-        self.init(command: name, error: error, file: paths.lazy.compactMap(Self.find).first, searchPath: searchPath)
+        self.init(command: name, error: error, file: Self.files(named: name).first, searchPath: Self.searchPath)
+    }
+
+    /// Finds out why a command will not start, without starting it; `nil` if nothing speaks against it.
+    package init?(before name: String) {
+        let files = Self.files(named: name)
+        let usable = files.first { $0.isExecutable && !$0.isDirectory }
+        if let usable, Self.interpreter(in: usable.start).map({ Self.find($0) != nil }) ?? true { return nil }
+        let error = usable == nil && !files.isEmpty ? EACCES : ENOENT
+        self.init(command: name, error: error, file: usable ?? files.first, searchPath: Self.searchPath)
+    }
+
+    private static var searchPath: String { Environment.process["PATH"] ?? "/bin:/usr/bin" }
+
+    private static func files(named name: String) -> [File] {
+        let paths = name.contains("/") ? [name] : Self.searchPath.split(separator: ":").map { "\($0)/\(name)" }
+        return paths.compactMap(Self.find)
     }
 
     /// Creates a problem from known facts.
@@ -96,7 +110,7 @@ package struct StartProblem: Sendable {
     private static func interpreter(in start: [UInt8]) -> String? {
         guard start.starts(with: Array("#!".utf8)) else { return nil }
         let line = start.dropFirst(2).prefix { $0 != UInt8(ascii: "\n") }
-        return line.split(separator: UInt8(ascii: " ")).first.map { String(decoding: $0, as: UTF8.self) }
+        return line.split { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }.first.map { String(decoding: $0, as: UTF8.self) }
     }
 
     private static func find(_ path: String) -> File? {

@@ -6,9 +6,10 @@ import HoldfastCore
 public import Metrics
 
 extension LockDashboard {
-    /// Records the holders, the waiters and the longest wait of the store as gauges.
+    /// Records the holders, the waiters and the longest wait of the store as gauges, with its state and their age.
     ///
-    /// Call it before the metrics are exported, in one process only: all would report the same numbers.
+    /// Call it before the metrics are exported, in one process only: all would report the same numbers. If the store
+    /// cannot be read, ``LockNames/storeUp`` becomes 0 and the gauges of its locks are removed.
     ///
     /// - Parameters:
     ///   - store: The value of the dimension ``LockNames/store``, as for `MetricsObserver`.
@@ -16,15 +17,39 @@ extension LockDashboard {
     /// - Throws: ``LockError`` if the store does not answer; `CancellationError`.
     public func recordMetrics(store: String, factory: any MetricsFactory = MetricsSystem.factory) async throws {
         let snapshot = try await self.feed.latest()
+        StoreGauges(store: store, factory: factory).record(snapshot, isUp: snapshot.problem == nil)
         if let problem = snapshot.problem { throw LockError(.storeUnavailable, problem) }
-        let values = [
-            (LockNames.holders, Double(snapshot.overview.holders)),
-            (LockNames.waiters, Double(snapshot.overview.waiters)),
-            (LockNames.oldestWaitSeconds, snapshot.overview.oldestWait?.inSeconds ?? 0),
+    }
+}
+
+/// The gauges of a whole store.
+struct StoreGauges: Sendable {
+    let store: String
+    let factory: any MetricsFactory
+
+    /// Records a read.
+    ///
+    /// Figures that could not be brought up to date are removed, so that nobody takes them for the present ones.
+    func record(_ snapshot: SurveyFeed.Snapshot, isUp: Bool, isOverdue: Bool = false) {
+        self.gauge(LockNames.storeUp).record(isUp ? 1 : 0)
+        self.gauge(LockNames.surveyAgeSeconds).record(snapshot.age.inSeconds)
+        let overview = snapshot.overview
+        // Other libraries do not say since when they hold a lock.
+        let oldestBlocker = overview.blockers.lazy.compactMap { $0.holder.heldFor ?? $0.longestWait }.max()
+        let figures = [
+            (LockNames.holders, Double(overview.holders)),
+            (LockNames.waiters, Double(overview.waiters)),
+            (LockNames.oldestWaitSeconds, overview.oldestWait?.inSeconds ?? 0),
+            (LockNames.oldestBlockerSeconds, oldestBlocker?.inSeconds ?? 0),
         ]
-        for (name, value) in values {
-            Gauge(label: name, dimensions: [(LockNames.store, store)], factory: factory).record(value)
+        let isCurrent = snapshot.isComplete && snapshot.problem == nil && !isOverdue
+        for (name, value) in figures {
+            if isCurrent { self.gauge(name).record(value) } else { self.gauge(name).destroy() }
         }
+    }
+
+    private func gauge(_ name: String) -> Gauge {
+        Gauge(label: name, dimensions: [(LockNames.store, self.store)], factory: self.factory)
     }
 }
 #endif

@@ -27,6 +27,11 @@ final class SurveyFeed: Sendable {
         var isComplete = false
         /// Why the last read failed.
         var problem: String?
+        /// The time since boot at the end of the last complete read, or at the creation of the feed.
+        var readAt = BootTime.now
+
+        /// The time since ``readAt``.
+        var age: Duration { .nanoseconds(BootTime.now - self.readAt) }
     }
 
     private struct State {
@@ -41,15 +46,24 @@ final class SurveyFeed: Sendable {
         case wait
     }
 
+    /// The resource that checks of the store lock for a moment, as `HealthCheck` does.
+    static let healthResource: Resource = "holdfast/health"
+
+    let locks: LockService
     private let reader: SurveyReader
+    private let empty = Snapshot()
     /// The time between two reads.
     let interval: Duration
     private let state = Mutex(State())
 
     init(locks: LockService, interval: Duration) {
+        self.locks = locks
         self.reader = SurveyReader(locks)
         self.interval = interval
     }
+
+    /// The last read, however old it is.
+    var last: Snapshot { self.state.withLock { $0.snapshot } ?? self.empty }
 
     /// The locks, at most one interval old unless the store is slow.
     ///
@@ -82,14 +96,17 @@ final class SurveyFeed: Sendable {
     ///
     /// Only one viewer does so at a time, so the changes are found without holding up the others.
     private func read() async throws -> Snapshot {
-        var snapshot = self.state.withLock { $0.snapshot } ?? Snapshot()
+        var snapshot = self.last
         var duration: Int64 = 0
         snapshot.number += 1
         do {
             let reading = try await self.reader.read(inParts: !snapshot.isComplete)
             snapshot.overview = LockOverview(reading.found)
             (snapshot.clock, snapshot.isComplete, snapshot.problem) = (WallClock.timeOfDay, reading.isComplete, nil)
-            if reading.isComplete { snapshot.history.add(snapshot.overview, at: BootTime.now, clock: snapshot.clock) }
+            if reading.isComplete {
+                snapshot.readAt = BootTime.now
+                snapshot.history.add(snapshot.overview, at: snapshot.readAt, clock: snapshot.clock)
+            }
             duration = reading.duration
         } catch let error as LockError {
             snapshot.problem = error.message
@@ -140,7 +157,8 @@ private actor SurveyReader {
         let end = isPart ? BootTime.now + max(Self.firstPart, BootTime.now - rest.start) : .max
         while !reading.isComplete, BootTime.now < end {
             if let status = try await rest.locks.next() {
-                reading.found.append(status)
+                let isCheck = status.resource == SurveyFeed.healthResource && status.holders.allSatisfy { $0.mode == .shared }
+                if !isCheck { reading.found.append(status) }
             } else {
                 reading.isComplete = true
             }

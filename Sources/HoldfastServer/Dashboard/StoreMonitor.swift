@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#if Hummingbird
+import Holdfast
+import HoldfastConsole
+import HoldfastCore
+package import Metrics
+import Synchronization
+
+/// Checks regularly that a store grants locks, and keeps its gauges.
+///
+/// Only ``run(log:)`` calls the store. A scrape therefore gets its answer in time even if the store is silent, and a read
+/// of a large store is not abandoned with the scrape that asked for it.
+package final class StoreMonitor: Sendable {
+    private struct State {
+        /// Whether the last check succeeded; `nil` before the first one has ended.
+        var isUp: Bool?
+        /// When the present outage began, and the kinds of errors that were logged for it.
+        var outage: (start: Int64, codes: Set<LockError.Code>)?
+        /// The number of requests for a read that were answered.
+        var reads = 0
+    }
+
+    /// The time between two checks.
+    private static let interval: Duration = .seconds(3)
+    /// A check that takes longer counts as failed, whatever the timeout of the store.
+    private static let checkLimit: Duration = .seconds(6)
+    /// How long a scrape waits for a read.
+    private static let readLimit: Duration = .seconds(2)
+
+    private let feed: SurveyFeed
+    private let gauges: StoreGauges
+    private let state = Mutex(State())
+    private let requests = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+
+    /// Creates a monitor.
+    ///
+    /// - Parameters:
+    ///   - dashboard: The dashboard whose reads of the store it shares.
+    ///   - store: The value of the dimension `store`.
+    ///   - factory: The factory of the gauges.
+    package init(of dashboard: LockDashboard, store: String, factory: any MetricsFactory) {
+        self.feed = dashboard.feed
+        self.gauges = StoreGauges(store: store, factory: factory)
+    }
+
+    /// Checks the store and reads it on request, until the task is cancelled.
+    ///
+    /// - Parameter log: Gets a line when the store fails, when it fails in another way, and when it works again.
+    package func run(log: @escaping @Sendable (String) -> Void) async {
+        await withDiscardingTaskGroup { group in
+            group.addTask {
+                for await _ in self.requests.stream {
+                    _ = try? await self.feed.latest()
+                    self.state.withLock { $0.reads += 1 }
+                }
+            }
+            repeat { await self.check(log: log) } while await Self.pause(Self.interval)
+        }
+    }
+
+    /// Brings the gauges up to date.
+    package func record() async {
+        let (reads, end) = (self.state.withLock { $0.reads }, BootTime.now + Self.readLimit.nanoseconds)
+        self.requests.continuation.yield()
+        while self.state.withLock({ $0.reads == reads || $0.isUp == nil }), BootTime.now < end {
+            guard await Self.pause(.milliseconds(10)) else { break }
+        }
+        let (snapshot, isUp) = (self.feed.last, self.state.withLock { $0.isUp ?? false })
+        // The read of a silent store has not failed yet, and a store that refuses writes can still be read.
+        let isOverdue = !isUp && snapshot.age > self.feed.interval + Self.readLimit
+        self.gauges.record(snapshot, isUp: isUp, isOverdue: isOverdue)
+    }
+
+    private func check(log: @escaping @Sendable (String) -> Void) async {
+        let start = BootTime.now
+        let problem = await withTaskGroup(of: Void.self, returning: LockError?.self) { group in
+            group.addTask {
+                guard await Self.pause(Self.checkLimit) else { return }
+                let silence = LockError(.storeUnavailable, "no answer for \(Self.checkLimit.brief)")
+                self.note(silence, since: start).map(log)
+            }
+            defer { group.cancelAll() }
+            do { try await self.feed.locks.probe(SurveyFeed.healthResource) } catch {
+                return error as? LockError ?? LockError(.storeUnavailable, "\(error)")
+            }
+            return nil
+        }
+        if !Task.isCancelled { self.note(problem, since: start).map(log) }
+    }
+
+    /// Notes the result of a check that began at `start`, and returns a line for the log if the result is news.
+    private func note(_ problem: LockError?, since start: Int64) -> String? {
+        self.state.withLock { state in
+            state.isUp = problem == nil
+            guard let problem else {
+                defer { state.outage = nil }
+                return state.outage.map { "the store works again after \(Duration.nanoseconds(BootTime.now - $0.start).brief)" }
+            }
+            var outage = state.outage ?? (start, [])
+            let isNew = outage.codes.insert(problem.code).inserted
+            state.outage = outage
+            return isNew ? "the store fails, and no locks are granted: \(problem.message)" : nil
+        }
+    }
+
+    /// Sleeps, and returns whether the task may go on.
+    private static func pause(_ duration: Duration) async -> Bool {
+        (try? await Task.sleep(for: duration, clock: .continuous)) != nil
+    }
+}
+#endif
