@@ -161,12 +161,25 @@ tests:
           - labels: 'ALERTS{alertname="HoldfastDeadLetters",alertstate="firing",job="shop",instance="a",cache="pages",severity="critical"}'
             value: 1
   # HoldfastCacheHitRateFell. A day of 90 % hits, then 50 %.
-  - interval: 5m
+  # HoldfastCacheLoadsSlow. Loads of pages become slow after that day; those of users always are.
+  - interval: 1m
     input_series:
+      - series: 'holdfast_cache_load_seconds_bucket{job="shop",cache="pages",le="1.0"}'
+        values: '0+100x1500 150000x100'
+      - series: 'holdfast_cache_load_seconds_bucket{job="shop",cache="pages",le="5.0"}'
+        values: '0+100x1601'
+      - series: 'holdfast_cache_load_seconds_bucket{job="shop",cache="pages",le="+Inf"}'
+        values: '0+100x1601'
+      - series: 'holdfast_cache_load_seconds_bucket{job="shop",cache="users",le="1.0"}'
+        values: '0x1601'
+      - series: 'holdfast_cache_load_seconds_bucket{job="shop",cache="users",le="5.0"}'
+        values: '0+100x1601'
+      - series: 'holdfast_cache_load_seconds_bucket{job="shop",cache="users",le="+Inf"}'
+        values: '0+100x1601'
       - series: 'holdfast_cache_requests_total{job="shop",cache="pages",result="hit"}'
-        values: '0+4500x300 1350000+2500x40'
+        values: '0+900x1500 1350000+500x100'
       - series: 'holdfast_cache_requests_total{job="shop",cache="pages",result="miss"}'
-        values: '0+500x300 150000+2500x40'
+        values: '0+100x1500 150000+500x100'
     promql_expr_test:
       - expr: ALERTS{alertname="HoldfastCacheHitRateFell",alertstate="firing"}
         eval_time: 25h
@@ -175,6 +188,14 @@ tests:
         eval_time: 26h30m
         exp_samples:
           - labels: 'ALERTS{alertname="HoldfastCacheHitRateFell",alertstate="firing",job="shop",cache="pages",severity="warning"}'
+            value: 1
+      - expr: ALERTS{alertname="HoldfastCacheLoadsSlow",alertstate="firing"}
+        eval_time: 25h
+        exp_samples: []
+      - expr: ALERTS{alertname="HoldfastCacheLoadsSlow",alertstate="firing"}
+        eval_time: 26h
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastCacheLoadsSlow",alertstate="firing",job="shop",cache="pages",severity="warning"}'
             value: 1
   # HoldfastJobFailed. Only the process that ran the job counts.
   - interval: 1m
@@ -221,4 +242,114 @@ tests:
           - labels: '{schedule="gone"}'
             value: 1
           - labels: '{schedule="restarted"}'
+            value: 1
+  # HoldfastStoreDown. Server b misses the store in one scrape only.
+  - interval: 1m
+    input_series:
+      - series: 'holdfast_store_up{job="serve",instance="a",store="redis"}'
+        values: '1x3 0x30'
+      - series: 'holdfast_store_up{job="serve",instance="b",store="redis"}'
+        values: '1x5 0 1x30'
+    promql_expr_test:
+      - expr: ALERTS{alertname="HoldfastStoreDown",alertstate="firing"}
+        eval_time: 4m
+        exp_samples: []
+      - expr: ALERTS{alertname="HoldfastStoreDown",alertstate="firing"}
+        eval_time: 6m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastStoreDown",alertstate="firing",job="serve",instance="a",store="redis",severity="critical"}'
+            value: 1
+  # HoldfastSurveyStale. The figures of b are old because its store is down, which has its own alert.
+  - interval: 1m
+    input_series:
+      - series: 'holdfast_lock_survey_age_seconds{job="serve",instance="a",store="redis"}'
+        values: '0+60x30'
+      - series: 'holdfast_store_up{job="serve",instance="a",store="redis"}'
+        values: '1x30'
+      - series: 'holdfast_lock_survey_age_seconds{job="serve",instance="b",store="redis"}'
+        values: '0+60x30'
+      - series: 'holdfast_store_up{job="serve",instance="b",store="redis"}'
+        values: '0x30'
+    promql_expr_test:
+      - expr: ALERTS{alertname="HoldfastSurveyStale",alertstate="firing"}
+        eval_time: 3m
+        exp_samples: []
+      - expr: ALERTS{alertname="HoldfastSurveyStale",alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastSurveyStale",alertstate="firing",job="serve",instance="a",store="redis",severity="warning"}'
+            value: 1
+  # HoldfastLockWaitLong. Two servers that see the same wait do not add it up.
+  - interval: 1m
+    input_series:
+      - series: 'holdfast_lock_oldest_wait_seconds{job="serve",instance="a",store="redis"}'
+        values: '0+60x30'
+      - series: 'holdfast_lock_oldest_wait_seconds{job="serve",instance="b",store="redis"}'
+        values: '0+60x9 0x20'
+    promql_expr_test:
+      - expr: ALERTS{alertname="HoldfastLockWaitLong",alertstate="firing"}
+        eval_time: 9m
+        exp_samples: []
+      - expr: ALERTS{alertname="HoldfastLockWaitLong",alertstate="firing"}
+        eval_time: 13m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastLockWaitLong",alertstate="firing",job="serve",instance="a",store="redis",severity="warning"}'
+            value: 1
+  # HoldfastHolderBlocks.
+  - interval: 1m
+    input_series:
+      - series: 'holdfast_lock_oldest_blocker_seconds{job="serve",instance="a",store="redis"}'
+        values: '0+60x30'
+    promql_expr_test:
+      - expr: ALERTS{alertname="HoldfastHolderBlocks",alertstate="firing"}
+        eval_time: 20m
+        exp_samples: []
+      - expr: ALERTS{alertname="HoldfastHolderBlocks",alertstate="firing"}
+        eval_time: 22m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastHolderBlocks",alertstate="firing",job="serve",instance="a",store="redis",severity="warning"}'
+            value: 1
+  # HoldfastCacheStoreUnavailable. The circuit breaker tries the tier now and then.
+  - interval: 1m
+    input_series:
+      - series: 'holdfast_cache_circuit_open{job="shop",instance="a",service="tier"}'
+        values: '0x3 1 0.5 1x30'
+      - series: 'holdfast_cache_circuit_open{job="shop",instance="a",service="locks"}'
+        values: '0x33'
+    promql_expr_test:
+      - expr: ALERTS{alertname="HoldfastCacheStoreUnavailable",alertstate="firing"}
+        eval_time: 2m
+        exp_samples: []
+      - expr: ALERTS{alertname="HoldfastCacheStoreUnavailable",alertstate="firing"}
+        eval_time: 6m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastCacheStoreUnavailable",alertstate="firing",job="shop",instance="a",service="tier",severity="warning"}'
+            value: 1
+  # HoldfastCacheMemoryFull. Both caches are full, and few reads of users evict an entry.
+  - interval: 1m
+    input_series:
+      - series: 'holdfast_cache_weight{job="shop",instance="a",cache="pages"}'
+        values: '999x40'
+      - series: 'holdfast_cache_capacity{job="shop",instance="a",cache="pages"}'
+        values: '1000x40'
+      - series: 'holdfast_cache_requests_total{job="shop",instance="a",cache="pages",result="miss"}'
+        values: '0+600x40'
+      - series: 'holdfast_cache_removals_total{job="shop",instance="a",cache="pages",cause="evicted"}'
+        values: '0+540x40'
+      - series: 'holdfast_cache_weight{job="shop",instance="a",cache="users"}'
+        values: '999x40'
+      - series: 'holdfast_cache_capacity{job="shop",instance="a",cache="users"}'
+        values: '1000x40'
+      - series: 'holdfast_cache_requests_total{job="shop",instance="a",cache="users",result="miss"}'
+        values: '0+600x40'
+      - series: 'holdfast_cache_removals_total{job="shop",instance="a",cache="users",cause="evicted"}'
+        values: '0+60x40'
+    promql_expr_test:
+      - expr: ALERTS{alertname="HoldfastCacheMemoryFull",alertstate="firing"}
+        eval_time: 25m
+        exp_samples: []
+      - expr: ALERTS{alertname="HoldfastCacheMemoryFull",alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastCacheMemoryFull",alertstate="firing",job="shop",instance="a",cache="pages",severity="warning"}'
             value: 1

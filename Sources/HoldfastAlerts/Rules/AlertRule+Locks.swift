@@ -197,7 +197,12 @@ extension AlertRule {
     /// It needs the time of day and the metrics of all hosts.
     private static var jobNotRun: AlertRule {
         let (due, success) = ("holdfast_job_due_timestamp_seconds", "holdfast_job_last_success_timestamp_seconds")
-        var rule = AlertRule("HoldfastJobNotRun", when: .value(of: MetricSelector(due)), is: .above(0), for: .seconds(300))
+        var rule = AlertRule(
+            "HoldfastJobNotRun",
+            when: .value(of: MetricSelector(due)),
+            is: .above(0),
+            for: .seconds(300)
+        )
         // The first condition holds even if no process is left. A restart moves the due time on, so the second one
         // remembers the times that were seen to be due, and compares them with the last success.
         rule.query = """
@@ -208,7 +213,8 @@ extension AlertRule {
             """
         return rule.says(
             "The scheduled job {schedule} has not succeeded within an hour of its time.",
-            advice: "It failed, hangs, or no process could run it. The logs of the programs have the outcome of each run.",
+            advice:
+                "It failed, hangs, or no process could run it. The logs of the programs have the outcome of each run.",
             nextStep: "holdfast why {schedule}",
             severity: .critical
         )

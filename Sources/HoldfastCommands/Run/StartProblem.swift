@@ -110,7 +110,9 @@ package struct StartProblem: Sendable {
     private static func interpreter(in start: [UInt8]) -> String? {
         guard start.starts(with: Array("#!".utf8)) else { return nil }
         let line = start.dropFirst(2).prefix { $0 != UInt8(ascii: "\n") }
-        return line.split { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }.first.map { String(decoding: $0, as: UTF8.self) }
+        return line.split { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }.first.map {
+            String(decoding: $0, as: UTF8.self)
+        }
     }
 
     private static func find(_ path: String) -> File? {

@@ -81,7 +81,7 @@ package final class StoreMonitor: Sendable {
                 self.note(silence, since: start).map(log)
             }
             defer { group.cancelAll() }
-            do { try await self.feed.locks.probe(SurveyFeed.healthResource) } catch {
+            do { try await self.feed.locks.probe(SurveyFeed.probeResource) } catch {
                 return error as? LockError ?? LockError(.storeUnavailable, "\(error)")
             }
             return nil
@@ -95,7 +95,9 @@ package final class StoreMonitor: Sendable {
             state.isUp = problem == nil
             guard let problem else {
                 defer { state.outage = nil }
-                return state.outage.map { "the store works again after \(Duration.nanoseconds(BootTime.now - $0.start).brief)" }
+                return state.outage.map {
+                    "the store works again after \(Duration.nanoseconds(BootTime.now - $0.start).brief)"
+                }
             }
             var outage = state.outage ?? (start, [])
             let isNew = outage.codes.insert(problem.code).inserted

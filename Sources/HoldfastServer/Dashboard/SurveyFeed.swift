@@ -37,6 +37,8 @@ final class SurveyFeed: Sendable {
     private struct State {
         var snapshot: Snapshot?
         var nextRead: Int64 = 0
+        /// How long the last read took, in nanoseconds.
+        var duration: Int64 = 0
         var isReading = false
     }
 
@@ -46,8 +48,8 @@ final class SurveyFeed: Sendable {
         case wait
     }
 
-    /// The resource that checks of the store lock for a moment, as `HealthCheck` does.
-    static let healthResource: Resource = "holdfast/health"
+    /// The resource that a ``StoreMonitor`` locks for a moment; it is not shown.
+    static let probeResource: Resource = "holdfast/probe"
 
     let locks: LockService
     private let reader: SurveyReader
@@ -116,9 +118,10 @@ final class SurveyFeed: Sendable {
             throw CancellationError()
         }
         let isPart = !snapshot.isComplete && snapshot.problem == nil
-        // A store that is slow is read for a fifth of the time at most.
-        let pause = isPart ? 0 : max(self.interval.nanoseconds, 4 * duration)
-        let next = State(snapshot: snapshot, nextRead: BootTime.now + pause)
+        // A store that is slow is read for a fifth of the time at most. One slow read may have waited for an outage.
+        let usual = min(duration, self.state.withLock { $0.duration })
+        let pause = isPart ? 0 : max(self.interval.nanoseconds, 4 * usual)
+        let next = State(snapshot: snapshot, nextRead: BootTime.now + pause, duration: duration)
         self.state.withLock { $0 = next }
         return snapshot
     }
@@ -157,8 +160,7 @@ private actor SurveyReader {
         let end = isPart ? BootTime.now + max(Self.firstPart, BootTime.now - rest.start) : .max
         while !reading.isComplete, BootTime.now < end {
             if let status = try await rest.locks.next() {
-                let isCheck = status.resource == SurveyFeed.healthResource && status.holders.allSatisfy { $0.mode == .shared }
-                if !isCheck { reading.found.append(status) }
+                if status.resource != SurveyFeed.probeResource { reading.found.append(status) }
             } else {
                 reading.isComplete = true
             }

@@ -80,6 +80,25 @@ struct RuleCase: Sendable, CustomTestStringConvertible {
         } bad: {
             $0.set("holdfast_lock_oldest_wait_seconds", Self.redis, to: 700)
         },
+        RuleCase(.holderBlocks, within: .seconds(315)) {
+            $0.set("holdfast_lock_oldest_blocker_seconds", Self.redis, to: 60)
+        } bad: {
+            $0.set("holdfast_lock_oldest_blocker_seconds", Self.redis, to: 1000)
+        },
+        RuleCase(.storeDown, within: .seconds(45)) {
+            $0.set("holdfast_store_up", Self.redis, to: 1)
+            $0.set("holdfast_lock_survey_age_seconds", Self.redis, to: 0)
+        } bad: {
+            // The old figures cause no second alert.
+            $0.set("holdfast_store_up", Self.redis, to: 0)
+            $0.add(15, to: "holdfast_lock_survey_age_seconds", Self.redis)
+        },
+        RuleCase(.surveyStale, within: .seconds(195)) {
+            $0.set("holdfast_store_up", Self.redis, to: 1)
+            $0.set("holdfast_lock_survey_age_seconds", Self.redis, to: 0)
+        } bad: {
+            $0.add(15, to: "holdfast_lock_survey_age_seconds", Self.redis)
+        },
         RuleCase(.lockRequestsFail, within: .seconds(400)) {
             $0.add(100, to: "holdfast_lock_acquisitions_total", ["store": "redis", "outcome": "free"])
             $0.add(1, to: "holdfast_lock_acquisitions_total", ["store": "redis", "outcome": "timeout"])
@@ -181,28 +200,12 @@ struct BuiltInRuleTests {
         #expect(program.run(.seconds(1200), each: one.normal).isEmpty)
     }
 
-    @Test("names, severities and times are those of the rules for Prometheus")
+    @Test("Prometheus gets each rule, and promtool has a test for it")
     func prometheus() throws {
-        let file = try Self.checkout("Docs/Monitoring/holdfast.rules.yml")
-        let alerts = file.split(separator: "- alert: ").dropFirst()
-        #expect(alerts.count >= 10)
-        for text in alerts {
-            let name = String(text.prefix { $0 != "\n" })
-            // It needs the time of day and the metrics of all hosts.
-            if name == "HoldfastJobNotRun" { continue }
-            let rule = try #require(AlertRule.builtIn.first { $0.name == name }, "\(name)")
-            #expect(text.contains("severity: \(rule.severity.rawValue)\n"), "\(name)")
-            let minutes = text.firstMatch(of: /for: (\d+)m/).flatMap { Int($0.output.1) } ?? 0
-            #expect(rule.duration == .seconds(minutes * 60), "\(name)")
-            for metric in rule.metrics { #expect(text.contains(metric), "\(metric) of \(name)") }
-            let limit =
-                name == "HoldfastCacheHitRateFell"
-                ? "< 0.8"
-                : name == "HoldfastCacheBusSilent"
-                    ? "== 0"
-                    : "> \(rule.condition.limit.value)".replacing(/\.0$/, with: "")
-            #expect(text.contains(limit), "\(limit) of \(name)")
-        }
+        let names = AlertRule.prometheusFile.matches(of: /- alert: (\w+)/).map { String($0.output.1) }
+        #expect(names == AlertRule.builtIn.map(\.name) + ["HoldfastJobNotRun"])
+        let tests = try Self.checkout("Docs/Monitoring/holdfast.rules.test.yml")
+        for name in names { #expect(tests.contains("ALERTS{alertname=\"\(name)\""), "\(name)") }
     }
 
     @Test("all metrics exist")

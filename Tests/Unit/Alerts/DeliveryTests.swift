@@ -83,6 +83,22 @@ struct DeliveryTests {
         }
     }
 
+    @Test("a sink that forgets alerts gets them again until they end, and no other one does")
+    func refresh() throws {
+        try simulate { clock in
+            let (forgetful, other) = (TestSink(refreshInterval: .seconds(60)), TestSink())
+            let watch = Watch(clock)
+            try await watch.run([forgetful, other]) {
+                try await clock.sleep(for: .seconds(310))
+                #expect(forgetful.notifications.count == 6 && other.notifications.count == 1)
+                watch.loads.withLock { $0["a"] = 0 }
+                try await clock.sleep(for: .seconds(600))
+            }
+            let statuses = forgetful.notifications.map(\.status)
+            #expect(statuses == Array(repeating: .firing, count: 7) + [.resolved])
+        }
+    }
+
     @Test("a refused alert is not repeated, and the next one is delivered")
     func refusal() throws {
         try simulate { clock in

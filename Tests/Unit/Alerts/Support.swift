@@ -77,20 +77,24 @@ extension MetricSample {
 final class TestSink: AlertSink {
     let name: String
     let grouping: AlertGrouping
+    let refreshInterval: Duration?
     private let received = Mutex<[AlertNotification]>([])
     private let action: @Sendable (Int) async throws -> Void
 
     /// - Parameters:
     ///   - name: The name.
     ///   - grouping: Which alerts come together.
+    ///   - refreshInterval: How often it needs firing alerts again.
     ///   - action: Called with the number of the delivery, from 1.
     init(
         _ name: String = "test",
         grouping: AlertGrouping = .together,
+        refreshInterval: Duration? = nil,
         action: @escaping @Sendable (Int) async throws -> Void = { _ in }
     ) {
         self.name = name
         self.grouping = grouping
+        self.refreshInterval = refreshInterval
         self.action = action
     }
 
