@@ -19,6 +19,10 @@ package final class StoreMonitor: Sendable {
         var outage: (start: Int64, codes: Set<LockError.Code>)?
         /// The number of requests for a read that were answered.
         var reads = 0
+        /// The number of checks in a row that succeeded.
+        var successes = 0
+        /// Why the last read failed although checks succeed, and whether the log says so.
+        var unreadable: (problem: String?, isLogged: Bool) = (nil, false)
     }
 
     /// The time between two checks.
@@ -46,13 +50,19 @@ package final class StoreMonitor: Sendable {
 
     /// Checks the store and reads it on request, until the task is cancelled.
     ///
-    /// - Parameter log: Gets a line when the store fails, when it fails in another way, and when it works again.
+    /// - Parameter log: Gets a line when the store fails, when it fails in another way, and when it works again; and
+    ///   likewise when only reads fail.
     package func run(log: @escaping @Sendable (String) -> Void) async {
         await withDiscardingTaskGroup { group in
             group.addTask {
                 for await _ in self.requests.stream {
-                    _ = try? await self.feed.latest()
-                    self.state.withLock { $0.reads += 1 }
+                    let successes = self.state.withLock { $0.successes }
+                    let problem = try? await self.feed.latest().problem
+                    self.state.withLock { state in
+                        state.reads += 1
+                        // A read that fails just after an outage belongs to it.
+                        if min(successes, state.successes) > 1 { state.unreadable.problem = problem }
+                    }
                 }
             }
             repeat { await self.check(log: log) } while await Self.pause(Self.interval)
@@ -93,12 +103,17 @@ package final class StoreMonitor: Sendable {
     private func note(_ problem: LockError?, since start: Int64) -> String? {
         self.state.withLock { state in
             state.isUp = problem == nil
+            state.successes = problem == nil ? state.successes + 1 : 0
             guard let problem else {
-                defer { state.outage = nil }
-                return state.outage.map {
-                    "the store works again after \(Duration.nanoseconds(BootTime.now - $0.start).brief)"
+                if let outage = state.outage.take() {
+                    return "the store works again after \(Duration.nanoseconds(BootTime.now - outage.start).brief)"
                 }
+                guard state.unreadable.isLogged != (state.unreadable.problem != nil) else { return nil }
+                state.unreadable.isLogged.toggle()
+                return state.unreadable.problem.map { "the store grants locks, but does not list them: \($0)" }
+                    ?? "the store lists its locks again"
             }
+            state.unreadable = (nil, false)
             var outage = state.outage ?? (start, [])
             let isNew = outage.codes.insert(problem.code).inserted
             state.outage = outage

@@ -37,7 +37,7 @@ final class SurveyFeed: Sendable {
     private struct State {
         var snapshot: Snapshot?
         var nextRead: Int64 = 0
-        /// How long the last read took, in nanoseconds.
+        /// How long the last read took, in nanoseconds; 0 unless it was complete.
         var duration: Int64 = 0
         var isReading = false
     }
@@ -121,7 +121,7 @@ final class SurveyFeed: Sendable {
         // A store that is slow is read for a fifth of the time at most. One slow read may have waited for an outage.
         let usual = min(duration, self.state.withLock { $0.duration })
         let pause = isPart ? 0 : max(self.interval.nanoseconds, 4 * usual)
-        let next = State(snapshot: snapshot, nextRead: BootTime.now + pause, duration: duration)
+        let next = State(snapshot: snapshot, nextRead: BootTime.now + pause, duration: isPart ? 0 : duration)
         self.state.withLock { $0 = next }
         return snapshot
     }

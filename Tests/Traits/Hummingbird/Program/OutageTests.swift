@@ -48,6 +48,19 @@ struct OutageTests {
         )
     }
 
+    @Test("a store that grants locks and does not list them is up, without figures")
+    func unreadable() async throws {
+        try await TestDirectory().serverScript(
+            Self.redis + """
+                redis
+                REDISCLI_AUTH=sesame redis-cli -s r.sock acl setuser default -scan >/dev/null
+                serve
+                await eval 'has store_up 1 && grep -q "does not list them.*NOPERM" serve.log'
+                ! has lock_holders && ! grep 'the store fails' serve.log
+                """
+        )
+    }
+
     @Test("the server does not start if alerts could not arrive")
     func start() async throws {
         try await TestDirectory().serverScript(
