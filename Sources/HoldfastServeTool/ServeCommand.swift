@@ -36,7 +36,7 @@ struct ServeCommand: AsyncParsableCommand {
             Routes:
               /         the page
               /v1       locks over HTTP; /v1/openapi.yaml describes them
-              /metrics  holders, waiters and the longest wait, for Prometheus
+              /metrics  the state of the store, holders, waiters and the longest wait, for Prometheus
               /livez    200 while the process handles requests
               /readyz   200 while the store grants locks, else 503
 
@@ -52,7 +52,8 @@ struct ServeCommand: AsyncParsableCommand {
 
             The signal HUP reloads the certificates, the access file and the token file, and reopens the audit log.
 
-            Alerts, such as lost locks and long waits, are printed, and sent to the webhook and the command.
+            Alerts, such as lost locks and long waits, are printed, and sent to the webhook, to Alertmanager and to \
+            the command.
             """
     )
 

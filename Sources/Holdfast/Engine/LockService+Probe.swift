@@ -3,31 +3,42 @@
 package import HoldfastCore
 
 extension LockService {
+    /// The resource that ``probe(within:)`` locks.
+    package static let probeResource: Resource = "holdfast/health"
+
     /// Checks that the store grants locks, by acquiring a lock and releasing it.
     ///
     /// The lock is exclusive, because a Redis without free memory still grants shared ones. Observers do not learn of
     /// it, so that regular checks do not change the share of requests that fail.
     ///
-    /// - Parameter resource: The resource. If another client holds it, the store works too.
+    /// - Parameter limit: How long the store may take. If another client holds the lock, the store works too.
     /// - Throws: ``LockError`` with the reason why the store does not grant locks, or `CancellationError`.
-    package func probe(_ resource: Resource) async throws {
+    package func probe(within limit: Duration) async throws {
         let engine = self.engine
         let (id, serial) = engine.identifiers.requestID(withSerial: true)
         let lease = min(max(.seconds(5), engine.capabilities.minimumLease), engine.capabilities.maximumLease)
         let request = LockRequest(
             id: id,
-            resource: resource,
+            resource: Self.probeResource,
             owner: OwnerID(process: engine.identity, serial: serial, label: "health check"),
             lease: engine.effectiveLease(lease),
             contention: .fail
         )
-        do {
-            if case .granted = try await engine.store.acquire(request) {
-                _ = try await engine.store.release(request.key)
+        let deadline = engine.now.advanced(by: limit)
+        try await engine.ensureRunning(for: id, until: deadline)
+        let result = await engine.call(for: id, until: deadline) { () -> Result<Void, any Error> in
+            do {
+                if case .granted = try await engine.store.acquire(request) {
+                    _ = try await engine.store.release(request.key)
+                }
+                return .success(())
+            } catch {
+                engine.cleanUpLater(request.key, until: engine.now.advanced(by: request.lease))
+                return .failure(error)
             }
-        } catch {
-            engine.cleanUpLater(request.key, until: engine.now.advanced(by: request.lease))
-            throw error
+        } late: { _ in
         }
+        guard let result else { throw LockError(.storeUnavailable, "no answer for \(limit.brief)") }
+        try result.get()
     }
 }

@@ -92,6 +92,11 @@ final class AlertProgram: Sendable {
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
         posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO)
+        // NIO's sockets stay open across exec, so the program would keep the port and the connections of a server.
+        let descriptors = (try? FileManager.default.contentsOfDirectory(atPath: "/dev/fd/"))?.compactMap { Int32($0) }
+        for descriptor in descriptors ?? [] where descriptor > STDERR_FILENO {
+            posix_spawn_file_actions_addclose(&actions, descriptor)
+        }
 
         // A group of its own, and no signal that this process blocks or ignores.
         var attributes = posix_spawnattr_t()

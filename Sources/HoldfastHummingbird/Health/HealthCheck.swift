@@ -22,8 +22,8 @@ import Synchronization
 /// The lock store is checked at most once in each interval, regardless of the number of requests. Requests that arrive
 /// during a check get the previous result.
 public final class HealthCheck: Sendable {
-    /// The resource that a check locks in shared mode, so that checks do not wait for each other.
-    public static let resource: Resource = "holdfast/health"
+    /// The resource that a check locks for a moment. Checks do not wait for each other.
+    public static let resource: Resource = LockService.probeResource
     /// The time limit of a check of the lock store.
     private static let timeout: Duration = .seconds(2)
 
@@ -119,11 +119,7 @@ public final class HealthCheck: Sendable {
     /// Checks that the store accepts writes, which a read-only one refuses, by acquiring and releasing a lock.
     private func check(_ locks: LockService) async -> HealthReport.Check {
         do {
-            let options = LockOptions(waitLimit: Self.timeout, label: "health check")
-            try await locks.acquire(Self.resource, mode: .shared, options: options).release()
-            return HealthReport.Check(status: .pass)
-        } catch let error as LockError where error.code == .timeout {
-            // Another client holds an exclusive lock, so the store works.
+            try await locks.probe(within: Self.timeout)
             return HealthReport.Check(status: .pass)
         } catch {
             let code = (error as? LockError)?.code.description ?? "cancelled"

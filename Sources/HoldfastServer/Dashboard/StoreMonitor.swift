@@ -84,17 +84,9 @@ package final class StoreMonitor: Sendable {
 
     private func check(log: @escaping @Sendable (String) -> Void) async {
         let start = BootTime.now
-        let problem = await withTaskGroup(of: Void.self, returning: LockError?.self) { group in
-            group.addTask {
-                guard await Self.pause(Self.checkLimit) else { return }
-                let silence = LockError(.storeUnavailable, "no answer for \(Self.checkLimit.brief)")
-                self.note(silence, since: start).map(log)
-            }
-            defer { group.cancelAll() }
-            do { try await self.feed.locks.probe(SurveyFeed.probeResource) } catch {
-                return error as? LockError ?? LockError(.storeUnavailable, "\(error)")
-            }
-            return nil
+        var problem: LockError?
+        do { try await self.feed.locks.probe(within: Self.checkLimit) } catch {
+            problem = error as? LockError ?? LockError(.storeUnavailable, "\(error)")
         }
         if !Task.isCancelled { self.note(problem, since: start).map(log) }
     }

@@ -48,9 +48,6 @@ final class SurveyFeed: Sendable {
         case wait
     }
 
-    /// The resource that a ``StoreMonitor`` locks for a moment; it is not shown.
-    static let probeResource: Resource = "holdfast/probe"
-
     let locks: LockService
     private let reader: SurveyReader
     private let empty = Snapshot()
@@ -160,7 +157,8 @@ private actor SurveyReader {
         let end = isPart ? BootTime.now + max(Self.firstPart, BootTime.now - rest.start) : .max
         while !reading.isComplete, BootTime.now < end {
             if let status = try await rest.locks.next() {
-                if status.resource != SurveyFeed.probeResource { reading.found.append(status) }
+                // The checks of the store would show as events and as holders.
+                if status.resource != LockService.probeResource { reading.found.append(status) }
             } else {
                 reading.isComplete = true
             }

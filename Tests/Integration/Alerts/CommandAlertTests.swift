@@ -24,6 +24,13 @@ struct CommandAlertTests {
         #expect(json?["version"] as? String == "4")
     }
 
+    @Test("a program inherits no files or sockets")
+    func descriptors() async throws {
+        let descriptor = open("/dev/null", O_RDONLY)
+        defer { close(descriptor) }
+        try await self.shell("! test -e /proc/$$/fd/\(descriptor)").deliver(self.notification)
+    }
+
     @Test("a program may leave its input unread, however long it is")
     func unread() async throws {
         let alerts = Array(repeating: Alert.test(at: .now), count: 2000)

@@ -92,6 +92,17 @@ struct HealthCheckTests {
         }
     }
 
+    @Test("A store that grants only shared locks, as Redis does without free memory, is not ready")
+    func onlyShared() async throws {
+        try await withApplication(store: self.store) { _, _ in
+        } test: { [store] _, locks async throws in
+            store.script.withLock {
+                $0.beforeAcquire = { if $0.mode != .shared { throw LockError(.storeRefused, "OOM") } }
+            }
+            #expect(await HealthCheck(locks: locks).report().status == .fail)
+        }
+    }
+
     @Test("A lock service that is not running is not ready")
     func notRunning() async throws {
         var configuration = LockServiceConfiguration()

@@ -40,7 +40,7 @@ struct StoreGaugeTests {
         let store = MemoryStore()
         try await withLockService(store: store) { locks in
             let dashboard = LockDashboard(locks: locks, interval: .zero)
-            let check = try await locks.acquire("holdfast/probe")
+            let check = try await locks.acquire("holdfast/health")
             let lease = try await locks.acquire("nightly")
             try await dashboard.recordMetrics(store: "memory", factory: self.metrics)
             #expect(self.gauge(LockNames.holders) == 1 && self.gauge(LockNames.oldestBlockerSeconds) == 0)

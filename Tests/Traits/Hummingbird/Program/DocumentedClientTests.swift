@@ -30,7 +30,7 @@ struct DocumentedClientTests {
                     echo 'daemon off; master_process off; pid nginx.pid; events {} http { access_log off;'
                     for kind in client_body proxy fastcgi uwsgi scgi; do echo "${kind}_temp_path $kind;"; done
                     sed -n '/^```nginx/,/^```$/ { /```/d; p }' "$PROJECT/Docs/HTTP.md" | sed \
-                        "s|10.0.0.11:8600|127.0.0.1:\#(absent)|; s|10.0.0.12:8600|${U#http://}|; s|443|127.0.0.1:\#(port)|"
+                        "s|10.0.0.11:8600|127.0.0.1:\#(absent)|; s|10.0.0.12:8600|${U#http://}|; s|listen 443|listen 127.0.0.1:\#(port)|"
                     echo '}'
                 } >nginx.conf
                 nginx -e stderr -p $D -c nginx.conf &
