@@ -44,17 +44,16 @@ SANITIZERS ?= thread address
 # How long `make fuzz` runs each fuzzer.
 FUZZ_SECONDS ?= 20
 
-# What `program`, `install` and `package` add: traits such as Encryption, Zstd, LZ4, Snappy, which `holdfast cache` reads values with.
+# Further traits for `program`, `install` and `package`, such as YAML; `Packaging/build` has the usual ones.
 WITH ?=
 export WITH
-OPTIONAL := $(if $(findstring Zstd,$(WITH)),libzstd-dev) $(if $(findstring LZ4,$(WITH)),liblz4-dev) \
-	$(if $(findstring Snappy,$(WITH)),libsnappy-dev)
 
 LIBRARIES := libhiredis-dev libsqlite3-dev zlib1g-dev liblzma-dev libzookeeper-mt-dev
+COMPRESSIONS := liblz4-dev libsnappy-dev libzstd-dev
 SERVERS := less tmux xz-utils redis-server memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples test traits conformance faults chaos mutants fuzz sanitize lint api format bench program install install-server package clean
+.PHONY: help demo examples check-examples test traits conformance faults chaos mutants fuzz sanitize lint api format bench command program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -84,7 +83,7 @@ check-examples: ## Run the examples that need no further packages, after `make t
 	@PROGRAMS="$(abspath $(BUILD))/debug" Examples/run
 
 traits: ## Test what needs further packages: macros, Hummingbird, encryption, … (ONLY=macros,…; 15 minutes the first time)
-	@.ci/bootstrap $(LIBRARIES) liblz4-dev libsnappy-dev libzstd-dev redis-server nats-server openssl libfaketime prometheus python3-venv curl nginx-light
+	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) redis-server nats-server openssl libfaketime prometheus python3-venv curl nginx-light
 	@.ci/say "$(TRAITS_BUILD)" "compiling with swift-syntax, hummingbird, swift-crypto and others" "15 minutes"
 	@Tests/Traits/Python/Partners/install
 	@HOLDFAST_TESTS=trait,$(ALSO) $(COMPILE) .ci/quietly $(SWIFT) build $(EXTRAS) --build-tests
@@ -99,7 +98,7 @@ conformance: ## Test the page in Chromium, and the server against openapi.yaml, 
 	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Tests/Traits/Hummingbird/Conformance/run
 
 faults: ## Kill, stop and cut off servers, and measure (ONLY=redis,zookeeper,…; WRITE=yes updates Docs/Faults.md)
-	@.ci/bootstrap $(LIBRARIES) $(SERVERS) $(FAULTS)
+	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) $(SERVERS) $(FAULTS)
 	@SWIFT="$(SWIFT)" TRAITS="$(TRAITS)" Tests/Faults/run
 
 # What `make chaos` and `make mutants` need, and where they write their tables.
@@ -149,29 +148,31 @@ api: ## Compare the public API with the released one, after `make traits`
 format: ## Format the sources in place
 	@$(SWIFT) format --in-place --parallel --recursive Sources Tests Package.swift Examples/Sources Examples/Package.swift
 
-bench: program ## Measure the embedded and the in-memory store (STORE=URL for another)
+bench: command ## Measure the embedded and the in-memory store (STORE=URL for another)
 	@if [ -n "$(STORE)" ]; then .build/release/holdfast bench --store "$(STORE)"; \
 	else .build/release/holdfast bench --store memory: && \
 	  directory=$$(mktemp -d) && { .build/release/holdfast bench --store "sqlite:$$directory/locks.db"; rm -rf "$$directory"; }; fi
 
-# The optimised program, for `bench`, `install` and `package`.
-program:
-	@.ci/bootstrap python3 binutils $(LIBRARIES) $(OPTIONAL)
-	@.ci/say .build/release "compiling an optimised program" "8 minutes"
-	@$(COMPILE) Packaging/build "$(SWIFT)"
+# The optimised `holdfast`, for `bench`.
+command:
+	@.ci/bootstrap python3 binutils $(LIBRARIES) $(COMPRESSIONS)
+	@.ci/say .build/release/holdfast "compiling an optimised holdfast" "@A@ minutes"
+	@$(COMPILE) Packaging/build "$(SWIFT)" holdfast
 
-install: program ## Install `holdfast`, its manual pages and completions (PREFIX=/usr/local, WITH=Encryption,Zstd,…; 8 minutes the first time)
-	@Packaging/install .build/release/holdfast "$(PREFIX)" "$(DESTDIR)"
-	@echo "installed $(DESTDIR)$(PREFIX)/bin/holdfast"
-
-install-server: ## Install `holdfast-serve`, which `holdfast serve` starts (PREFIX=/usr/local; 14 minutes the first time)
-	@.ci/bootstrap binutils $(LIBRARIES)
-	@.ci/say .build/release "compiling an optimised web server" "14 minutes"
+# Both optimised programs, for `install` and `package`. The server adds only its own modules to the build.
+program: command
+	@.ci/say .build/release/holdfast-serve "compiling an optimised holdfast-serve" "@B@ minutes"
 	@$(COMPILE) Packaging/build "$(SWIFT)" holdfast-serve
+
+install: program ## Install `holdfast`, its server, manual pages, completions and systemd units (PREFIX=/usr/local; @T@ minutes the first time)
+	@Packaging/install .build/release/holdfast "$(PREFIX)" "$(DESTDIR)"
+	@echo "installed holdfast and holdfast-serve in $(DESTDIR)$(PREFIX)/bin"
+
+install-server: program ## Install only `holdfast-serve`, which `make install` includes (PREFIX=/usr/local)
 	@install -D -s -m 0755 .build/release/holdfast-serve "$(DESTDIR)$(PREFIX)/bin/holdfast-serve"
 	@echo "installed $(DESTDIR)$(PREFIX)/bin/holdfast-serve"
 
-package: program ## Build a Debian package of `holdfast` (OUTPUT=.build; 8 minutes the first time)
+package: program ## Build a Debian package with all that `make install` installs (OUTPUT=.build; @T@ minutes the first time)
 	@.ci/bootstrap dpkg-dev
 	@Packaging/package .build/release/holdfast "$(OUTPUT)"
 

@@ -141,10 +141,17 @@ def title(path):
     return escaped("-".join(path).upper())
 
 
+def help_of(*words):
+    output = subprocess.run([*words, "--experimental-dump-help"], check=True, capture_output=True, text=True).stdout
+    return json.loads(output)["command"]
+
+
 def main():
     program, folder = os.path.abspath(sys.argv[1]), sys.argv[2]
-    output = subprocess.run([program, "--experimental-dump-help"], check=True, capture_output=True, text=True).stdout
-    command = json.loads(output)["command"]
+    command = help_of(program)
+    # The server is a program of its own, and only it knows its options.
+    serve = next(child for child in command["subcommands"] if child["commandName"] == "serve")
+    serve.update(help_of(program, "serve"), commandName="serve")
     version = subprocess.run([program, "--version"], check=True, capture_output=True, text=True).stdout.split()[1]
     date = time.strftime("%Y-%m-%d", time.gmtime(int(os.environ.get("SOURCE_DATE_EPOCH", time.time()))))
     os.makedirs(folder, exist_ok=True)

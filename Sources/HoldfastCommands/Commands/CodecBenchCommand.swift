@@ -19,8 +19,6 @@ package struct CodecBenchCommand: AsyncParsableCommand {
 
             Without files, prints the size and the time of each codec for a value of 1 KB. With files, prints what each \
             compression makes of their content.
-
-            zstd, LZ4 and Snappy need a program that was installed with `make install WITH=Zstd,LZ4,Snappy`.
             """
     )
 

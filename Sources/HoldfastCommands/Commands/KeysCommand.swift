@@ -41,7 +41,7 @@ package struct KeysCommand: ParsableCommand {
     package func run() throws {
         throw CommandFailure(
             ExitStatus.configuration,
-            message: "this program was built without encryption; install it with `make install WITH=Encryption`"
+            message: "this program was built without encryption; install it with `make install`"
         )
     }
     #endif

@@ -4,7 +4,7 @@ package import ArgumentParser
 import Glibc
 import HoldfastConsole
 
-/// `holdfast serve`, which is a program of its own: only those who use it need a web server.
+/// `holdfast serve`, which is a program of its own: the other commands start without a web server.
 package struct ServeCommand: ParsableCommand {
     /// The name of the command.
     static let name = "serve"
@@ -13,10 +13,10 @@ package struct ServeCommand: ParsableCommand {
     /// The name and the help text.
     package static let configuration = CommandConfiguration(
         commandName: Self.name,
-        abstract: "Serve a page and metrics that show the locks.",
+        abstract: "Serve locks over HTTP, with a page and metrics that show them.",
         discussion: """
-            This command needs the program holdfast-serve, which `make install-server` installs. With it, \
-            `holdfast serve --help` lists all options.
+            This command starts the program holdfast-serve, which is missing. `make install` and the Debian package \
+            install both programs; `holdfast serve --help` then lists all options.
             """
     )
 
@@ -27,7 +27,8 @@ package struct ServeCommand: ParsableCommand {
     ///
     /// Returns if the parser has to handle them.
     static func replaceProcessIfWanted() {
-        let arguments = CommandLine.arguments.dropFirst()
+        var arguments = CommandLine.arguments.dropFirst()
+        if arguments == ["help", Self.name] { arguments = [Self.name, "--help"] }
         guard arguments.first == Self.name else { return }
         let failure = Self.become(arguments.dropFirst())
         // This program has a help text for those who do not have the server.
@@ -44,10 +45,11 @@ package struct ServeCommand: ParsableCommand {
         let own = String(decoding: buffer.prefix(max(0, length)).map { UInt8(bitPattern: $0) }, as: UTF8.self)
         let beside = own.lastIndex(of: "/").map { own[...$0] + Self.program } ?? ""
         let arguments = ([Self.program] + options).map { strdup($0) } + [nil]
-        for path in [String(beside), Self.program] { execvp(path, arguments) }
+        // One that is there and cannot be started is an error: the one in PATH may be of another version.
+        execvp(access(String(beside), F_OK) == 0 ? String(beside) : Self.program, arguments)
         let message =
             errno == ENOENT
-            ? "\(Self.program) is not installed; to build and install it: make install-server"
+            ? "\(Self.program) is neither beside this program nor in PATH; `make install` installs both programs"
             : "cannot start \(Self.program): \(Errno.text)"
         for argument in arguments { free(argument) }
         return CommandFailure(ExitStatus.unavailable, message: message)

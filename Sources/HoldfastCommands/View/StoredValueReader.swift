@@ -65,7 +65,7 @@ package struct KeyOptions: ParsableArguments {
             ExitStatus.configuration,
             message:
                 "\(TerminalText.escaped(path)) is of no use: this program was built without encryption; install it "
-                + "with `make install WITH=Encryption`"
+                + "with `make install`"
         )
         #endif
     }

@@ -36,7 +36,7 @@ struct TopCommandTests {
         )
         #expect(end.status == 0)
         #expect(
-            directory.text("missing").contains("make install-server") && directory.text("missing").hasSuffix("\n69")
+            directory.text("missing").contains("`make install`") && directory.text("missing").hasSuffix("\n69")
         )
         #expect(directory.text("help").contains("holdfast-serve"))
         #expect(directory.text("arguments") == "--listen 1 2")

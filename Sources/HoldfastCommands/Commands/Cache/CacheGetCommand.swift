@@ -90,7 +90,7 @@ package struct CacheGetCommand: AsyncParsableCommand {
     private static func step(after reason: ValueRejection) -> String {
         switch reason {
         case .unknownKey: "; use --key-file"
-        case .unknownCompression: "; install the program with `make install WITH=Zstd,LZ4,Snappy`"
+        case .unknownCompression: "; the program of `make install` reads zstd, LZ4 and Snappy"
         default: ""
         }
     }

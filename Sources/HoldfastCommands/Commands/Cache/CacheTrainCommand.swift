@@ -17,8 +17,6 @@ package struct CacheTrainCommand: AsyncParsableCommand {
 
             The dictionary is made of the cache's own values and kept in the store. Services whose cache has a \
             SharedZstdCompression write with it two minutes later. Run the command again when the values have changed.
-
-            The program must be installed with `make install WITH=Zstd`.
             """
     )
 
@@ -48,7 +46,7 @@ package struct CacheTrainCommand: AsyncParsableCommand {
         #else
         throw CommandFailure(
             ExitStatus.configuration,
-            message: "this program was built without zstd; install it with `make install WITH=Zstd`"
+            message: "this program was built without zstd; install it with `make install`"
         )
         #endif
     }
