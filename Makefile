@@ -156,15 +156,15 @@ bench: command ## Measure the embedded and the in-memory store (STORE=URL for an
 # The optimised `holdfast`, for `bench`.
 command:
 	@.ci/bootstrap python3 binutils $(LIBRARIES) $(COMPRESSIONS)
-	@.ci/say .build/release/holdfast "compiling an optimised holdfast" "@A@ minutes"
+	@.ci/say .build/release/holdfast "compiling an optimised holdfast" "8 minutes"
 	@$(COMPILE) Packaging/build "$(SWIFT)" holdfast
 
 # Both optimised programs, for `install` and `package`. The server adds only its own modules to the build.
 program: command
-	@.ci/say .build/release/holdfast-serve "compiling an optimised holdfast-serve" "@B@ minutes"
+	@.ci/say .build/release/holdfast-serve "compiling an optimised holdfast-serve" "4 minutes"
 	@$(COMPILE) Packaging/build "$(SWIFT)" holdfast-serve
 
-install: program ## Install `holdfast`, its server, manual pages, completions and systemd units (PREFIX=/usr/local; @T@ minutes the first time)
+install: program ## Install `holdfast`, its server, manual pages, completions and systemd units (PREFIX=/usr/local; 12 minutes the first time)
 	@Packaging/install .build/release/holdfast "$(PREFIX)" "$(DESTDIR)"
 	@echo "installed holdfast and holdfast-serve in $(DESTDIR)$(PREFIX)/bin"
 
@@ -172,7 +172,7 @@ install-server: program ## Install only `holdfast-serve`, which `make install` i
 	@install -D -s -m 0755 .build/release/holdfast-serve "$(DESTDIR)$(PREFIX)/bin/holdfast-serve"
 	@echo "installed $(DESTDIR)$(PREFIX)/bin/holdfast-serve"
 
-package: program ## Build a Debian package with all that `make install` installs (OUTPUT=.build; @T@ minutes the first time)
+package: program ## Build a Debian package with all that `make install` installs (OUTPUT=.build; 12 minutes the first time)
 	@.ci/bootstrap dpkg-dev
 	@Packaging/package .build/release/holdfast "$(OUTPUT)"
 
