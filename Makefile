@@ -53,7 +53,7 @@ COMPRESSIONS := liblz4-dev libsnappy-dev libzstd-dev
 SERVERS := less tmux xz-utils redis-server memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples test traits conformance faults chaos mutants fuzz sanitize lint api format bench command program install install-server package clean
+.PHONY: help demo examples check-examples test traits conformance server-faults faults chaos mutants fuzz sanitize lint api format bench command program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -83,19 +83,26 @@ check-examples: ## Run the examples that need no further packages, after `make t
 	@PROGRAMS="$(abspath $(BUILD))/debug" Examples/run
 
 traits: ## Test what needs further packages: macros, Hummingbird, encryption, … (ONLY=macros,…; 15 minutes the first time)
-	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) redis-server nats-server openssl libfaketime prometheus python3-venv curl nginx-light
+	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) redis-server nats-server openssl libfaketime prometheus python3-venv curl nginx-light \
+		libzookeeper-java libslf4j-java openjdk-17-jre-headless
 	@.ci/say "$(TRAITS_BUILD)" "compiling with swift-syntax, hummingbird, swift-crypto and others" "15 minutes"
 	@Tests/Traits/Python/Partners/install
 	@HOLDFAST_TESTS=trait,$(ALSO) $(COMPILE) .ci/quietly $(SWIFT) build $(EXTRAS) --build-tests
 	@[ -n "$(ONLY)" ] || Tests/Documentation/check.py "$(TRAITS_BUILD)/debug/Modules" Docs/HTTP.md Docs/Python.md Docs/Services.md Docs/Values.md
 	@HOLDFAST_TESTS=trait,$(ALSO) .ci/quietly $(SWIFT) test $(EXTRAS) --skip-build --disable-xctest --filter 'TraitTests\.' \
-		--skip BrowserTests --experimental-maximum-parallelization-width 4
+		--skip 'BrowserTests|ClientTableTests' --experimental-maximum-parallelization-width 4
 	@[ -n "$(ONLY)" ] || PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Examples/run CacheGuard
 
 conformance: ## Test the page in Chromium, and the server against openapi.yaml, after `make traits`
-	@.ci/bootstrap chromium python3-venv
+	@.ci/bootstrap chromium nginx-light python3-venv
 	@HOLDFAST_TESTS=trait $(COMPILE) .ci/quietly $(SWIFT) test $(EXTRAS) --disable-xctest --filter BrowserTests
 	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Tests/Traits/Hummingbird/Conformance/run
+
+server-faults: ## Test the HTTP clients with each store, two servers behind nginx, and alerts in Prometheus, after `make traits` (needs Node 22.18)
+	@.ci/bootstrap golang-go iproute2 nftables prometheus-alertmanager
+	@HOLDFAST_TESTS=trait $(COMPILE) .ci/quietly $(SWIFT) test $(EXTRAS) --disable-xctest --filter ClientTableTests
+	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" python3 -B Tests/Traits/Hummingbird/Clients/proxy.py
+	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Tests/Traits/Hummingbird/Outage/run
 
 faults: ## Kill, stop and cut off servers, and measure (ONLY=redis,zookeeper,…; WRITE=yes updates Docs/Faults.md)
 	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) $(SERVERS) $(FAULTS)

@@ -165,7 +165,7 @@ let testTargets: [Target] = [
             product("NIOCore", of: "swift-nio", for: "Hummingbird"),
             product("NIOHTTP1", of: "swift-nio", for: "Hummingbird"),
         ],
-        exclude: ["Clients"]
+        exclude: ["Clients", "Conformance", "Load", "Outage"]
     ),
     tests("NATS", "Trait", nats + [product("NIOSSL", of: "swift-nio-ssl", for: "HTTPClient")]),
     // The cache libraries of Python, which `make traits` installs.
@@ -321,7 +321,6 @@ let package = Package(
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser.git", from: "1.8.2"),
         .package(url: "https://github.com/apple/swift-collections.git", from: "1.6.0"),
-        .package(url: "https://github.com/apple/swift-configuration.git", from: "1.4.0", traits: []),
         .package(url: "https://github.com/apple/swift-crypto.git", from: "4.5.2"),
         .package(url: "https://github.com/apple/swift-distributed-tracing.git", from: "1.7.3"),
         .package(url: "https://github.com/apple/swift-log.git", from: "1.16.2"),
@@ -632,6 +631,7 @@ let package = Package(
                 product("Hummingbird", of: "hummingbird", for: "Hummingbird"),
                 product("HummingbirdCore", of: "hummingbird", for: "Hummingbird"),
                 product("NIOCore", of: "swift-nio", for: "Hummingbird"),
+                product("NIOHTTP1", of: "swift-nio", for: "Hummingbird"),
                 product("NIOHTTPTypes", of: "swift-nio-extras", for: "Hummingbird"),
                 product("ServiceLifecycle", of: "swift-service-lifecycle", for: "ServiceLifecycle", "Hummingbird"),
             ],
@@ -645,10 +645,8 @@ let package = Package(
                 "HoldfastConsole",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 product("AsyncHTTPClient", of: "async-http-client", for: "Hummingbird"),
-                product("Configuration", of: "swift-configuration", for: "Hummingbird"),
                 product("Hummingbird", of: "hummingbird", for: "Hummingbird"),
                 product("HummingbirdCore", of: "hummingbird", for: "Hummingbird"),
-                product("HummingbirdTLS", of: "hummingbird", for: "ServerTLS"),
                 product("Logging", of: "swift-log", for: "Hummingbird"),
                 product("Metrics", of: "swift-metrics", for: "Hummingbird"),
                 product("NIOCore", of: "swift-nio", for: "Hummingbird"),

@@ -45,6 +45,8 @@ package struct ServeCommand: ParsableCommand {
         let own = String(decoding: buffer.prefix(max(0, length)).map { UInt8(bitPattern: $0) }, as: UTF8.self)
         let beside = own.lastIndex(of: "/").map { own[...$0] + Self.program } ?? ""
         let arguments = ([Self.program] + options).map { strdup($0) } + [nil]
+        // HUP reloads the server, and must not end it while it starts.
+        signal(SIGHUP, SIG_IGN)
         // One that is there and cannot be started is an error: the one in PATH may be of another version.
         execvp(access(String(beside), F_OK) == 0 ? String(beside) : Self.program, arguments)
         let message =

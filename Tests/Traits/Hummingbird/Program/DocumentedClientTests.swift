@@ -2,7 +2,7 @@
 
 #if Hummingbird
 import CommandTestSupport
-import HoldfastTesting
+import HoldfastTestSupport
 import Testing
 
 @Suite("The line and the configuration of Docs/HTTP.md")
@@ -17,7 +17,7 @@ struct DocumentedClientTests {
         """#
 
     @Test func `a command keeps its input and its lock through nginx, with one of two servers`() async throws {
-        let (port, absent) = (try RedisServer.freePort(), try RedisServer.freePort())
+        let (port, absent) = (try SparePort.reserve(), try SparePort.reserve())
         try await TestDirectory().serverScript(
             Self.line + #"""
                 export HOLDFAST_TOKEN=$(holdfast tokens new ci --role locker --file access.json)
