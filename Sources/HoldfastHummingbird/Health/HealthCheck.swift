@@ -22,7 +22,7 @@ import Synchronization
 /// The lock store is checked at most once in each interval, regardless of the number of requests. Requests that arrive
 /// during a check get the previous result.
 public final class HealthCheck: Sendable {
-    /// The resource that a check locks for a moment. Checks do not wait for each other.
+    /// The resource that a check locks for a moment, without waiting for other checks.
     public static let resource: Resource = LockService.probeResource
     /// The time limit of a check of the lock store.
     private static let timeout: Duration = .seconds(2)
