@@ -32,7 +32,7 @@ var (
 )
 
 const (
-	longestCall   = 50 * time.Second // for which the server waits in one call
+	longestCall   = 10 * time.Second // for which the server waits in one call; short, so that one that hangs is left soon
 	longestOutage = 30 * time.Second // after which a request for a lock fails
 	margin        = 0.1              // the part of the lease that is left for the work to stop
 )
@@ -138,7 +138,7 @@ func acquire(ctx context.Context, held *hold, members request, wait time.Duratio
 			limit = 0
 		}
 		members.hold, members.Wait = held, limit.Seconds()
-		a = call(ctx, "locks/acquire", members, limit+10*time.Second)
+		a = call(ctx, "locks/acquire", members, limit+5*time.Second)
 		now := time.Now()
 		switch {
 		case ctx.Err() != nil && a.status != 200:

@@ -21,7 +21,7 @@ import urllib.error
 import urllib.request
 import uuid
 
-LONGEST_CALL = 50  # seconds that the server waits in one call
+LONGEST_CALL = 10  # seconds that the server waits in one call; short, so that one that hangs is left soon
 LONGEST_OUTAGE = 30  # seconds without an answer after which a request for a lock fails
 MARGIN = 0.1  # the part of the lease that is left for the work to stop
 
@@ -125,7 +125,7 @@ def _acquire(body, wait):
             sent = time.monotonic()
             left = LONGEST_CALL if wait is None else max(0, started + wait - sent)
             body.update(held._holds[0], wait=min(left, LONGEST_CALL))
-            status, answer = _call("locks/acquire", body, body["wait"] + 10)
+            status, answer = _call("locks/acquire", body, body["wait"] + 5)
             now = time.monotonic()
             if status == 200:
                 held.token = int(answer["fencing_token"])

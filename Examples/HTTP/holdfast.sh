@@ -8,6 +8,7 @@
 # with_lock NAME COMMAND…: waits for the lock, runs the command, and releases the lock. The command has the fencing token in
 # $HOLDFAST_FENCING_TOKEN. When the lock is lost, or cannot be renewed for 80 % of its lease, the command and its child processes
 # get TERM, and KILL after another 10 %. The exit code is that of the command, or
+#     64  no command, or $HOLDFAST_WAIT is not a whole number
 #     69  the server does not answer, or refuses the request
 #     75  the lock did not become free in time
 #     76  the lock was lost
@@ -17,31 +18,48 @@
 # seconds the lock ends if this machine dies, by default 30. Without /proc/uptime, as on macOS, it must be at least 5.
 
 with_lock() (
-    set +e
+    lock_options=$- lock_separators=${IFS-}
+    set +ef
+    unset IFS
+    # shellcheck disable=SC3047 # only in bash
+    [ -z "${BASH_VERSION:-}" ] || trap - ERR
+    case $#:${HOLDFAST_WAIT:-0} in
+        [01]:* | *:*[!0-9]* | *:0?*) echo "usage: [HOLDFAST_WAIT=WHOLE_SECONDS] with_lock NAME COMMAND…" >&2 && exit 64 ;;
+    esac
     lock_name=$(printf %s "$1" | sed 's/[\\"]/\\&/g') # as JSON
-    lock_lease=${HOLDFAST_LEASE:-30} lock_id=$(holdfast_id) lock_signal=''
+    lock_lease=${HOLDFAST_LEASE:-30} lock_id=$(holdfast_id) lock_mark=HOLDFAST_JOB_$(holdfast_id) lock_signal=''
+    case $lock_lease in *[!0-9.]*) lock_lease=\"$lock_lease\" ;; esac # such as 1m
+    lock_shell=$(exec sh -c 'echo "$PPID"') # this subshell
     shift
-    trap 'holdfast_release; exit 143' HUP INT TERM
+    { true 8<&0; } 2>/dev/null || exec </dev/null
+    trap 'holdfast_release; exit 143' HUP INT QUIT TERM
     holdfast_acquire || exit
     holdfast_member fencing_token
-    export HOLDFAST_FENCING_TOKEN="$lock_value"
-    trap - HUP INT TERM # a new process would inherit the trap, and could miss a signal
-    exec 3<&0           # a command in the background has no input otherwise
-    "$@" <&3 3<&- &
+    trap - HUP INT QUIT TERM # a new process would inherit the trap, and could miss a signal
+    exec 8<&0                # a command in the background has no input otherwise
+    (
+        export HOLDFAST_FENCING_TOKEN="$lock_value" "$lock_mark=1"
+        # A function runs with the settings of the caller.
+        [ -z "$lock_separators" ] || IFS=$lock_separators
+        case $lock_options in *f*) set -f ;; esac
+        case $lock_options in *e*) set -e ;; esac
+        # A program replaces this shell, so that TERM does not end the wait for it.
+        case $(command -v -- "$1") in */*) exec "$@" ;; *) "$@" ;; esac
+    ) <&8 8<&- &
     lock_command=$!
-    holdfast_renew 3<&- >/dev/null 2>&1 &
+    holdfast_renew 8<&- >/dev/null 2>&1 &
     lock_renewals=$!
-    trap 'lock_signal=yes' HUP INT TERM
+    trap 'lock_signal=yes' HUP INT QUIT TERM
     wait "$lock_command"
     lock_result=$?
     if [ -n "$lock_signal" ]; then
-        trap '' HUP INT TERM
+        trap '' HUP INT QUIT TERM
         holdfast_terminate
         wait "$lock_command" # the lock is renewed meanwhile
         lock_result=143
         holdfast_kill
     fi
-    kill -USR1 "$lock_renewals" 2>/dev/null
+    kill -ALRM "$lock_renewals" 2>/dev/null
     wait "$lock_renewals" 2>/dev/null
     if [ $? = 76 ] || ! holdfast_release; then
         echo "with_lock: the lock was lost" >&2
@@ -61,7 +79,7 @@ holdfast_acquire() {
         lock_wait=$(((lock_deadline - lock_sent + 500) / 1000))
         [ "$lock_wait" -le 10 ] || lock_wait=10
         [ "$lock_wait" -ge 0 ] || lock_wait=0
-        holdfast_call locks/acquire $((lock_wait + 10)) \
+        holdfast_call locks/acquire $((lock_wait + 5)) \
             "{\"name\":\"$lock_name\",\"request\":\"$lock_id\",\"lease\":$lock_lease,\"wait\":$lock_wait}"
         holdfast_now
         holdfast_member code
@@ -93,11 +111,11 @@ holdfast_acquire() {
     done
 }
 
-# Renews the lock until the signal USR1. If the lock is lost, it stops the command and returns 76.
+# Renews the lock until the signal ALRM. If the lock is lost, it stops the command and returns 76.
 holdfast_renew() {
     lock_pause=''
-    trap '' HUP TERM # these may reach all processes of the job, and the command needs the lock until it has ended
-    trap 'kill -KILL $lock_pause; exit 0' USR1
+    trap '' HUP INT QUIT TERM USR1 USR2 # they may reach all processes of the job, whose command needs the lock to its end
+    trap 'kill -KILL $lock_pause; exit 0' ALRM
     while :; do
         if holdfast_seconds_until "$lock_renew"; then
             sleep "$lock_seconds" &
@@ -105,7 +123,7 @@ holdfast_renew() {
             wait "$lock_pause"
             lock_pause=''
         fi
-        kill -0 "$lock_command" || exit 0 # with_lock was killed, and its command has ended
+        kill -0 "$lock_command" || kill -0 "$lock_shell" || exit 0 # with_lock was killed, and its command has ended
         holdfast_now
         lock_sent=$lock_now
         holdfast_seconds_until $((lock_sent + lock_every)) || break
@@ -118,7 +136,7 @@ holdfast_renew() {
             *) lock_renew=$((lock_now + lock_every / 10)) ;;
         esac
     done
-    trap '' USR1
+    trap '' ALRM
     holdfast_terminate
     holdfast_kill
     return 76
@@ -138,7 +156,7 @@ holdfast_release() {
 
 # Sends TERM to the command and its child processes.
 holdfast_terminate() {
-    lock_processes=$(holdfast_tree "$lock_command")
+    lock_processes=$(holdfast_tree "$lock_command" | tr " " "\n" | sort -nu)
     for lock_process in $lock_processes; do kill "$lock_process" 2>/dev/null; done
 }
 
@@ -155,8 +173,9 @@ holdfast_kill() {
     for lock_process in $(holdfast_tree "$lock_processes"); do kill -KILL "$lock_process" 2>/dev/null; done
 }
 
-# Prints processes and all that they have started, parents first.
+# Prints processes and all that they have started. Those whose parents have ended are known by a variable.
 holdfast_tree() {
+    set -- "$1 $(grep -ls "$lock_mark" /proc/[0-9]*/environ | cut -d / -f 3)"
     echo "$1"
     { ps -A -o pid= -o ppid= || cat /proc/[0-9]*/stat | sed 's/ (.*) . / /'; } 2>/dev/null | ROOTS=$1 awk '
         function descend(processes, list, n) {

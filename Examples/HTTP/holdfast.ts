@@ -58,7 +58,7 @@ interface Grant {
     renewEvery: number;
 }
 
-const longestCall = 50; // seconds that the server waits in one call
+const longestCall = 10; // seconds that the server waits in one call; short, so that one that hangs is left soon
 const longestOutage = 30; // seconds without an answer after which a request for a lock fails
 const margin = 0.1; // the part of the lease that is left for the work to stop
 
@@ -100,7 +100,7 @@ async function acquire(hold: Hold, members: object, wait: number, signal?: Abort
             signal?.throwIfAborted();
             const sent = now();
             const seconds = Math.min(Math.max(0, deadline - sent), longestCall);
-            const reply = await call("locks/acquire", { ...members, ...hold, wait: seconds }, seconds + 10, signal);
+            const reply = await call("locks/acquire", { ...members, ...hold, wait: seconds }, seconds + 5, signal);
             const { answer } = reply;
             status = reply.status;
             if (status === 200) {

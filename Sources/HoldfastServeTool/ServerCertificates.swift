@@ -23,6 +23,7 @@ final class ServerCertificates: Sendable {
     fileprivate struct Loaded {
         let context: NIOSSLContext
         let authorities: [NIOSSLCertificate]
+        let hasExpired: Bool
     }
 
     private let settings: ServeSettings
@@ -33,13 +34,21 @@ final class ServerCertificates: Sendable {
     /// - Throws: ``CommandFailure`` that names the setting whose file cannot be used.
     init(_ settings: ServeSettings) throws {
         self.settings = settings
-        self.loaded = Mutex(try Self.load(settings))
+        let loaded = try Self.load(settings)
+        // Clients that do not check the certificate are still served.
+        if loaded.hasExpired { Output.note(TerminalText.escaped(Self.expiry(settings))) }
+        self.loaded = Mutex(loaded)
     }
 
     /// Reads the files again, and uses them for new connections if all of them are correct.
     func reload() throws {
         let loaded = try Self.load(self.settings)
+        guard !loaded.hasExpired else { throw CommandFailure(setting: Self.expiry(self.settings)) }
         self.loaded.withLock { $0 = loaded }
+    }
+
+    private static func expiry(_ settings: ServeSettings) -> String {
+        "\(settings.origin(of: "tls.certificate")): the certificate has expired"
     }
 
     // MARK: - Files
@@ -53,12 +62,18 @@ final class ServerCertificates: Sendable {
             certificateChain: chain.map { .certificate($0) },
             privateKey: .privateKey(key)
         )
+        tls.minimumTLSVersion = .tlsv12
         let authorities = try settings.value(of: "tls.clients", Self.authorities) ?? []
         tls.trustRoots = .certificates(authorities)
         // Clients without a certificate can still send a token.
         if !authorities.isEmpty { tls.certificateVerification = .optionalVerification }
         do {
-            return Loaded(context: try NIOSSLContext(configuration: tls), authorities: authorities)
+            let hasExpired = chain.first.map { $0.notValidAfter < time(nil) } ?? false
+            return Loaded(
+                context: try NIOSSLContext(configuration: tls),
+                authorities: authorities,
+                hasExpired: hasExpired
+            )
         } catch NIOSSLError.failedToLoadPrivateKey {
             throw CommandFailure(
                 setting: "\(settings.origin(of: "tls.key")) is not the key of the first certificate in "

@@ -22,19 +22,26 @@ struct APICall: Sendable {
     private static let accessCheckInterval: Duration = .seconds(1)
 
     let request: Request
-    let caller: Caller
+    private(set) var caller: Caller
     let connection: ClientConnection?
+    private var buffer = ByteBuffer()
+
+    /// Waits for the body of a request, and checks the caller again, because that can take long.
+    init(_ request: Request, caller: Caller, connection: ClientConnection?) async throws {
+        (self.request, self.caller, self.connection) = (request, caller, connection)
+        guard !request.onlyReads else { return }
+        do { self.buffer = try await request.body.collect(upTo: Self.largestBody) } catch is NIOTooManyBytesError {
+            throw Problem(413, code: "tooLarge", detail: "the body is larger than \(Self.largestBody) bytes")
+        }
+        self.caller = try caller.reauthenticated()
+    }
 
     /// Whether the request shows that it came through a proxy.
     var isForwarded: Bool { self.request.isForwarded(over: self.connection) }
 
     /// Reads the body: JSON, or a form such as `curl -d name=nightly` sends it.
-    func body<Body: Decodable>(as type: Body.Type = Body.self) async throws -> Body {
-        let buffer: ByteBuffer
-        do { buffer = try await self.request.body.collect(upTo: Self.largestBody) } catch is NIOTooManyBytesError {
-            throw Problem(413, code: "tooLarge", detail: "the body is larger than \(Self.largestBody) bytes")
-        }
-        let bytes = buffer.readableBytesView
+    func body<Body: Decodable>(as type: Body.Type = Body.self) throws -> Body {
+        let bytes = self.buffer.readableBytesView
         guard let first = bytes.first(where: { $0 > 0x20 }) else {
             throw Problem(400, code: "invalidBody", detail: "the body is empty; send a JSON object")
         }

@@ -28,20 +28,14 @@ struct HoldStream: Sendable {
     private let request: LockRequest
     private let call: APICall
     private let operations: LockOperations
-    /// Records an action in the audit log, with the error that prevented it.
-    private let record: @Sendable (AuditAction, (any Error)?) -> Void
+    private let audit: AuditLog?
 
-    init(
-        _ body: AcquireBody,
-        call: APICall,
-        operations: LockOperations,
-        record: @escaping @Sendable (AuditAction, (any Error)?) -> Void
-    ) {
+    init(_ body: AcquireBody, call: APICall, operations: LockOperations, audit: AuditLog?) {
         self.body = body
         (self.id, self.request) = body.lockRequest(of: call.caller)
         self.call = call
         self.operations = operations
-        self.record = record
+        self.audit = audit
     }
 
     private var clients: ClientLocks { self.operations.locks.clients }
@@ -50,6 +44,10 @@ struct HoldStream: Sendable {
     ///
     /// A proxy also closes its connections when it restarts, and a client that knows the id may go on at another server.
     private var endsWithConnection: Bool { self.body.request == nil && !self.call.isForwarded }
+
+    private func record(_ action: AuditAction, error: (any Error)? = nil) {
+        self.audit?.record(action, on: (self.body.name, self.id), by: self.call.caller, error: error)
+    }
 
     // MARK: - Waiting
 
@@ -65,7 +63,7 @@ struct HoldStream: Sendable {
             try self.call.caller.require(.lock, on: self.body.name)
             await self.call.connection?.closeIfUnreachable(for: ClientLocks.placeTimeout)
             repeat {
-                grant = try await wait.next()
+                grant = try await self.step(&wait)
             } while grant == nil && (self.endsWithConnection || wait.waited < Self.silentWait)
         } catch {
             await self.endWait(because: error)
@@ -92,7 +90,7 @@ struct HoldStream: Sendable {
         do {
             while true {
                 try await writer.write(ByteBuffer(string: " "))
-                if let grant = try await wait.next() { return grant }
+                if let grant = try await self.step(&wait) { return grant }
             }
         } catch {
             await self.endWait(because: error)
@@ -102,9 +100,15 @@ struct HoldStream: Sendable {
         }
     }
 
+    private func step(_ wait: inout HoldWait) async throws -> Grant? {
+        guard let grant = try await wait.next() else { return nil }
+        try await self.operations.accept(grant, mayBeRepeated: self.body.request != nil)
+        return grant
+    }
+
     /// Leaves the queue, unless the client can send the request again.
     private func endWait(because error: any Error) async {
-        self.record(.acquire, error)
+        self.record(.acquire, error: error)
         if self.body.request == nil { await self.operations.takeBack(self.request) }
     }
 
@@ -113,9 +117,10 @@ struct HoldStream: Sendable {
     /// Keeps the lock until the client leaves or the last line is written.
     @concurrent
     private func hold(_ grant: Grant, writingTo writer: inout any ResponseBodyWriter) async throws {
-        self.record(.acquire, nil)
-        await self.call.connection?.closeIfUnreachable(for: nil)
+        self.record(.acquire)
         var state = HeldLock(grant)
+        // The first line must not arrive after the lock has ended. For later ones, the client's own limit ensures that.
+        await self.call.connection?.closeIfUnreachable(for: max(state.longestSilence, .milliseconds(1)))
         do {
             var line: JSONObject? =
                 [
@@ -136,8 +141,9 @@ struct HoldStream: Sendable {
             let isClosedByClient = state.isAcknowledged && !Task.isCancelled && !Task.isShuttingDownGracefully
             guard self.endsWithConnection, isClosedByClient, !state.hasEnded else { return }
             let reply = await self.clients.release(self.request.key)
+            if reply == .unknown { await self.operations.takeBack(self.request) }
             self.clients.observe(.released(grant, reply: reply, held: .now - state.since))
-            self.record(.release, nil)
+            self.record(.release)
         }
     }
 
@@ -146,7 +152,7 @@ struct HoldStream: Sendable {
     /// - Returns: The line that says what happened, which is empty after a renewal; `nil` if nothing is known.
     /// - Throws: `CancellationError` if the connection has ended.
     private func nextLine(of lock: inout HeldLock) async throws -> JSONObject? {
-        let pause = min(Self.heartbeat, lock.grant.lease / 6, lock.stopAt - .now)
+        let pause = min(Self.heartbeat, lock.grant.lease / 10, lock.stopAt - .now)
         do { try await self.call.whileOpen { try await Task.sleep(for: pause, clock: .continuous) } } catch {
             guard Task.isShuttingDownGracefully else { throw error }
             lock.hasEnded = true
@@ -164,9 +170,11 @@ struct HoldStream: Sendable {
             return self.lose(&lock, reason: .deadline, detail: "the lock was not renewed in time: \(cause)")
         }
         lock.isAcknowledged = await self.call.connection?.isAcknowledged ?? true
-        guard lock.isAcknowledged, let renewal = await self.clients.renew(lock.grant, until: lock.stopAt) else {
-            return nil
-        }
+        guard lock.isAcknowledged else { return nil }
+        if !lock.isKnownToClient { await self.call.connection?.closeIfUnreachable(for: nil) }
+        lock.isKnownToClient = true
+        self.audit?.countRenewals(1)
+        guard let renewal = await self.clients.renew(lock.grant, until: lock.stopAt) else { return nil }
         switch renewal.reply {
         case .unknown: return nil
         case .lost(let reason): return self.lose(&lock, reason: reason, detail: "the lock is not held any more")
@@ -188,10 +196,12 @@ private struct HeldLock {
     let since = ContinuousClock.now
     /// How long the client can rely on the lock after each line.
     ///
-    /// Half as much again remains of the lease then, for the way of the line and the end of the work.
+    /// As much again remains of the lease, because a line that comes later than that finds the work stopped.
     let longestSilence: Duration
     /// Whether the peer had received all lines at the last check.
     var isAcknowledged = true
+    /// Whether the peer has received the first line.
+    var isKnownToClient = false
     /// Whether the last line was made.
     var hasEnded = false
     private var validUntil: ContinuousClock.Instant
@@ -200,7 +210,7 @@ private struct HeldLock {
     init(_ grant: Grant) {
         self.grant = grant
         self.validUntil = grant.validUntil
-        self.longestSilence = max(.zero, min(grant.lease / 2, (grant.validUntil - .now) * 2 / 3))
+        self.longestSilence = max(.zero, min(grant.lease * 2 / 5, (grant.validUntil - .now) / 2))
     }
 
     /// The safety margin of the lease.
@@ -209,7 +219,7 @@ private struct HeldLock {
     /// Notes a renewal, and returns its line; `nil` if the reply came too late for the promise that a line makes.
     mutating func renewed(until end: ContinuousClock.Instant, isReleaseRequested: Bool) -> JSONObject? {
         self.validUntil = end
-        guard end - .now >= self.longestSilence * 3 / 2 else { return nil }
+        guard end - .now >= self.longestSilence * 2 else { return nil }
         defer { self.isReleaseRequested = isReleaseRequested }
         return isReleaseRequested && !self.isReleaseRequested ? ["state": .string("release_requested")] : [:]
     }

@@ -60,8 +60,7 @@ public final class LockAPI: Sendable {
             for method in Self.knownMethods {
                 routes.on(RouterPath(route.path), method: method) { request, context in
                     let connection = (context as? ServerRequestContext)?.connection
-                    let call = APICall(request: request, caller: .current, connection: connection)
-                    let response = await self.answer(call, to: route)
+                    let response = await self.answer(request, to: route, over: connection)
                     return method == .head ? response.createHeadResponse() : response
                 }
             }
@@ -73,8 +72,8 @@ public final class LockAPI: Sendable {
     private static let knownMethods =
         [.get, .head, .post, .put, .patch, .delete, .options, .trace] + [HTTPRequest.Method("QUERY")].compactMap(\.self)
 
-    private func answer(_ call: APICall, to route: APIRoute) async -> Response {
-        guard route.methods.contains(call.request.method.rawValue) else {
+    private func answer(_ request: Request, to route: APIRoute, over connection: ClientConnection?) async -> Response {
+        guard route.methods.contains(request.method.rawValue) else {
             var problem = Problem(405, code: "methodNotAllowed", detail: "use \(route.method)")
             problem.headers[.allow] = route.methods.joined(separator: ", ")
             return problem.response
@@ -82,7 +81,8 @@ public final class LockAPI: Sendable {
         var headers: HTTPFields = [:]
         var response: Response
         do {
-            if route.isLimited, let limiter { headers = try await limiter.admit(call.caller) }
+            if route.isLimited, let limiter { headers = try await limiter.admit(.current) }
+            let call = try await APICall(request, caller: .current, connection: connection)
             response = try await self.call(call, route: route)
         } catch {
             response = Problem(for: error).response
@@ -96,21 +96,21 @@ public final class LockAPI: Sendable {
         case .acquire: return try await self.acquire(call)
         case .hold: return try await self.hold(call)
         case .renew:
-            let body = try await call.body(as: HoldsBody.self)
+            let body = try call.body(as: HoldsBody.self)
             self.audit?.countRenewals(body.holds.count)
             return Self.response(try await self.operations.renew(body, for: call.caller))
         case .release:
-            let body = try await call.body(as: HoldsBody.self)
-            return try await self.recording(.release, on: body.holds.map(\.name), by: call.caller) {
+            let body = try call.body(as: HoldsBody.self)
+            return try await self.recording(.release, on: body.holds.map { ($0.name, $0.request) }, by: call.caller) {
                 try await self.operations.release(body, for: call.caller)
             }
         case .convert:
-            let body = try await call.body(as: HoldsBody.self)
-            return try await self.recording(.convert, on: body.holds.map(\.name), by: call.caller) {
+            let body = try call.body(as: HoldsBody.self)
+            return try await self.recording(.convert, on: body.holds.map { ($0.name, $0.request) }, by: call.caller) {
                 try await self.operations.convert(body, for: call.caller)
             }
         case .revoke:
-            return try await self.revoke(try await call.body(), for: call.caller)
+            return try await self.revoke(try call.body(), for: call.caller)
         case .list: return try await self.list(call)
         case .why: return try await self.why(call)
         case .leader: return try await self.leader(call)
@@ -141,7 +141,7 @@ public final class LockAPI: Sendable {
     // MARK: - Locks
 
     private func acquire(_ call: APICall) async throws -> Response {
-        let body = try await call.body(as: AcquireBody.self)
+        let body = try call.body(as: AcquireBody.self)
         let place = body.wait > .zero ? try self.calls.take(for: call.caller.client.name) : nil
         defer { place?.release() }
         do {
@@ -152,20 +152,18 @@ public final class LockAPI: Sendable {
             } else {
                 answer = try await operations.acquire(body, for: call.caller)
             }
-            if answer.status == 200 { self.record(.acquire, on: body.name, by: call.caller) }
+            if answer.status == 200 { self.audit?.record(.acquire, on: (body.name, answer.request), by: call.caller) }
             return self.response(answer, over: call.connection)
         } catch {
-            self.record(.acquire, on: body.name, by: call.caller, error: error)
+            self.audit?.record(.acquire, on: (body.name, body.request), by: call.caller, error: error)
             throw error
         }
     }
 
     private func hold(_ call: APICall) async throws -> Response {
-        let body = try await call.body(as: HoldStreamBody.self).lock
+        let body = try call.body(as: HoldStreamBody.self).lock
         let place = try self.streams.take(for: call.caller.client.name)
-        let stream = HoldStream(body, call: call, operations: self.operations) { action, error in
-            self.record(action, on: body.name, by: call.caller, error: error)
-        }
+        let stream = HoldStream(body, call: call, operations: self.operations, audit: self.audit)
         return try await stream.response(occupying: place)
     }
 
@@ -198,7 +196,7 @@ public final class LockAPI: Sendable {
         }
         return try await self.recording(
             body.isForced ? .forceRelease : .revoke,
-            on: [body.name],
+            on: [(body.name, nil)],
             by: caller,
             reason: body.reason
         ) {
@@ -209,7 +207,7 @@ public final class LockAPI: Sendable {
     /// Performs an operation, and records it in the audit log for each of its locks.
     private func recording(
         _ action: AuditAction,
-        on locks: [Resource],
+        on locks: [AuditLog.Subject],
         by caller: Caller,
         reason: String? = nil,
         _ operation: () async throws -> LockOperations.Answer
@@ -218,21 +216,12 @@ public final class LockAPI: Sendable {
         do { result = .success(try await operation()) } catch { result = .failure(error) }
         var failure: (any Error)?
         if case .failure(let error) = result { failure = error }
-        for lock in locks { self.record(action, on: lock, by: caller, reason: reason, error: failure) }
+        for (index, lock) in locks.enumerated() {
+            // The error of a call for several locks says for which of them it failed.
+            let error = (failure as? Problem)?.failures.map { $0[index]?.problem } ?? failure
+            self.audit?.record(action, on: lock, by: caller, reason: reason, error: error)
+        }
         return Self.response(try result.get())
-    }
-
-    private func record(
-        _ action: AuditAction,
-        on lock: Resource,
-        by caller: Caller,
-        reason: String? = nil,
-        error: (any Error)? = nil
-    ) {
-        guard let audit else { return }
-        var entry = AuditEntry(action, by: caller.actor, on: lock.name, reason: reason)
-        if let error { entry.outcome = .refused(code: Problem(for: error).code) }
-        audit.record(entry)
     }
 
     /// A page of the locks that the caller may see, by name.

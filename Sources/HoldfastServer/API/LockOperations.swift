@@ -14,6 +14,8 @@ final class LockOperations: Sendable {
     struct Answer: Sendable {
         var status = 200
         var body: JSONObject
+        /// The id by which the client knows its request for a lock.
+        var request: RequestID?
         /// The request to withdraw if the client does not get the answer.
         ///
         /// Only for ids that the server made: a client that knows the id sends the request again.
@@ -28,6 +30,8 @@ final class LockOperations: Sendable {
     let locks: LockService
     /// The locks that were released lately, so that a repeated release has the same answer.
     private let released = Mutex(RecentRequests(capacity: Limits.rememberedRequests))
+    /// The locks that this server granted or renewed lately.
+    private let granted = Mutex(RecentRequests(capacity: Limits.rememberedRequests))
     /// The locks whose loss was reported lately, so that each loss counts once.
     private let lost = Mutex(RecentRequests(capacity: Limits.rememberedRequests))
 
@@ -53,9 +57,10 @@ final class LockOperations: Sendable {
                 waitingAtMost: min(body.wait, Self.longestWait)
             )
             try caller.reauthenticated().require(.lock, on: body.name)
+            if case .held(let grant) = answer { try await self.accept(grant, mayBeRepeated: body.request != nil) }
             var reply = try Self.answer(answer, to: request, waited: .now - started)
             reply.body = ["name": .string(body.name.name), "request": .string(id.secret)] + reply.body
-            reply.undelivered = undelivered
+            (reply.request, reply.undelivered) = (id, undelivered)
             return reply
         } catch {
             if let undelivered, (error as? Problem)?.code != "busy" { await self.takeBack(undelivered) }
@@ -63,6 +68,20 @@ final class LockOperations: Sendable {
             // The message of the error names all locks of the cycle.
             throw Problem(409, code: "deadlock", detail: "the request for '\(body.name.name)' was part of a deadlock")
         }
+    }
+
+    /// Notes a lock that its client is about to get.
+    ///
+    /// - Throws: ``Problem`` if the id holds the lock in another mode: stores answer a repeated id without comparing it.
+    func accept(_ grant: Grant, mayBeRepeated: Bool) async throws {
+        self.granted.withLock { $0.insert(grant.id) }
+        guard mayBeRepeated, grant.mode != .shared,
+            let holder = try await self.locks.holders(of: grant.resource).first(where: {
+                $0.reference == grant.id.reference
+            }),
+            holder.mode != grant.mode
+        else { return }
+        throw Problem.invalid("this request holds the lock in mode \(holder.mode); send that mode, or convert the lock")
     }
 
     private static func answer(
@@ -120,7 +139,11 @@ final class LockOperations: Sendable {
         guard (abilities.minimumLease...abilities.maximumLease).contains(lease) else {
             throw Problem.invalid("lease must be \(abilities.minimumLease.brief) to \(abilities.maximumLease.brief)")
         }
-        let (replies, timeline) = try await self.locks.clients.renew(body.holds.map { $0.key(of: caller) }, for: lease)
+        let keys = body.holds.map { $0.key(of: caller) }
+        let (replies, timeline) = try await self.locks.clients.renew(keys, for: lease)
+        self.granted.withLock { granted in
+            for case (let key, .renewed) in zip(keys, replies) { granted.insert(key.id) }
+        }
         let results = zip(body.holds, replies).map { hold, reply -> HoldResult in
             switch reply {
             case .renewed(let isWanted):
@@ -176,7 +199,10 @@ final class LockOperations: Sendable {
                 case .withdrawn, .released:
                     self.released.withLock { $0.insert(key.id) }
                     return HoldResult(hold, result: "withdrawn")
-                case .notFound: return self.loss(of: hold, by: caller)
+                case .notFound where self.granted.withLock({ $0.contains(key.id) }):
+                    return self.loss(of: hold, by: caller)
+                // The request may never have held the lock, or another server has released it.
+                case .notFound: return HoldResult(hold, result: "lost", failure: .lost)
                 case nil: return HoldResult(hold, result: "unknown", failure: .unknown)
                 }
             }
@@ -285,7 +311,7 @@ struct HoldResult: Sendable {
     static func answer(_ results: [HoldResult], times: JSONObject = [:]) throws(Problem) -> LockOperations.Answer {
         let body: JSONObject = ["results": .array(results.map { .object($0.json) })] + times
         guard var problem = results.compactMap(\.failure).min()?.problem else { return .init(body: body) }
-        problem.members = body
+        (problem.members, problem.failures) = (body, results.map(\.failure))
         throw problem
     }
 }

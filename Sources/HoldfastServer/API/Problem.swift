@@ -22,6 +22,8 @@ struct Problem: Error {
     let isOutcomeKnown: Bool
     /// Further members of the answer.
     var members: JSONObject
+    /// For a request with several locks, why it failed for each of them.
+    var failures: [HoldResult.Failure?]?
     #if Hummingbird
     /// Further headers of the answer.
     var headers: HTTPFields = [:]

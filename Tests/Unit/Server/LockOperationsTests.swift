@@ -183,10 +183,26 @@ struct LockOperationsTests {
             _ = try await operations.release(c, for: Self.caller)
             for name in ["a", "b"] { _ = try await locks.forceRelease(try Resource(name)) }
             for holds in [a, c] { _ = try? await operations.renew(holds, for: Self.caller) }
-            for holds in [a, b] { _ = try? await operations.release(holds, for: Self.caller) }
+            let never: HoldsBody = try Self.body(
+                #"{"holds":[{"name":"d","request":"0b2c8f7e3a534d0c9c9e5f3f6d2a7b11"}]}"#
+            )
+            for holds in [a, b, never] { _ = try? await operations.release(holds, for: Self.caller) }
         }
         let expected = ["1 of 1 renewed", "0 of 1 renewed", "a lost", "0 of 1 renewed", "b lost"]
         #expect(counts.events.withLock { $0 } == expected)
+    }
+
+    @Test func `a request that holds a shared lock is not told that it holds an exclusive one`() async throws {
+        try await withLockService(store: MemoryStore()) { locks in
+            let operations = LockOperations(locks: locks)
+            let members = #""name":"a","request":"0b2c8f7e3a534d0c9c9e5f3f6d2a7b11""#
+            #expect(try await Self.acquire(#"{\#(members),"mode":"shared"}"#, from: operations).0 == 200)
+            let problem = await #expect(throws: Problem.self) {
+                try await Self.acquire("{\(members)}", from: operations)
+            }
+            #expect(problem?.status == 422)
+            #expect(try await locks.holders(of: "a").map(\.mode) == [.shared])
+        }
     }
 
     @Test func `only callers with the permission for a name can lock it`() async throws {

@@ -48,6 +48,20 @@ struct DocumentedClientTests {
         )
     }
 
+    @Test(arguments: ["dash", "bash"])
+    func `after TERM for all processes, the lock outlasts a child whose parent has ended`(shell: String) async throws {
+        try await TestDirectory().serverScript(
+            Self.line + #"""
+                serve
+                report 'sh -c "trap \"\" TERM; echo \$\$ >child; exec sleep 600"; exit'
+                HOLDFAST_URL=$U HOLDFAST_LEASE=10s setsid \#(shell) -c "set -euf; IFS=,; $line" & job=$!
+                await test -s child
+                kill -TERM -$job
+                holdfast run nightly -- sh -c '! grep -qs "^State:.[^Z]" /proc/$(cat child)/status'
+                """#
+        )
+    }
+
     @Test func `a silent server stops the command and its child, which ignores TERM`() async throws {
         try await TestDirectory().serverScript(
             Self.line + #"""

@@ -159,6 +159,26 @@ struct ProtectionTests {
         )
     }
 
+    @Test("A token that is revoked while the body is on its way changes nothing, and each lock has its own entry")
+    func lateBody() async throws {
+        try await Self.run(
+            #"""
+            echo first >token; serve --token-file token --audit audit.log --audit-kinds operation,access
+            id=0b2c8f7e3a534d0c9c9e5f3f6d2a7b11
+            mkfifo body; curl -so /dev/null -w '%{http_code}' -u :first -X POST -T - $U/v1/locks/revoke <body >status & C=$!
+            exec 4>body
+            await grep -qs access.granted audit.log
+            echo second >token; reload 'tokenFile is reloaded'
+            echo '{"name":"a"}' >&4; exec 4>&-; wait $C
+            [ "$(cat status)" = 401 ] || exit 1
+            answers 200 /v1/locks/acquire -u :second -d name=a -d request=$id
+            answers 410 /v1/holds/release -u :second -d '{"holds":[{"name":"a","request":"'$id'"},{"name":"b","request":"'${id%1}2'"}]}'
+            await eval '[ $(grep lock.release audit.log | grep -c request) = 2 ]'
+            [ $(grep lock.release audit.log | grep -c refused) = 1 ]
+            """#
+        )
+    }
+
     #if ServerTLS
     @Test("Certificates are known by each kind of name, and HUP replaces them and their authorities")
     func certificates() async throws {
