@@ -19,7 +19,7 @@
 
 with_lock() (
     lock_options=$- lock_separators=${IFS-}
-    set +ef
+    set +aef
     unset IFS
     # shellcheck disable=SC3047 # only in bash
     [ -z "${BASH_VERSION:-}" ] || trap - ERR
@@ -41,8 +41,7 @@ with_lock() (
         export HOLDFAST_FENCING_TOKEN="$lock_value" "$lock_mark=1"
         # A function runs with the settings of the caller.
         [ -z "$lock_separators" ] || IFS=$lock_separators
-        case $lock_options in *f*) set -f ;; esac
-        case $lock_options in *e*) set -e ;; esac
+        for lock_option in a e f; do case $lock_options in *$lock_option*) set "-$lock_option" ;; esac; done
         # A program replaces this shell, so that TERM does not end the wait for it.
         case $(command -v -- "$1") in */*) exec "$@" ;; *) "$@" ;; esac
     ) <&8 8<&- &
@@ -55,7 +54,8 @@ with_lock() (
     if [ -n "$lock_signal" ]; then
         trap '' HUP INT QUIT TERM
         holdfast_terminate
-        wait "$lock_command" # the lock is renewed meanwhile
+        # The lock is renewed meanwhile. In bash, a second `wait` can miss the end of the command.
+        while kill -0 "$lock_command" 2>/dev/null; do sleep 0.05; done
         lock_result=143
         holdfast_kill
     fi

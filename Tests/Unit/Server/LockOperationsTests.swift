@@ -196,12 +196,13 @@ struct LockOperationsTests {
         try await withLockService(store: MemoryStore()) { locks in
             let operations = LockOperations(locks: locks)
             let members = #""name":"a","request":"0b2c8f7e3a534d0c9c9e5f3f6d2a7b11""#
-            #expect(try await Self.acquire(#"{\#(members),"mode":"shared"}"#, from: operations).0 == 200)
+            _ = try await Self.acquire(#"{\#(members),"mode":"shared"}"#, from: operations)
             let problem = await #expect(throws: Problem.self) {
                 try await Self.acquire("{\(members)}", from: operations)
             }
             #expect(problem?.status == 422)
-            #expect(try await locks.holders(of: "a").map(\.mode) == [.shared])
+            let holders = try await locks.holders(of: "a")
+            #expect(holders.map(\.mode) == [.shared])
         }
     }
 

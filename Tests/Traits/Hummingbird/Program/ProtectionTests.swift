@@ -165,8 +165,8 @@ struct ProtectionTests {
             #"""
             echo first >token; serve --token-file token --audit audit.log --audit-kinds operation,access
             id=0b2c8f7e3a534d0c9c9e5f3f6d2a7b11
-            mkfifo body; curl -so /dev/null -w '%{http_code}' -u :first -X POST -T - $U/v1/locks/revoke <body >status & C=$!
-            exec 4>body
+            mkfifo late; curl -so /dev/null -w '%{http_code}' -u :first -X POST -T - $U/v1/locks/revoke <late >status & C=$!
+            exec 4>late
             await grep -qs access.granted audit.log
             echo second >token; reload 'tokenFile is reloaded'
             echo '{"name":"a"}' >&4; exec 4>&-; wait $C
