@@ -87,17 +87,11 @@ struct APICall: Sendable {
         for lock: Resource,
         _ body: @escaping @Sendable () async throws -> Result
     ) async throws -> Result {
-        let checkAccess = { @Sendable in try self.caller.reauthenticated().require(.lock, on: lock) }
         do {
             return try await withThrowingTaskGroup(of: Result?.self) { group in
                 group.addTask { try await self.whileOpen(body) }
                 group.addTask {
-                    try? await {
-                        while true {
-                            try await Task.sleep(for: Self.accessCheckInterval, clock: .continuous)
-                            try checkAccess()
-                        }
-                    }()
+                    try? await self.watchAccess(to: lock)
                     return nil
                 }
                 while let result = try await group.next() {
@@ -107,8 +101,16 @@ struct APICall: Sendable {
                 throw CancellationError()
             }
         } catch is CancellationError {
-            try checkAccess()
+            try self.caller.requireLastingAccess(to: lock)
             throw CancellationError()
+        }
+    }
+
+    /// Runs until the access ends or the task is cancelled, and throws then.
+    private func watchAccess(to lock: Resource) async throws {
+        while true {
+            try await Task.sleep(for: Self.accessCheckInterval, clock: .continuous)
+            try self.caller.requireLastingAccess(to: lock)
         }
     }
 

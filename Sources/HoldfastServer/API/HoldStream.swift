@@ -162,7 +162,7 @@ struct HoldStream: Sendable {
                 "detail": .string("the server ends; renew the lock at another one, or stop the work"),
             ]
         }
-        do { try self.call.caller.reauthenticated().require(.lock, on: self.body.name) } catch {
+        do { try self.call.caller.requireLastingAccess(to: self.body.name) } catch {
             return self.lose(&lock, reason: .stopped, detail: error.detail)
         }
         guard .now < lock.stopAt else {

@@ -50,7 +50,7 @@ struct HoldWait: Sendable {
             return nil
         }
         self.lastAnswer = .now
-        try self.call.caller.reauthenticated().require(.lock, on: lock)
+        try self.call.caller.requireLastingAccess(to: lock)
         switch answer {
         case .held(let grant): return grant
         case .ended: throw Problem.ended

@@ -56,7 +56,7 @@ final class LockOperations: Sendable {
                 request,
                 waitingAtMost: min(body.wait, Self.longestWait)
             )
-            try caller.reauthenticated().require(.lock, on: body.name)
+            try caller.requireLastingAccess(to: body.name)
             if case .held(let grant) = answer { try await self.accept(grant, mayBeRepeated: body.request != nil) }
             var reply = try Self.answer(answer, to: request, waited: .now - started)
             reply.body = ["name": .string(body.name.name), "request": .string(id.secret)] + reply.body

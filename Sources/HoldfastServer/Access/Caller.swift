@@ -57,6 +57,11 @@ struct Caller: Sendable {
         )
     }
 
+    /// Checks that the caller may still take a lock, with the rules that it has now.
+    ///
+    /// - Throws: ``Problem`` with status 401 or 403.
+    func requireLastingAccess(to lock: Resource) throws(Problem) { try self.reauthenticated().require(.lock, on: lock) }
+
     /// Checks that the caller may do something with at least one name.
     ///
     /// - Throws: ``Problem`` with status 403.

@@ -12,7 +12,6 @@ struct DocumentedClientTests {
         cp "$PROJECT/Examples/HTTP/holdfast.sh" .
         line=$(grep -m1 'with_lock nightly ./report.sh' "$PROJECT/Docs/HTTP.md")
         report() { printf '#!/bin/sh\n%s\n' "$1" >report.sh; chmod +x report.sh; }
-        fail() { echo "$*" >&2; exit 1; }
 
         """#
 

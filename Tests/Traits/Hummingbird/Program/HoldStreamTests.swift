@@ -8,11 +8,10 @@ import Testing
 
 @Suite("Locks over a stream")
 struct HoldStreamTests {
-    /// `hold FILE OPTION…` starts curl as `$C`. `fail` ends the script, and `is_free` tries the lock.
+    /// `hold FILE OPTION…` starts curl as `$C`. `is_free` tries the lock.
     private static let functions = """
         hold() { file=$1; shift; curl -sN -d name=nightly -d lease=10m "$@" "$U/v1/locks/hold" >$file & C=$!; }
         is_free() { holdfast run --wait 0 nightly -- true; }
-        fail() { echo "$*" >&2; exit 1; }
 
         """
 

@@ -8,7 +8,6 @@ import Testing
 struct ProtectionTests {
     /// Functions of the scripts.
     private static let functions = #"""
-        fail() { echo "$*" >&2; exit 1; }
         # refused TEXT OPTION…: the server does not start, and says TEXT in one line
         refused() {
             text=$1; shift

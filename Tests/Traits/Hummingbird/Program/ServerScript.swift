@@ -12,7 +12,8 @@ extension TestDirectory {
     /// Runs a script as `script(_:store:)` does, and expects that it succeeds.
     ///
     /// `serve OPTION…` starts `holdfast-serve` on a free port, or on `$PORT`. `$S` is then its process id and `$U` its
-    /// address, and its messages are in `serve.log`. `$PROJECT` is the top folder of the project.
+    /// address, and its messages are in `serve.log`. `$PROJECT` is the top folder of the project. `fail TEXT` ends the
+    /// script.
     func serverScript(
         _ script: String,
         store: String? = nil,
@@ -20,6 +21,7 @@ extension TestDirectory {
     ) async throws {
         let start = """
             export no_proxy='*' PROJECT='\(Self.project)' PATH=$PATH:/usr/sbin
+            fail() { echo "$*" >&2; exit 1; }
             serve() {
                 : >serve.log
                 "$HOLDFAST-serve" --listen "127.0.0.1:${PORT:-0}" "$@" >>serve.log 2>&1 & S=$!
