@@ -36,7 +36,10 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let service: CacheService
     @usableFromInline
     let generations = Generations()
+    /// The caches whose loaders read this one.
+    let dependents = DependentCaches()
     let counts = Mutex(Counts())
+
     /// Scheduled invalidations.
     let plans = InvalidationPlans<Key>()
     @usableFromInline
@@ -376,6 +379,7 @@ extension Cache {
     @usableFromInline
     func cachedOnSlowPath(_ key: Key, hash: UInt64, revalidateBelow: UInt64) -> Value? {
         let now = self.service.clock.now
+        let outer = RunningLoader.reading(self.dependents)
         let value: Value? = self.change(hash) { shard, removed in
             let found = shard.read(key, hash: hash, now: now, revalidateBelow: revalidateBelow, removed: &removed)
             guard let found, found.freshness == .fresh || found.freshness == .refreshing,
@@ -385,6 +389,8 @@ extension Cache {
                 return nil
             }
             shard.counts.countHit(isNegative: shard.mayBeNothing && found.content.isNegative)
+            outer?.inherit(found.record.tags?.names, from: self)
+
             return value
         }
         self.groups?.count(key) { if value == nil { $0.misses &+= 1 } else { $0.hits &+= 1 } }
@@ -498,9 +504,14 @@ extension Cache {
     /// continues for its callers, and its value is not stored if it carries the tag. New callers do not join such a
     /// load if its tag is known by then: from the caller's options, from those of the load, or from the loader.
     ///
+    /// The tag is also invalidated in the caches whose loaders have read this one in this process.
+    ///
     /// - Parameter tag: The tag.
-    public func invalidate(tag: String) {
+    public func invalidate(tag: String) { self.invalidate(tag: tag, from: .thisProcess) }
+
+    func invalidate(tag: String, from origin: DependentCaches.Origin) {
         self.generations.invalidate(tag: tag, at: self.service.clock.now)
+        self.dependents.invalidate(tag: tag, from: origin)
     }
 
     /// Removes all entries.

@@ -68,6 +68,8 @@ public enum CacheLimits {
     static let pausesOfRecovery = RetrySchedule(base: .milliseconds(50), cap: .seconds(1))
     /// The tag of entries whose tags are not known, which the invalidation of any tag makes invalid.
     package static let anyTag = "holdfast:any"
+    /// The tag of entries with tags from a shared cache, which is invalidated when messages of that one were lost.
+    static let sharedSourceTag = "holdfast:shared"
     /// How long a load waits for a response of the lock service, unless the tier has a timeout of its own.
     static let longestWait: Duration = .seconds(1)
     /// The longest ``CacheOptions/hardTimeout``.
@@ -78,6 +80,9 @@ public enum CacheLimits {
 
 /// The checks that each tier makes first.
 extension CacheLimits {
+    /// Whether an entry of a shared tier can carry a tag.
+    static func isShareable(tag: String) -> Bool { (1...self.maximumTag).contains(tag.utf8.count) }
+
     /// Validates a namespace and keys.
     ///
     /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument``, which names the limit.

@@ -202,7 +202,7 @@ public struct CacheOptions: Sendable, Hashable {
         guard tags.count <= CacheLimits.maximumTags else {
             throw CacheError(.invalidArgument, "an entry has at most \(CacheLimits.maximumTags) tags")
         }
-        for tag in tags where tag.isEmpty || tag.utf8.count > CacheLimits.maximumTag {
+        for tag in tags where !CacheLimits.isShareable(tag: tag) {
             throw CacheError(.invalidArgument, "a tag has 1 to \(CacheLimits.maximumTag) bytes")
         }
     }

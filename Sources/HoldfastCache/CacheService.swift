@@ -60,7 +60,8 @@ public final class CacheService: Sendable {
     let failed = OneShotEvent()
     let state = Mutex(State())
     let jobs: (stream: AsyncStream<Job>, input: AsyncStream<Job>.Continuation)
-    private let lastLoad = Atomic<UInt64>(0)
+    /// Counted for all services together, because a loader may read the caches of another one.
+    private static let lastLoad = Atomic<UInt64>(0)
     private let generator: Mutex<any RandomNumberGenerator & Sendable>
 
     /// Creates a service.
@@ -116,7 +117,7 @@ public final class CacheService: Sendable {
     /// Handles a switch of a fallback tier, whose versions cannot be compared with those from before.
     private func tierSwitched(_ change: FallbackTier.Switch, named name: String) {
         if case .failed(let error) = change { return self.observe(.tierReturnFailed(tier: name, error: error)) }
-        if case .replayed = change { return self.requireRevalidation() }
+        if case .replayed = change { return self.messagesWereLost() }
         for cache in self.caches { cache.forgetVersions() }
         switch change {
         case .toSecondary(let error): self.observe(.tierFellBack(tier: name, error: error))
@@ -125,7 +126,7 @@ public final class CacheService: Sendable {
         }
     }
 
-    private func requireRevalidation() { for cache in self.caches { cache.requireRevalidation() } }
+    private func messagesWereLost() { for cache in self.caches { cache.messagesWereLost() } }
 
     /// Creates a cache in the memory of this process.
     ///
@@ -224,7 +225,7 @@ public final class CacheService: Sendable {
     /// All caches.
     var caches: [any ServedCache] { self.state.withLock { Array($0.caches.values) } }
 
-    func nextLoad() -> LoadID { LoadID(number: self.lastLoad.add(1, ordering: .relaxed).newValue) }
+    func nextLoad() -> LoadID { LoadID(number: Self.lastLoad.add(1, ordering: .relaxed).newValue) }
 
     /// Whether loads can begin.
     var isRunning: Bool { self.state.withLock { $0.phase == .running } }
@@ -312,6 +313,9 @@ protocol ServedCache: AnyObject, Sendable {
     var failures: [CachePart: any Error] { get }
     /// Makes the next read of each entry check the tier, because messages from other processes may be missing.
     func requireRevalidation()
+    /// Does the same, and invalidates what other caches have made of the entries.
+    func messagesWereLost()
+
     /// Treats every entry of the tier as newer than memory, because the tier switched to another store.
     func forgetVersions()
     /// Applies changes of other processes.
@@ -439,7 +443,7 @@ extension CacheService {
     private func listen(_ bus: BusPort) async {
         await bus.run { update in
             switch update {
-            case .messagesLost: self.requireRevalidation()
+            case .messagesLost: self.messagesWereLost()
             case .changes(let changes, let namespace):
                 self.state.withLock { $0.caches[namespace] }?.receive(changes)
             }

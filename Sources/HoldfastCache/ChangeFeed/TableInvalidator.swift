@@ -6,6 +6,8 @@ import Synchronization
 package final class TableInvalidator: Sendable {
     /// The tags of the entries.
     package let tags: TableTags
+    /// The caches whose loaders have read the tables, named or not.
+    package let dependents = DependentCaches()
     private let targets: [Target]
 
     /// Creates an invalidator.
@@ -26,6 +28,8 @@ package final class TableInvalidator: Sendable {
         guard !changes.isEmpty else { return }
         let tags = self.tags.invalidated(by: changes)
         for target in self.targets { target.invalidate(tags, orAll: self.tags.anyChange) }
+        for tag in tags { self.dependents.invalidate(tag: tag, from: .thisProcess) }
+
     }
 
     /// Waits until shared tiers have invalidated what was made from changed tables.

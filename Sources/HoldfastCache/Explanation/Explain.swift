@@ -75,7 +75,7 @@ extension MemoryShard {
                 isDetached: load.isDetached
             )
         }
-        if let failure = self.failures[key], now < failure.until {
+        if let failure = self.failures[key], failure.applies(at: now) {
             result.failure = CacheExplanation.Failure(
                 error: ErrorLabel.of(failure.error),
                 remaining: .nanoseconds(failure.until - now)

@@ -99,6 +99,21 @@ final class Generations: Sendable {
         }
     }
 
+    /// Records that a load in progress has inherited tags.
+    func noteInherited(_ names: Set<String>) {
+        self.state.withLock { state in
+            for name in names { state.tags[name]?.isInherited.store(true, ordering: .relaxed) }
+        }
+    }
+
+    /// Returns whether a load has inherited a tag since the last call for it.
+    func takeInherited(_ tag: String) -> Bool {
+        self.state.withLock { state in
+            [tag, CacheLimits.anyTag].map { state.tags[$0]?.isInherited.exchange(false, ordering: .relaxed) }
+                .contains(true)
+        }
+    }
+
     /// The number of tags that are remembered.
     var tagCount: Int { self.state.withLock { $0.tags.count } }
 
@@ -154,6 +169,8 @@ final class TagRecord: Sendable {
     let time = Atomic<Int64>(0)
     /// The number of tag sets that contain the tag.
     let users = Atomic<Int>(0)
+    /// Whether a load has inherited the tag since it was last invalidated in the tier for that reason.
+    let isInherited = Atomic(false)
 
     init(generation: UInt64) { self.generation = Atomic(generation) }
 }

@@ -110,6 +110,9 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     /// Whether none of its known tags was invalidated since the load began.
     var isCurrent: Bool { self.state.withLock { $0.tags?.admits(self.generation) ?? true } }
 
+    /// The tags of the value, as far as they are known.
+    var tags: TagSet? { self.state.withLock { $0.tags } }
+
     /// Replaces the known tags of the value.
     func carry(_ tags: TagSet?) { self.state.withLock { $0.tags = tags } }
 

@@ -28,9 +28,11 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
         /// Whether the caller has to read again.
         func rejects(_ outcome: Load.Outcome, of load: Load) -> Bool {
+            // An error, too, may be the answer of the source before its change.
+            if self == .invalidation, !load.isCurrent { return true }
             guard case .content(let content) = outcome else { return load.isAhead }
-            return self == .lostMessages || self == .invalidation && !load.isCurrent
-                || load.isAhead && content.isNegative
+            return self == .lostMessages || load.isAhead && content.isNegative
+
         }
     }
 
@@ -147,6 +149,8 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         // While the tier is down, memory keeps the load off the source. Its entries are checked when the tier is back.
         let revalidateBelow = cache.tierClient?.tier.isDown ?? false ? 0 : threshold
         let isRunning = cache.service.isRunning
+        let outer = RunningLoader.reading(cache.dependents)
+
         func begin(isDetached: Bool, in shard: inout Cache<Key, Value>.Shard) -> Load {
             let tags = cache.generations.tags(self.options.tags)
             let load = Load(id: id, generation: generation, startedAt: now, isAhead: self.isAhead, tags: tags)
@@ -163,6 +167,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 revalidateBelow: revalidateBelow,
                 removed: &removed
             ) {
+                outer?.inherit(found.record.tags?.names, from: cache)
                 switch found.freshness {
                 case .fresh where found.generation < threshold: return .step(.serve(found.content), .tierOutage)
                 case .fresh:
@@ -183,7 +188,11 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 }
             }
             if counts { shard.counts.misses &+= 1 }
-            if let failure = shard.failures[self.key], now < failure.until { return .fail(failure.error) }
+            if let failure = shard.failures[self.key], failure.applies(at: now) {
+                outer?.inherit(failure.tags?.names, from: cache)
+                return .fail(failure.error)
+            }
+
             if let load = self.loadToJoin(&shard) {
                 if counts { shard.counts.joins &+= 1 }
                 let doubt: Doubt? =
@@ -265,7 +274,11 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                     let end = try await self.wait(for: load, as: caller, fallback: fallback, until: limit)
                     if case .outcome(let outcome) = end, doubt?.rejects(outcome, of: load) ?? false { break }
                     let offer = takesOffer ? self.cache.staleValue(offeredBy: load) : nil
+                    var tags = (load.tags?.names ?? []) + (offer?.tags ?? [])
+                    if case .late(let late) = end { tags += late.tags }
+                    RunningLoader.current?.inherit(tags, from: self.cache)
                     return try self.result(of: load, after: end, stale: stale ?? offer)
+
                 } catch let overdue as Overdue {
                     // Callers that came almost together with the first one do not begin another load for the little
                     // time they have left.

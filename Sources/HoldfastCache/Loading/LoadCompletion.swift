@@ -176,7 +176,13 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
                 shard.extend(self.key, hash: self.hash) { $0.lifetime.retryAt = until }
             } else if !(error is CancellationError) {
                 // A cancelled loader says nothing about the next load.
-                shard.fail(self.key, error: error, until: until, removed: &removed)
+                let failure = Cache<Key, Value>.Shard.Failure(
+                    error: error,
+                    until: until,
+                    tags: self.load.tags,
+                    generation: self.load.generation
+                )
+                shard.fail(self.key, with: failure, removed: &removed)
             }
             return wasAbandoned
         }
@@ -228,7 +234,7 @@ struct LoadResult<Value: Sendable>: Sendable {
     var token: FencingToken?
     /// The lifetime, if it is known already.
     var lifetime: Lifetime?
-    /// Whether the tier has a newer value, so that this one is not stored.
+    /// Whether the tier has a newer value, or an inherited tag was invalidated, so that this value is not stored.
     var isOutdated = false
     /// The message for the other processes.
     var change: BusMessage.Change?

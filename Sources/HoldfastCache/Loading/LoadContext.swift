@@ -16,6 +16,8 @@ import Synchronization
 /// }
 /// ```
 ///
+/// The entry also gets the tags of the cached values that the loader reads, whatever ``tags`` is set to.
+///
 /// Settings that are made after the load has ended have no effect.
 ///
 /// Callers get the loaded value whatever the loader sets. A value with a time to live of zero or less is stale from the
@@ -40,11 +42,22 @@ public final class LoadContext<Value: Sendable>: Sendable {
         let version: UInt64
     }
 
+    /// The cache of a load.
+    struct Owner: Sendable {
+        let cache: any DependentCache
+        /// Called when the tags change, with all tags and whether some are inherited.
+        let onTags: @Sendable (Set<String>, _ hasInherited: Bool) -> Void
+    }
+
     /// The settings of a loader.
+
     struct Settings: Sendable {
         var options: CacheOptions
         var entityTag: String?
+        /// The tags of what the loader has read.
+        var inherited: Set<String> = []
         var isSkipped = false
+
         var isOver = false
         /// Which settings the loader has made, so that ``keep(_:)`` does not replace them.
         var saysLife = false
@@ -56,6 +69,24 @@ public final class LoadContext<Value: Sendable>: Sendable {
         var isAdjusted = false
 
         init(options: CacheOptions) { self.options = options }
+
+        /// The loader's own tags and the inherited ones.
+        var allTags: Set<String> {
+            guard !self.inherited.isEmpty else { return self.options.tags }
+            let all = self.options.tags.union(self.inherited)
+            return all.count <= CacheLimits.maximumTags ? all : [CacheLimits.anyTag]
+        }
+
+        /// Adds inherited tags.
+        ///
+        /// The tag that stands for all others replaces too many or too long ones.
+        mutating func inherit(_ tags: Set<String>) {
+            guard !self.inherited.contains(CacheLimits.anyTag) else { return }
+            self.inherited.formUnion(tags)
+            if self.inherited.count > CacheLimits.maximumTags || !tags.allSatisfy(CacheLimits.isShareable) {
+                self.inherited = [CacheLimits.anyTag]
+            }
+        }
 
         /// Changes the lifetime.
         mutating func sayLife(_ change: (inout CacheOptions) -> Void) {
@@ -106,8 +137,7 @@ public final class LoadContext<Value: Sendable>: Sendable {
     /// When the load times out.
     public let deadline: ContinuousClock.Instant
     private let settings: Mutex<Settings>
-    /// Called when the tags change.
-    private let onTags: @Sendable (Set<String>) -> Void
+    private let owner: Owner
 
     init(
         _ options: CacheOptions,
@@ -115,25 +145,31 @@ public final class LoadContext<Value: Sendable>: Sendable {
         isBackground: Bool,
         fencingToken: FencingToken? = nil,
         deadline: ContinuousClock.Instant,
-        onTags: @escaping @Sendable (Set<String>) -> Void
+        owner: Owner
     ) {
         self.stale = stale
         self.isBackground = isBackground
         self.fencingToken = fencingToken
         self.deadline = deadline
         self.settings = Mutex(Settings(options: options))
-        self.onTags = onTags
+        self.owner = owner
     }
 
     /// Changes the settings if the load is in progress.
     private func say(_ change: (inout Settings) -> Void) {
         self.settings.withLock { settings in
             guard !settings.isOver else { return }
-            let tags = settings.options.tags
+            let (tags, inherited) = (settings.options.tags, settings.inherited)
             change(&settings)
+            guard settings.options.tags != tags || settings.inherited != inherited else { return }
             // Called under the lock, so that the last call has the last tags.
-            if settings.options.tags != tags { self.onTags(settings.options.tags) }
+            self.owner.onTags(settings.allTags, !settings.inherited.isEmpty)
         }
+    }
+
+    /// The value of ``RunningLoader/current`` for code that makes the value of this load.
+    package var loader: RunningLoader {
+        RunningLoader(of: self.owner.cache) { tags in self.say { $0.inherit(tags) } }
     }
 
     /// The options of the entry: those of the call, which the loader may change.
@@ -207,6 +243,8 @@ public final class LoadContext<Value: Sendable>: Sendable {
     func close() -> Settings {
         self.settings.withLock { settings in
             settings.isOver = true
+            settings.options.tags = settings.allTags
+
             // The lifetime of the present entry includes its jitter.
             if settings.keepsLife { settings.options.jitter = 0 }
             settings.isAdjusted = settings.options.adjustLife()

@@ -278,15 +278,20 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             isBackground: items.allSatisfy(\.request.isBackground),
             fencingToken: only?.lease?.fencingToken,
             deadline: cache.service.clock.instant(of: deadline),
-            onTags: { names in
+            owner: .init(cache: cache) { names, hasInherited in
                 let tags = cache.generations.tags(names)
                 for load in loads { load.carry(tags) }
+                if hasInherited { cache.generations.noteInherited(names) }
             }
         )
+        let generation = cache.generations.current
         let start = cache.now
         let contents: [Result<Content<Value>, any Error>]
         do {
-            contents = try await self.loader(items.map(\.request.key), context).map { .success($0) }
+            contents = try await RunningLoader.$current.withValue(context.loader) {
+                try await self.loader(items.map(\.request.key), context).map { .success($0) }
+            }
+
         } catch is NotFound {
             contents = items.map { _ in .success(.notFound) }
         } catch {
@@ -295,8 +300,13 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         cache.countLoader(since: start)
         var settings = context.close()
         if loads.allSatisfy(\.isAhead) { settings.restrictToGuess() }
+        // The tier may know nothing of an invalidation that this cache has from another one.
+        let isOutdated =
+            !settings.inherited.isEmpty && !cache.generations.admits(generation, tags: settings.options.tags)
         var results = zip(items, contents).map { item, content in
             var result = LoadResult(content, settings: settings)
+            result.isOutdated = isOutdated
+
             (result.owner, result.token) = (item.lease?.owner, item.lease?.fencingToken)
             return result
         }
@@ -569,7 +579,9 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
         let options = result.settings.options
         let isNegative = content.isNegative
-        guard result.settings.keeps(isNegative: isNegative), let place = lookup.place else { return nil }
+        guard result.settings.keeps(isNegative: isNegative), !result.isOutdated, let place = lookup.place else {
+            return nil
+        }
         let load = item.request.load
         // Changes before the lock was acquired are included in what was read and loaded after it.
         guard item.request.lock.since ?? 0 == load.supersessions else { return nil }

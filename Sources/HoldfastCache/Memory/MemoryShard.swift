@@ -70,6 +70,13 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
     struct Failure: Sendable {
         let error: any Error
         let until: Int64
+        /// The tags and the invalidation generation of the load.
+        let tags: TagSet?
+        let generation: UInt64
+
+        /// Whether callers get the error: not after an invalidation, which may have removed its cause.
+        func applies(at now: Int64) -> Bool { now < self.until && self.tags?.admits(self.generation) ?? true }
+
     }
 
     /// Creates a shard.
@@ -142,7 +149,11 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         if slot < 0 { return (.miss, slot) }
         guard let entry = self.entries[Int(slot)], entry.generation >= revalidateBelow else { return (.slowPath, slot) }
         guard entry.fastReadUntil == .max || now() < entry.fastReadUntil else { return (.slowPath, slot) }
-        if entry.isTagged, !self.table.admits(slot, generation: entry.generation) { return (.slowPath, slot) }
+        // A loader inherits the tags of what it reads.
+        if entry.isTagged, !self.table.admits(slot, generation: entry.generation) || RunningLoader.exists {
+            return (.slowPath, slot)
+        }
+
         guard case .value(let value) = entry.content else { return (.slowPath, slot) }
         return (.hit(value), slot)
     }
@@ -275,11 +286,11 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
     }
 
     /// Remembers the error of a load.
-    mutating func fail(_ key: Key, error: any Error, until time: Int64, removed: inout Removals<Key, Value>) {
+    mutating func fail(_ key: Key, with failure: Failure, removed: inout Removals<Key, Value>) {
         self.forgetFailure(of: key, removed: &removed)
         // The limit bounds memory when callers ask for many keys that cannot be loaded.
         guard self.failures.count < Self.maximumFailures, key == key else { return }
-        self.failures[key] = Failure(error: error, until: time)
+        self.failures[key] = failure
     }
 
     @usableFromInline

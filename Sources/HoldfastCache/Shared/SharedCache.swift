@@ -223,7 +223,9 @@ extension SharedCache {
         let watch = self.tierClient.watches.begin(name)
         defer { self.tierClient.watches.end(watch, of: name) }
         let generation = self.memory.generations.current
+        let outer = RunningLoader.reading(self.memory.dependents)
         let lookup = await self.tierClient.lookUp(name)
+
         self.memory.count(lookup)
         self.memory.dropUnconfirmed(key, by: lookup, since: generation)
         switch lookup {
@@ -236,6 +238,8 @@ extension SharedCache {
         case .unavailable(let error): throw error
         case .found(let found):
             let metadata = found.metadata
+            outer?.inherit(metadata.tags, from: self.memory)
+
             let update = Cache<Key, Value>.TierUpdate(
                 content: found.content,
                 version: found.place.version,

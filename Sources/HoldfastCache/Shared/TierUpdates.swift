@@ -71,6 +71,15 @@ extension Cache {
         tierClient.watches.wakeAll()
     }
 
+    /// Handles a known loss of messages.
+    ///
+    /// Dependent caches cannot check their entries, so these are invalidated.
+    func messagesWereLost() {
+        guard self.tierClient != nil else { return }
+        self.requireRevalidation()
+        self.dependents.invalidate(tag: CacheLimits.sharedSourceTag, from: .message)
+    }
+
     /// Treats all entries of the tier as newer than memory.
     func forgetVersions() {
         guard self.tierClient != nil else { return }
@@ -96,7 +105,7 @@ extension Cache {
         case .refreshed(let text, let version):
             if let key = tierClient.keyNamed(text) { self.markOutdated(key, by: version) }
             tierClient.watches.notify(text, version: version, isChange: false)
-        case .invalidated(.tag(let tag), _): self.invalidate(tag: tag)
+        case .invalidated(.tag(let tag), _): self.invalidate(tag: tag, from: .message)
         case .invalidated(.prefix(let prefix), _): self.invalidate(prefix: prefix, text: tierClient.keyName)
         case .invalidated(.all, _): self.invalidateAll()
         case .unknown: break
