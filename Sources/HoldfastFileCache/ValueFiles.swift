@@ -36,7 +36,7 @@ final class ValueFiles: Sendable {
                 // Another attempt tells why.
                 if mkdir(self.part(of: name), 0o700) != 0, errno != EEXIST { return errno }
             }
-            return Self.write(payload, to: self.path(of: name))
+            return self.write(payload, as: name)
         }
         guard reason == 0 else {
             self.remove([name])
@@ -102,10 +102,11 @@ final class ValueFiles: Sendable {
     }
 
     /// Writes a new file, and returns the error number or 0.
-    private static func write(_ bytes: [UInt8], to path: String) -> Int32 {
-        let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0o600)
+    private func write(_ bytes: [UInt8], as name: String) -> Int32 {
+        let descriptor = open(self.path(of: name), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0o600)
         guard descriptor >= 0 else { return errno }
         defer { close(descriptor) }
+        StorePath.leave(descriptor, toOwnerOf: self.part(of: name))
         var rest = bytes[...]
         while !rest.isEmpty {
             let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }

@@ -125,7 +125,7 @@ package struct StorePath: Sendable {
     /// Gives a file or directory that root has created to the owner of its parent directory.
     ///
     /// With `sudo -E`, the home directory is that of the calling user.
-    private static func leave(_ descriptor: Int32, toOwnerOf directory: String) {
+    package static func leave(_ descriptor: Int32, toOwnerOf directory: String) {
         var info = stat()
         guard geteuid() == 0, stat(directory, &info) == 0, info.st_uid != 0 else { return }
         _ = fchown(descriptor, info.st_uid, info.st_gid)

@@ -15,8 +15,8 @@ public import Foundation
 /// The highest token is stored in the same file. All processes of a machine can write to the file. Each write locks
 /// `PATH.lock` with `flock(2)`, compares the tokens, writes and flushes a new file, renames it to `PATH`, and flushes
 /// the directory. After a crash or power failure at any step, the file contains either the complete old value or the
-/// complete new one. The next write removes the remains of an unfinished one. Files are created with mode 0600, and
-/// symbolic links are not followed.
+/// complete new one. The next write removes the remains of an unfinished one. Files are created with mode 0600, a
+/// write keeps the owner, group and mode as far as its user may, and symbolic links are not followed.
 ///
 /// The file starts with the line `holdfast-fenced 1 TOKEN LENGTH`, followed by the value. A file with any other
 /// content, or a truncated one, causes an error and is never overwritten, because its token is unknown.
@@ -121,6 +121,7 @@ public final class FencedFile: FencedStore {
     }
 
     private func writeNow(_ value: Data, fencedBy token: FencingToken) throws -> Bool {
+        FileOwnership(for: self.path)?.create(self.path + ".lock")
         let lock = try FileDescriptor(opening: self.path + ".lock", flags: O_RDWR | O_CREAT)
         while flock(lock.rawValue, LOCK_EX | LOCK_NB) != 0 {
             if errno == EWOULDBLOCK { return false }
@@ -144,6 +145,7 @@ public final class FencedFile: FencedStore {
         // Remove the remains of a write that crashed. No other process can be writing while the lock is held.
         unlink(draft)
         let file = try FileDescriptor(opening: draft, flags: O_WRONLY | O_CREAT | O_EXCL)
+        FileOwnership(for: self.path)?.give(to: file.rawValue)
         try file.write(bytes.prefix(bytes.count / 2))
         try self.interrupt(.torn)
         try file.write(bytes.dropFirst(bytes.count / 2))

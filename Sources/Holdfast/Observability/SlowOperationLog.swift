@@ -126,18 +126,23 @@ public final class SlowOperationLog: StoreCallObserver {
             return waiting
         }
         let lines = operations.compactMap { try? $0.line() }.reduce(Data(), +)
-        mkdir(String(self.path.prefix(upTo: self.path.lastIndex(of: "/") ?? self.path.startIndex)), 0o700)
+        let directory = String(self.path.prefix(upTo: self.path.lastIndex(of: "/") ?? self.path.startIndex))
+        FileOwnership(for: directory)?.create(directory, isDirectory: true)
+        mkdir(directory, 0o700)
         try? self.append(lines)
     }
 
     private func append(_ lines: Data) throws(LockError) {
         let flags = O_WRONLY | O_APPEND | O_CREAT
+        let ownership = FileOwnership(for: self.path)
+        ownership?.create(self.path)
         var file = try FileDescriptor(opening: self.path, flags: flags)
         // The lock of the file keeps two processes from replacing it one after the other.
         flock(file.rawValue, LOCK_EX)
         var status = stat()
         if fstat(file.rawValue, &status) == 0, status.st_size >= Self.maximumSize, file.isStill(at: self.path) {
             rename(self.path, Self.old(self.path))
+            ownership?.create(self.path)
             file = try FileDescriptor(opening: self.path, flags: flags)
         }
         try file.write(lines)

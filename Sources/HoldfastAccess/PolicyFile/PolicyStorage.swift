@@ -91,6 +91,10 @@ enum PolicyStorage {
         _ change: ([UInt8]?) throws(AccessPolicyError) -> String
     ) throws(AccessPolicyError) {
         let target = Self.resolved(path)
+        var link = stat()
+        guard lstat(target, &link) != 0 || link.st_mode & S_IFMT != S_IFLNK else {
+            throw AccessPolicyError("this is a broken symbolic link", source: path)
+        }
         let folder = target.lastIndex(of: "/").map { String(target[...$0]) } ?? "."
         let lock = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard lock >= 0 else { throw Self.systemFailure("cannot open this folder", at: folder) }

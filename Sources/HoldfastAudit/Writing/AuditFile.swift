@@ -37,6 +37,17 @@ final class AuditFile {
 
     deinit { if self.descriptor >= 0 { close(self.descriptor) } }
 
+    /// Creates an empty file with the owner, group and mode of this one at its path, after this one was moved away.
+    func createSuccessor() {
+        var status = stat()
+        let next = open(self.path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        guard next >= 0 else { return }
+        defer { close(next) }
+        // Another group must not get the rights of this one.
+        guard fstat(self.descriptor, &status) == 0, fchown(next, status.st_uid, status.st_gid) == 0 else { return }
+        fchmod(next, status.st_mode & 0o777)
+    }
+
     private static func lock(_ descriptor: Int32, path: String) throws(AuditError) {
         while flock(descriptor, LOCK_EX | LOCK_NB) != 0 {
             if errno == EWOULDBLOCK { throw Self.inUse(path) }

@@ -142,6 +142,7 @@ struct AuditWriter {
         earlier.append(target)
         let removed = earlier.dropLast(max(0, self.configuration.keptFiles)).filter { unlink($0) == 0 }
         if let last = removed.last { self.rotation["removed"] = "up to \(Self.name(of: last))" }
+        file.createSuccessor()
         return try self.open()
     }
 

@@ -264,6 +264,7 @@ final class JournalDisk {
     ) throws -> FileDescriptor {
         let draft = directory + "/journal.new"
         let file = try FileDescriptor(opening: draft, flags: O_RDWR | O_APPEND | O_CREAT | O_EXCL)
+        FileOwnership(for: directory + "/journal")?.give(to: file.rawValue)
         try file.write(Data(bytes.prefix(bytes.count / 2)))
         try interrupt(.drafted)
         try file.write(Data(bytes.dropFirst(bytes.count / 2)))

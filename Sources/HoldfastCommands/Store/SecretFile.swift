@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Glibc
+import Holdfast
 import HoldfastConsole
 import HoldfastCore
 import Synchronization
@@ -116,6 +117,8 @@ package enum SecretFile {
 
     /// Replaces a regular file atomically, readable by its owner only; writes to a pipe or device directly.
     ///
+    /// The file keeps its owner, its group, and the rights of its owner.
+    ///
     /// - Throws: ``CommandFailure``; a regular file is then unchanged.
     package static func write(_ text: String, to path: String) throws {
         switch Self.kind(of: path) {
@@ -170,6 +173,12 @@ package enum SecretFile {
         }
         do {
             defer { close(descriptor) }
+            var ownership = FileOwnership(for: path)
+            ownership?.mode &= 0o700
+            guard ownership?.give(to: descriptor) ?? true else {
+                let message = "cannot write \(shown): only its owner and root can replace it"
+                throw CommandFailure(ExitStatus.configuration, message: message)
+            }
             try Output.write(text, to: descriptor)
         } catch {
             unlink(temporary)

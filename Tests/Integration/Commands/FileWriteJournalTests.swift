@@ -221,6 +221,7 @@ struct FileWriteJournalTests {
             }
             _ = try await journal.openWhenFree()
             snapshots.withLock { $0 = [:] }
+            chmod(path + "/journal", 0o640)
             try await journal.append([
                 JournalRecord(.set, version: 1, key: "kept", payload: [1]),
                 JournalRecord(.set, version: 2, key: "dead", payload: [2]), JournalRecord(.parked, version: 2),
@@ -232,6 +233,7 @@ struct FileWriteJournalTests {
             try await journal.append([JournalRecord(.settled, version: 59)])
             let size = try Data(contentsOf: URL(fileURLWithPath: path + "/journal")).count
             #expect(size < 2 * JournalIndex.smallestCompaction)
+            #expect(mode(path + "/journal") == 0o640)
             await journal.close()
             #expect(snapshots.withLock { $0.isEmpty } == (crash == nil))
             let contents = try await journal.openWhenFree()

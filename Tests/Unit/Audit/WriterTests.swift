@@ -22,6 +22,19 @@ struct WriterTests {
         #expect(status.st_mode & 0o777 == 0o600)
     }
 
+    @Test("the next file has the mode of the full one")
+    func modeAfterRotation() throws {
+        var configuration = AuditLogConfiguration.signed
+        configuration.maximumFileSize = 1
+        var writer = self.log.writer(configuration)
+        try writer.write([self.entry()])
+        #expect(chmod(self.log.path, 0o640) == 0)
+        for _ in 0..<2 { try writer.write((0..<150).map { self.entry("\($0)") }) }
+        var status = stat()
+        #expect(try self.log.files.count > 1)
+        #expect(stat(self.log.path, &status) == 0 && status.st_mode & 0o777 == 0o640)
+    }
+
     @Test("the chain goes on after a restart")
     func restart() throws {
         for _ in 0..<3 { try self.log.write(2) }
