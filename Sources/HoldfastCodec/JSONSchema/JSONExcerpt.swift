@@ -25,6 +25,9 @@ enum JSONExcerpt {
         return text.unicodeScalars.dropFirst(length).isEmpty ? result : result + "…"
     }
 
+    /// A URI of a schema in quotes, long enough to tell from others, which differ at their ends.
+    static func uri(_ text: String) -> String { "\"\(self.shortened(text, to: self.maximumPointerLength))\"" }
+
     /// A property's name in a JSON Pointer.
     static func pointerToken(of name: String) -> String {
         var token = ""

@@ -204,7 +204,7 @@ enum JSONFormat: String, Sendable {
         if host.first == UInt8(ascii: "[") {
             guard let end = host.firstIndex(of: UInt8(ascii: "]")) else { return false }
             let address = host[..<end].dropFirst()
-            guard self.isIPv6(address) || address.first.map({ $0 | 0x20 }) == UInt8(ascii: "v") else { return false }
+            guard self.isIPv6(address) || self.isFutureAddress(address) else { return false }
             port = host[(end + 1)...]
         } else {
             let end = host.firstIndex(of: UInt8(ascii: ":")) ?? host.endIndex
@@ -212,6 +212,14 @@ enum JSONFormat: String, Sendable {
             port = host[end...]
         }
         return port.isEmpty || port.first == UInt8(ascii: ":") && port.dropFirst().allSatisfy(self.isDigit)
+    }
+
+    /// An address of a later version of IP: `v`, the version in hexadecimal digits, a dot, and the address.
+    private static func isFutureAddress(_ part: Part) -> Bool {
+        let version = part.dropFirst().prefix(while: self.isHexadecimal)
+        let rest = part[version.endIndex...]
+        return part.first.map { $0 | 0x20 } == UInt8(ascii: "v") && !version.isEmpty && rest.count > 1
+            && rest.first == UInt8(ascii: ".") && !rest.contains(UInt8(ascii: "%")) && self.hasOnly(":", in: rest)
     }
 
     /// Whether a part of a URI has only unreserved characters, subdelimiters, percent-encoded bytes, and some others.

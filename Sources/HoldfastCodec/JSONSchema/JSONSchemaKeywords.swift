@@ -106,7 +106,7 @@ struct JSONSchemaKeywords {
             throw self.error(at: entry, "draft 2020-12 has \"\(successor)\" instead of this keyword")
         }
         if let draft = try self.text("$schema"), ![Self.draft + "schema", Self.draft + "schema#"].contains(draft) {
-            let message = "the draft or metaschema \(JSONExcerpt.quoted(draft)) is not supported, only draft 2020-12"
+            let message = "the draft or metaschema \(JSONExcerpt.uri(draft)) is not supported, only draft 2020-12"
             throw self.error(at: self.values["$schema"] ?? self.entry, message)
         }
         for (name, value) in try self.members("$vocabulary") {

@@ -51,13 +51,13 @@ extension JSONSchemaCompiler {
                 resource = self.resourcesByURI[target]
             }
             guard let resource else {
-                let message = "\(JSONExcerpt.quoted(text)) leads to another document, which is not supported"
+                let message = "\(JSONExcerpt.uri(text)) leads to another document, which is not supported"
                 throw self.error(at: reference.entry, message)
             }
             guard let fragment = Self.decoded(parts.fragment),
                 let target = try self.target(of: fragment, in: resource)
             else {
-                throw self.error(at: reference.entry, "\(JSONExcerpt.quoted(text)) leads to nothing")
+                throw self.error(at: reference.entry, "\(JSONExcerpt.uri(text)) leads to nothing")
             }
             if !reference.isDynamic {
                 self.rules[reference.schema].branches.reference = target

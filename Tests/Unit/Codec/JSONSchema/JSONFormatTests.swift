@@ -22,8 +22,11 @@ import Testing
                 ["a", "a..b@example.org", "a@-x.org", "@x.org", "a@"]
             ),
             (
-                "uri", ["https://a:b@[::1]:80/x%20y?z#w", "urn:isbn:1", "mailto:a@b.c"],
-                ["/path", "http://a b", "http://x/%zz", "http://[::1", "1a:b"]
+                "uri", ["https://a:b@[::1]:80/x%20y?z#w", "urn:isbn:1", "mailto:a@b.c", "x://[v1f.a:b]/"],
+                [
+                    "/path", "http://a b", "http://x/%zz", "http://[::1", "1a:b", "x://[]", "x://[v]", "x://[v1.]",
+                    "x://[v.a]", "x://[v1.a b]",
+                ]
             ),
             (
                 "uuid", ["2EB8AA08-aa98-11ea-b4aa-73b441d16380"],

@@ -78,10 +78,14 @@ import Testing
             #"/patternProperties/[: the pattern cannot be used: a "[" has no "]", at character 0"#
         ),
         (#"{"$ref":"other.json"}"#, #"/$ref: "other.json" leads to another document, which is not supported"#),
+        (
+            #"{"$ref":"https://schemas.example.org/shop/v2/address.json"}"#,
+            #"/$ref: "https://schemas.example.org/shop/v2/address.json" leads to another document, which is not supported"#
+        ),
         (##"{"$ref":"#/$defs/a"}"##, ##"/$ref: "#/$defs/a" leads to nothing"##),
         (
             #"{"$schema":"http://json-schema.org/draft-07/schema#"}"#,
-            #"/$schema: the draft or metaschema "http://json-schema.org/draft-07/…" is not supported, only draft 2020-12"#
+            #"/$schema: the draft or metaschema "http://json-schema.org/draft-07/schema#" is not supported, only draft 2020-12"#
         ),
         (
             #"{"$vocabulary":{"https://example.org/units":true}}"#,
