@@ -176,6 +176,8 @@ public struct CacheExplanation: Sendable, Hashable {
         public let name: String
         /// How the entry may be used.
         public let standing: Standing
+        /// Why this program does not use the entry, if its standing is ``Standing/unreadable(_:)``.
+        public var rejection: ValueRejection?
         /// The version of the entry or tombstone; 0 if there is neither.
         public var version: UInt64 = 0
         /// How long ago it was written, by the clock of the tier.

@@ -283,16 +283,28 @@ extension TierClient {
             tier.size = entry.payload?.count ?? 0
             return tier
         }
+        func rejected(_ rejection: EntryRejection) -> CacheExplanation.Tier {
+            var tier = tier(.unreadable(rejection.detail))
+            tier.rejection = rejection.reason
+            return tier
+        }
         guard let payload = entry.payload else { return tier(entry.version == 0 ? .absent : .removed) }
         let envelope: Envelope
         do throws(Envelope.Fault) {
             envelope = try Envelope(payload, for: text, in: self.namespace, limit: self.maximumValue)
         } catch {
-            return tier(.unreadable(error.sentence))
+            return rejected(EntryRejection(error))
         }
         guard !envelope.isTombstone else { return tier(.removed) }
         let standing = try await self.standing(of: envelope, for: text, marks: marks, age: entry.age.nanoseconds)
         var result = tier(standing)
+        if envelope.codec != self.codec.id {
+            result = rejected(EntryRejection(codec: "id \(envelope.codec)"))
+        } else if [.fresh, .revalidating, .stale].contains(standing) {
+            do throws(ValueRejection) { _ = try self.content(envelope, for: text) } catch {
+                result = rejected(EntryRejection(error, of: envelope))
+            }
+        }
         result.codec = envelope.codec
         result.isNegative = envelope.isNotFound
         result.freshFor = envelope.freshFor == .max ? nil : .nanoseconds(envelope.freshFor) - entry.age
@@ -309,7 +321,6 @@ extension TierClient {
         marks: TierMarks,
         age: Int64
     ) async throws -> CacheExplanation.Tier.Standing {
-        guard envelope.codec == self.codec.id else { return .unreadable("made by another codec") }
         if envelope.generation < marks.all { return .invalidated(.all) }
         for (prefix, generation) in marks.prefixes
         where envelope.generation < generation && text.utf8.starts(with: prefix.utf8) {
@@ -321,38 +332,8 @@ extension TierClient {
                 return .invalidated(.tag(tag))
             }
         }
-        do throws(ValueRejection) { _ = try self.content(envelope, for: text) } catch {
-            return .unreadable(error.sentence)
-        }
         if age < envelope.freshFor { return .fresh }
         return age < envelope.revalidateFor ? .revalidating : .stale
-    }
-}
-
-extension ValueRejection {
-    /// The reason as a part of a sentence.
-    package var sentence: String {
-        switch self {
-        case .schema: "it has another schema version"
-        case .notEncrypted: "it is not encrypted"
-        case .unknownKey: "it is encrypted with a key that is not here"
-        case .notAuthentic: "its key does not open it; it was changed, or another process has a different key"
-        case .unknownCompression: "it has a compression that is not configured"
-        case .tooLarge: "it exceeds the size limit"
-        case .damaged: "it cannot be decompressed"
-        case .undecodable: "its codec cannot decode it"
-        case .invalid: "the validation of the cache rejects it"
-        }
-    }
-}
-
-extension Envelope.Fault {
-    fileprivate var sentence: String {
-        switch self {
-        case .foreign: "not an entry of this library, or of an unknown version"
-        case .damaged: "truncated, changed, or of another key"
-        case .tooLarge: "larger than maximumSharedValue"
-        }
     }
 }
 

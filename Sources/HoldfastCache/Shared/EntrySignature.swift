@@ -23,8 +23,13 @@ extension Envelope {
         self.writer += " \(Self.separator)" + Hex.text(of: bytes + sealed.bytes)
     }
 
+    /// Whether only a process with the keys of the cache can write such an entry: it is encrypted or has a signature.
+    package var needsKeys: Bool {
+        self.form?.keyID != nil || self.writer.contains(/[ ]#[0-9a-f]{8,}$/)
+    }
+
     /// Whether the entry has a valid signature.
-    func isSigned(for key: String, in namespace: String, with encryption: any CacheEncryption) -> Bool {
+    package func isSigned(for key: String, in namespace: String, with encryption: any CacheEncryption) -> Bool {
         guard let mark = self.writer.lastIndex(of: Self.separator),
             let bytes = Hex.bytes(of: self.writer[mark...].dropFirst())
         else { return false }

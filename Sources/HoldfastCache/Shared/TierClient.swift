@@ -112,17 +112,19 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
         return zip(zip(reading.entries, opened), names).map { pair, name in
             let place = TierPlace(version: pair.0.version, generation: reading.marks.current)
-            guard case .envelope(let envelope) = pair.1 else {
-                return pair.1 == .unreadable ? .unreadable(place) : .nothing(place)
+            func reject(_ rejection: EntryRejection) -> Lookup {
+                self.meter.reject(rejection, group: self.keyNamed(name).flatMap { self.group?($0) })
+                return .unreadable(place)
             }
+            if case .unreadable(let rejection) = pair.1 { return reject(rejection) }
+            guard case .envelope(let envelope) = pair.1 else { return .nothing(place) }
             guard reading.marks.admits(envelope, for: name), !pending.covers(name, tags: envelope.tags),
 
                 envelope.tags.allSatisfy({ tagMarks[$0] ?? 0 <= envelope.generation })
             else { return .nothing(place) }
             let content: Content<Value>
             do throws(ValueRejection) { content = try self.content(envelope, for: name) } catch {
-                self.meter.reject(error, group: self.keyNamed(name).flatMap { self.group?($0) })
-                return .unreadable(place)
+                return reject(EntryRejection(error, of: envelope))
             }
             let value = TierValue(
                 content: content,
@@ -135,18 +137,22 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
     }
 
-    private enum Opened: Equatable {
-        case nothing, unreadable
+    private enum Opened {
+        case nothing
+        case unreadable(EntryRejection)
         case envelope(Envelope)
     }
 
     private func open(_ entry: TierEntry, for name: String) -> Opened {
         guard let payload = entry.payload else { return .nothing }
-        guard
-            let envelope = try? Envelope(payload, for: name, in: self.namespace, limit: self.maximumValue),
-            envelope.codec == self.codec.id
-        else { return .unreadable }
-        return envelope.isTombstone ? .nothing : .envelope(envelope)
+        do {
+            let envelope = try Envelope(payload, for: name, in: self.namespace, limit: self.maximumValue)
+            if envelope.isTombstone { return .nothing }
+            guard envelope.codec != self.codec.id else { return .envelope(envelope) }
+            return .unreadable(EntryRejection(codec: "id \(envelope.codec)"))
+        } catch {
+            return .unreadable(EntryRejection(error))
+        }
     }
 
     /// Decrypts, decompresses, decodes and validates the value of an entry.
@@ -158,7 +164,9 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         if let keyID = envelope.form?.keyID { self.meter.countRead(encryptedBy: keyID) }
         guard !envelope.isNotFound else { return .notFound }
         let value: Value
-        do { value = try self.codec.decode(bytes) } catch { throw .undecodable }
+        do { value = try self.codec.decode(bytes) } catch {
+            throw error is any FailedValueCheck ? .invalid : .undecodable
+        }
         do { try self.validation?(value) } catch { throw .invalid }
         return .value(value)
     }

@@ -37,11 +37,11 @@ public enum ValueRejection: String, Error, Sendable, Hashable, CaseIterable {
     case unknownCompression
     /// It has more bytes than ``CacheConfiguration/maximumSharedValue``.
     case tooLarge
-    /// It cannot be decompressed.
+    /// It was truncated or changed, or cannot be decompressed.
     case damaged
-    /// The codec cannot decode it.
+    /// The codec cannot decode it, or it is of another codec.
     case undecodable
-    /// ``CacheConfiguration/validation`` rejects it.
+    /// ``CacheConfiguration/validation`` or the JSON Schema of the codec rejects it.
     case invalid
 }
 
@@ -80,6 +80,12 @@ package struct ValuePacking: Sendable {
     package init(compressions: [any CacheCompression], encryption: (any CacheEncryption)?) {
         self.compressions = Dictionary(compressions.map { ($0.id, $0) }) { $1 }
         self.encryption = encryption
+    }
+
+    /// Packs values without compression, for operators.
+    init(schema: UInt32, encryption: (any CacheEncryption)?) {
+        self.init(compressions: [], encryption: encryption)
+        (self.isWriting, self.encrypts, self.schema) = (true, true, schema)
     }
 
     /// The same for a journal, which only its own program can write, and which decides on schema versions itself.

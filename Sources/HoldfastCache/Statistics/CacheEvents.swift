@@ -124,6 +124,10 @@ public struct RejectedValue: Sendable, Hashable {
     public let group: String?
     /// The reason.
     public let reason: ValueRejection
+    /// The cause in words, such as `it was made by another codec (id 3)`.
+    ///
+    /// It never contains the key or the value.
+    public let detail: String
 }
 
 extension CacheObserver {

@@ -51,9 +51,11 @@ final class LayerMeter: Sendable {
     }
 
     /// Counts and reports a stored value that is not used.
-    func reject(_ reason: ValueRejection, group: String?) {
-        self.measured.withLock { $0.rejections[reason, default: 0] &+= 1 }
-        self.observer?.observe(RejectedValue(cache: self.cache, group: group, reason: reason))
+    func reject(_ rejection: EntryRejection, group: String?) {
+        self.measured.withLock { $0.rejections[rejection.reason, default: 0] &+= 1 }
+        self.observer?.observe(
+            RejectedValue(cache: self.cache, group: group, reason: rejection.reason, detail: rejection.detail)
+        )
     }
 
     /// Records a step that ends now.

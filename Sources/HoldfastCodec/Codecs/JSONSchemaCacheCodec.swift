@@ -47,3 +47,5 @@ public struct JSONSchemaCacheCodec<Value: Codable & Sendable>: CacheCodec {
         return try self.json.decode(bytes)
     }
 }
+
+extension JSONValidationError: FailedValueCheck {}
