@@ -176,7 +176,7 @@ let testTargets: [Target] = [
         "Trait",
         [
             "HoldfastCache", "HoldfastCodec", "HoldfastCommands", "HoldfastCompression", "HoldfastConsole",
-            "HoldfastEncryption", "HoldfastRedisCache",
+            "HoldfastEncryption", "HoldfastRedisCache", "CommandTestSupport", "HoldfastTool",
         ] + [
             product("Crypto", of: "swift-crypto", for: "Encryption"),
             product("SwiftProtobuf", of: "swift-protobuf", for: "Protobuf"),

@@ -42,6 +42,30 @@ extension RedisCacheTier: CountingTier {
         }
     }
 
+    /// Whether a `PythonCacheTier` on the same servers has a cache of this name, judging by the keys of its notes.
+    ///
+    /// - Parameters:
+    ///   - namespace: The name of the cache.
+    ///   - deadline: When to stop scanning.
+    /// - Returns: Whether such a key was found.
+    /// - Throws: `CacheError`.
+    package func hasPythonCache(_ namespace: String, until deadline: ContinuousClock.Instant) async throws -> Bool {
+        let pattern = "hfp:[mn]*[:_]\(CacheKeys.literal(namespace)):*"
+        return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
+            for master in try await self.masters() {
+                var cursor = "0"
+                repeat {
+                    let scan = ["SCAN", cursor, "MATCH", pattern, "COUNT", String(Self.keysPerScan)]
+                    guard let page = try await self.client.run(scan, on: .master(master)).elements, page.count == 2
+                    else { throw CacheFailure.unreadable }
+                    if page[1].elements?.isEmpty == false { return true }
+                    cursor = page[0].text ?? "0"
+                } while cursor != "0" && ContinuousClock.now < deadline
+            }
+            return false
+        }
+    }
+
     // MARK: - Counting
 
     /// Counts the keys of a page.

@@ -9,11 +9,11 @@ package import HoldfastCore
 /// It makes the same changes as a ``SharedCache``. Services are notified before a call returns; if that fails, the
 /// change in the tier remains.
 package actor TierEditor {
-    /// A value to write as JSON, with its lifetime and tags.
+    /// A value to write, with its lifetime and tags.
     package struct Draft: Sendable {
         /// The key.
         package var key: String
-        /// The value as JSON.
+        /// The bytes of the value, as its codec makes them.
         package var value: [UInt8]
         /// The time to live; `nil` for the longest that the tier allows.
         package var timeToLive: Duration?
@@ -115,9 +115,9 @@ package actor TierEditor {
 
     /// Writes values, and replaces existing ones.
     ///
-    /// As ``put(_:onlyIfAbsent:)``, but throws when services were not notified.
-    package func write(_ drafts: [Draft], onlyIfAbsent isOnlyIfAbsent: Bool = false) async throws -> [UInt64?] {
-        let written = try await self.put(drafts, onlyIfAbsent: isOnlyIfAbsent)
+    /// As ``put(_:as:onlyIfAbsent:)``, but throws when services were not notified.
+    package func write(_ drafts: [Draft], as format: EntryFormat = EntryFormat()) async throws -> [UInt64?] {
+        let written = try await self.put(drafts, as: format, onlyIfAbsent: false)
         if let untold = written.untold { throw Self.made(untold) }
         return written.versions
     }
@@ -128,10 +128,13 @@ package actor TierEditor {
     ///
     /// - Parameters:
     ///   - drafts: The values, with different keys; at most ``CacheLimits/maximumBatch``.
+    ///   - format: The format of the entries.
     ///   - isOnlyIfAbsent: Whether to keep entries that services can still use.
     /// - Returns: The written versions, and whether services were notified.
     /// - Throws: ``CacheError``; any of the values may have been written or removed then.
-    package func put(_ drafts: [Draft], onlyIfAbsent isOnlyIfAbsent: Bool = false) async throws -> Written {
+    package func put(_ drafts: [Draft], as format: EntryFormat, onlyIfAbsent isOnlyIfAbsent: Bool) async throws
+        -> Written
+    {
         for draft in drafts { try draft.validate(in: self.namespace) }
         // Read first, so that invalidations from now on apply to the values.
         let generation = try await self.tier.read([], in: self.namespace).marks.current
@@ -141,8 +144,8 @@ package actor TierEditor {
                 found.standing == nil || found.standing == .over ? .version(found.version) : nil
             }
         }
-        let writes = zip(drafts, conditions).compactMap { draft, condition in
-            condition.map { self.write(draft, generation: generation, if: $0) }
+        let writes = try zip(drafts, conditions).compactMap { draft, condition in
+            try condition.map { try self.write(draft, as: format, generation: generation, if: $0) }
         }
         var replies: ArraySlice<TierWriteReply>
         do {
@@ -160,13 +163,18 @@ package actor TierEditor {
         return Written(versions: versions, untold: try await self.publish())
     }
 
-    private func write(_ draft: Draft, generation: UInt64, if condition: TierWrite.Condition) -> TierWrite {
+    private func write(_ draft: Draft, as format: EntryFormat, generation: UInt64, if condition: TierWrite.Condition)
+        throws -> TierWrite
+    {
         let lifetime = Lifetime(draft.options, isNegative: false, now: 0)
         let metadata = EntryMetadata(lifetime, now: 0)
-        var envelope = metadata.envelope(codec: JSONCacheCodec<String>().id, generation: generation)
+        var envelope = metadata.envelope(codec: format.codec, generation: generation)
         envelope.writer = self.writer
         envelope.tags = draft.ownTags
-        envelope.payload = draft.value[...]
+        let packed = try ValuePacking(schema: format.schema, encryption: format.encryption).pack(draft.value[...]) {
+            envelope.context(for: draft.key, in: self.namespace, form: $0)
+        }
+        (envelope.form, envelope.payload) = (packed.form, packed.bytes)
         return self.write(envelope, at: draft.key, if: condition)
     }
 
@@ -209,6 +217,8 @@ package actor TierEditor {
         case stale(version: UInt64)
         /// The entry was removed, because its writer allowed no stale value.
         case removed(version: UInt64)
+        /// The entry was removed, because its encryption or signature covers its times.
+        case sealed(version: UInt64)
     }
 
     /// Expires an entry: the next read loads it, and returns the old value if the load fails and its writer allowed
@@ -230,9 +240,8 @@ package actor TierEditor {
                 try await self.remove([key])
                 return .absent
             }
-            // The times of an encrypted entry cannot be changed without its key.
-            guard envelope.form?.keyID == nil,
-                let metadata = EntryMetadata(envelope).expired(at: found.age.nanoseconds)
+            guard !envelope.needsKeys else { return .sealed(version: try await self.remove([key]).first ?? 0) }
+            guard let metadata = EntryMetadata(envelope).expired(at: found.age.nanoseconds)
             else {
                 return .removed(version: try await self.remove([key]).first ?? 0)
             }

@@ -92,6 +92,11 @@ package struct TierInspector: Sendable {
             if case .entry(let envelope, nil) = self.content { envelope } else { nil }
         }
 
+        /// The entry, even if it is invalid.
+        package var envelope: Envelope? {
+            if case .entry(let envelope, _) = self.content { envelope } else { nil }
+        }
+
         /// How services use the entry; `nil` without a valid one.
         package var standing: Standing? {
             guard let envelope = self.valid else { return nil }
@@ -127,6 +132,29 @@ package struct TierInspector: Sendable {
         let found = try await self.inspect(Spelling.all(key))
         return found.first(where: \.isThere) ?? found.first
     }
+
+    /// Reads a few entries, which show the settings of the services.
+    ///
+    /// - Parameters:
+    ///   - key: A key to leave out.
+    ///   - deadline: When to stop looking among the keys of other caches.
+    /// - Returns: The entries, none if the cache is empty; `nil` if none was found in time.
+    /// - Throws: ``CacheError``.
+    package func sample(besides key: String? = nil, until deadline: ContinuousClock.Instant) async throws
+        -> [Inspection]?
+    {
+        var cursor: String?
+        repeat {
+            let page = try await self.tier.keys(in: self.namespace, prefix: "", after: cursor)
+            let keys = Array(page.keys.filter { $0 != key }.shuffled().prefix(Self.sampleSize))
+            let found = keys.isEmpty ? [] : try await self.inspect(keys).filter { $0.envelope != nil }
+            if !found.isEmpty || page.next == nil { return found }
+            cursor = page.next
+        } while ContinuousClock.now < deadline
+        return nil
+    }
+
+    private static let sampleSize = 16
 
     private func inspectOnce(_ keys: [String]) async throws -> [Inspection] {
         let reading = try await self.tier.read(keys, in: self.namespace)

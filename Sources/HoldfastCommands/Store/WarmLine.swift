@@ -21,9 +21,14 @@ package enum WarmLine {
     /// - Parameters:
     ///   - line: The bytes of the line.
     ///   - namespace: The name of the cache.
+    ///   - encode: Converts the value from JSON to the bytes of its codec.
     /// - Returns: The entry to write.
     /// - Throws: ``Problem``.
-    package static func draft(_ line: [UInt8], in namespace: String) throws(Problem) -> TierEditor.Draft {
+    package static func draft(
+        _ line: [UInt8],
+        in namespace: String,
+        encode: ([UInt8]) throws(CacheError) -> [UInt8] = { $0 }
+    ) throws(Problem) -> TierEditor.Draft {
         // Joined files can have a byte order mark in the middle.
         let line = JSONCheck.hasMark(line) ? Array(line.dropFirst(3)) : line
         if let fault = JSONCheck.fault(in: line) {
@@ -52,8 +57,8 @@ package enum WarmLine {
         }
         guard let key else { throw Problem(description: "it has no key") }
         guard let value else { throw Problem(description: "it has no value") }
-        (draft.key, draft.value) = (Spelling.common(key), value.bytes)
         do throws(CacheError) {
+            (draft.key, draft.value) = (Spelling.common(key), try encode(value.bytes))
             try draft.validate(in: namespace)
         } catch {
             throw Problem(description: error.message)

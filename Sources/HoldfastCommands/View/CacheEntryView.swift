@@ -35,9 +35,7 @@ package struct CacheEntryView: Sendable {
     }
 
     /// The envelope, even if the entry is not valid.
-    package var envelope: Envelope? {
-        if case .entry(let envelope, _) = self.inspection.content { envelope } else { nil }
-    }
+    package var envelope: Envelope? { self.inspection.envelope }
 
     /// The name of the codec that encoded the value.
     package var codec: String? {
@@ -116,6 +114,7 @@ package struct CacheEntryView: Sendable {
             "encryption_key": .optional(envelope?.form?.keyID.map(SealedValue.text)),
             "entity_tag": .optional(envelope?.entityTag),
             "writer": .optional(envelope.flatMap { $0.writer.isEmpty ? nil : $0.writer }),
+            "schema_version": envelope.map { .integer(Int64($0.schema)) } ?? .null,
         ]
         if includesValue { members["value"] = self.value.map(JSONValue.json) ?? .null }
         return .object(members)

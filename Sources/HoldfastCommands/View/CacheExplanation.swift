@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
+package import HoldfastCache
 package import HoldfastConsole
 package import HoldfastCore
 package import HoldfastRedisCache
@@ -11,6 +11,10 @@ package struct CacheExplanation: Sendable {
     private let view: CacheEntryView
     private let remainder: RedisCacheTier.Remainder?
     private let lock: Lock
+    private let rejection: Rejection?
+
+    /// Why services reject a valid entry, and whether their settings were only inferred from other entries.
+    package typealias Rejection = (cause: EntryRejection, isInferred: Bool)
 
     /// The state of the lock under which services load a key.
     package enum Lock: Sendable {
@@ -26,7 +30,9 @@ package struct CacheExplanation: Sendable {
     ///   - view: The entry.
     ///   - remainder: How long the server keeps the key; `nil` if unknown.
     ///   - lock: The lock under which services load the key.
-    package init(_ view: CacheEntryView, remainder: RedisCacheTier.Remainder?, lock: Lock) {
+    ///   - rejection: Why services reject the entry although it is valid.
+    package init(_ view: CacheEntryView, remainder: RedisCacheTier.Remainder?, lock: Lock, rejection: Rejection?) {
+        self.rejection = rejection
         self.view = view
         self.remainder = remainder
         self.lock = lock
@@ -44,12 +50,26 @@ package struct CacheExplanation: Sendable {
             lines.append(
                 "Written \(DurationText.short(self.view.inspection.age)) ago\(writer), "
                     + "version \(self.view.inspection.version), "
-                    + "\(envelope.payload.count) bytes, \(self.view.codec ?? "-"), \(TerminalText.escaped(tags))."
+                    + "\(envelope.payload.count) bytes, \(self.view.codec ?? "-"), \(Self.form(of: envelope))"
+                    + "\(TerminalText.escaped(tags))."
             )
         }
         lines.append(self.outlook)
         lines += self.loading
         return lines
+    }
+
+    /// How the value is packed, as parts of a list.
+    private static func form(of envelope: Envelope) -> String {
+        var parts = envelope.schema == 0 ? [] : ["schema version \(envelope.schema)"]
+        if let id = envelope.form?.compression, id != 0 {
+            parts.append("compressed with \(StoredValueReader.name(ofCompression: id))")
+        }
+        if envelope.needsKeys {
+            let key = envelope.form?.keyID.map { "encrypted with the key \(SealedValue.text(ofKeyID: $0))" }
+            parts.append(key ?? "signed but not encrypted")
+        }
+        return parts.map { $0 + ", " }.joined()
     }
 
     private var situation: String {
@@ -82,7 +102,7 @@ package struct CacheExplanation: Sendable {
 
     /// Whether the value exceeds the default limit of services.
     private var isLarge: Bool {
-        self.view.envelope?.payload.count ?? 0 > CacheLimits.defaultMaximumValue
+        self.view.envelope.map { $0.form?.decodedSize ?? $0.payload.count } ?? 0 > CacheLimits.defaultMaximumValue
     }
 
     /// What a service does for a request now.
@@ -92,15 +112,21 @@ package struct CacheExplanation: Sendable {
             case .unknown: "load the value, or wait for a load in progress"
             case .seen(let status): status.holders.isEmpty ? "load the value" : "wait for the load in progress"
             }
+        if let rejection {
+            let services = rejection.isInferred ? "Services with the settings of the other entries" : "Services"
+            return "\(services) reject the entry: \(rejection.cause.detail). They \(loads)."
+        }
+        let needsSettings = self.view.envelope.map { $0.form != nil || $0.codec != ValueCodec.json.rawValue } ?? false
+        let uses = needsSettings ? "Services with these settings use the entry" : "Services use the entry"
         switch self.view.state {
         case "not-found" where self.view.inspection.isGiven:
             return "Services answer that there is no value, without loading it."
         case "fresh" where self.isLarge, "revalidating" where self.isLarge:
             return
-                "Services use the entry if their maximumSharedValue is not smaller (the default is "
+                "\(uses) if their maximumSharedValue is not smaller (the default is "
                 + "\(CacheLimits.defaultMaximumValue) bytes). Other services \(loads)."
-        case "fresh": return "Services use the entry."
-        case "revalidating": return "Services use the entry, and load a new value in the background."
+        case "fresh": return "\(uses)."
+        case "revalidating": return "\(uses), and load a new value in the background."
         case "stale": return "Services \(loads), and use the entry only if that fails."
         case "unreadable": return "Services \(loads), and replace the entry."
         default: return "Services \(loads)."
@@ -155,12 +181,18 @@ package struct CacheExplanation: Sendable {
             if case .ends(let left) = self.remainder { .decimal(left.inSeconds, places: 3) } else { .null }
         return .object([
             "entry": self.view.json(),
-            "given": .bool(self.view.inspection.isGiven),
+            "given": .bool(self.view.inspection.isGiven && self.rejection?.isInferred != false),
             "reason": .string(self.situation),
             "invalidated_by": invalidation,
             "stays_s": stays,
             "lock": self.status.map { StatusView.json($0) } ?? .null,
             "lock_error": .optional(self.lockError),
+            "rejection": self.rejection.map {
+                .object([
+                    "reason": .string($0.cause.reason.rawValue), "detail": .string($0.cause.detail),
+                    "inferred": .bool($0.isInferred),
+                ])
+            } ?? .null,
         ])
     }
 }

@@ -51,7 +51,8 @@ package struct KeyOptions: ParsableArguments {
         #endif
     }
 
-    private func encryption() throws -> (any CacheEncryption)? {
+    /// The keys; `nil` if none are named.
+    func encryption() throws -> (any CacheEncryption)? {
         let path = self.keyFile ?? Environment.process["HOLDFAST_CACHE_KEYS"].flatMap { $0.isEmpty ? nil : $0 }
         guard let path else { return nil }
         #if Encryption
@@ -73,11 +74,6 @@ package struct KeyOptions: ParsableArguments {
 
 /// Decrypts, decompresses and decodes the values of a cache for people, without knowing their types.
 package struct StoredValueReader: Sendable {
-    /// The names of the codecs of this library, by their ids.
-    private static let codecs: [UInt8: String] = [
-        1: "json", 2: "http", 3: "messagepack", 4: "protobuf", 5: "pickle", 6: "plist", 7: "yaml",
-    ]
-
     /// The compressions of this program, without dictionaries.
     package static let compressions: [any CacheCompression] = {
         var all: [any CacheCompression] = [.gzip(), .zlib()]
@@ -94,6 +90,7 @@ package struct StoredValueReader: Sendable {
     }()
 
     private let namespace: String
+    private let encryption: (any CacheEncryption)?
     private let packing: ValuePacking
 
     /// Creates a reader.
@@ -108,6 +105,7 @@ package struct StoredValueReader: Sendable {
         trained: (any CacheCompression)? = nil
     ) {
         self.namespace = namespace
+        self.encryption = encryption
         self.packing = ValuePacking(
             compressions: Self.compressions + (trained.map { [$0] } ?? []),
             encryption: encryption
@@ -115,7 +113,7 @@ package struct StoredValueReader: Sendable {
     }
 
     /// The name of a codec.
-    package static func name(ofCodec id: UInt8) -> String { Self.codecs[id] ?? "codec \(id)" }
+    package static func name(ofCodec id: UInt8) -> String { ValueCodec(rawValue: id).map { "\($0)" } ?? "codec \(id)" }
 
     /// The name of a compression.
     package static func name(ofCompression id: UInt8) -> String {
@@ -129,14 +127,29 @@ package struct StoredValueReader: Sendable {
         }
     }
 
+    /// Whether the reader has keys.
+    var hasKeys: Bool { self.encryption != nil }
+
+    /// Why a service with the same keys does not trust an entry; `nil` if it does.
+    func keyProblem(of found: TierInspector.Inspection) -> ValueRejection? {
+        guard let envelope = found.envelope, let encryption else { return nil }
+        guard envelope.form?.keyID != nil else {
+            return envelope.isSigned(for: found.key, in: self.namespace, with: encryption) ? nil : .notEncrypted
+        }
+        do { _ = try self.bytes(of: envelope, for: found.key) } catch {
+            if error == .unknownKey || error == .notAuthentic { return error }
+        }
+        return nil
+    }
+
     /// A value as JSON; `nil` if its codec has no form that is known without its type.
     package static func json(of bytes: ArraySlice<UInt8>, codec: UInt8) -> JSONText? {
-        switch Self.codecs[codec] {
-        case "json": return JSONText(bytes)
-        case "messagepack":
+        switch ValueCodec(rawValue: codec) {
+        case .json: return JSONText(bytes)
+        case .messagepack:
             let value = try? MessagePackDecoder().decode(MessagePackValue.self, from: bytes)
             return value.flatMap { JSONText("\($0)".utf8) }
-        case "pickle":
+        case .pickle:
             let value = try? PickleReader().read(bytes)
             return value.flatMap { try? JSONEncoder().encode($0) }.flatMap { JSONText($0) }
         default: return nil

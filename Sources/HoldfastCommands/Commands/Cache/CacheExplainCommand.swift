@@ -21,11 +21,15 @@ package struct CacheExplainCommand: AsyncParsableCommand {
             The command reads the shared entry, not the memory of a service. It finds a load by its lock, if the \
             services keep their locks in the same store. If the Redis user may not read locks, the command prints the \
             reason, and explains the entry without them.
+
+            To find out whether services reject the entry, the command compares it with the options, and where they \
+            are not given, with a few other entries. It knows neither the type nor the validation of the values.
             """
     )
 
     @OptionGroup var target: CacheTarget
     @Argument(help: "The key.") var key: String
+    @OptionGroup var settings: EntryOptions
     @OptionGroup var output: FormatOptions
 
     /// Creates the command for the argument parser.
@@ -38,9 +42,30 @@ package struct CacheExplainCommand: AsyncParsableCommand {
         let remainder = try await cache.parts.redis?.remainder(of: found.key, in: self.target.namespace)
         let resource = TierInspector.resource(found.key, in: self.target.namespace)
         let lock = try await self.lock(of: resource, beside: cache.parts.tier)
-        let explanation = CacheExplanation(CacheEntryView(found), remainder: remainder, lock: lock)
+        let rejection = try await self.rejection(of: found, in: cache.inspector)
+        let explanation = CacheExplanation(
+            CacheEntryView(found),
+            remainder: remainder,
+            lock: lock,
+            rejection: rejection
+        )
         guard self.output.format == .table else { return try Output.line(explanation.json.text) }
         for line in explanation.lines { try Output.line(line) }
+    }
+
+    private func rejection(of found: TierInspector.Inspection, in inspector: TierInspector) async throws
+        -> CacheExplanation.Rejection?
+    {
+        guard found.valid != nil else { return nil }
+        let keys = self.settings.keys
+        // The entry is explained even if the file of $HOLDFAST_CACHE_KEYS cannot be read.
+        let encryption = keys.keyFile == nil ? try? keys.encryption() : try keys.encryption()
+        let reader = StoredValueReader(namespace: inspector.namespace, encryption: encryption)
+        if let cause = self.settings.rejection(of: found, among: [], reader: reader) { return (cause, false) }
+        let others = try? await inspector.sample(besides: found.key, until: .now + EntryOptions.searchTime)
+        return self.settings.rejection(of: found, among: others?.compactMap(\.valid) ?? [], reader: reader).map {
+            ($0, true)
+        }
     }
 
     /// The state of the lock, or the reason why it cannot be read: the entry is explained in both cases.

@@ -111,7 +111,7 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
 
             --expire makes the entry of a key stale instead. Depending on their options, services use a stale entry \
             while they load a new value, or if the load fails. If the service that wrote the entry does not allow \
-            stale values, the entry is removed.
+            stale values, or the entry is encrypted or signed, it is removed.
             """
     )
 
@@ -161,6 +161,9 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
                     message: "'\(shown)' has no entry that can become stale (see `holdfast cache explain`)"
                 )
             case .stale: return try self.tell("made '\(shown)' stale", number: nil, as: "stale")
+            case .sealed(let version):
+                let words = "removed '\(shown)': the times of an encrypted or signed entry cannot be changed"
+                return try self.tell(words, number: version, as: "removed")
             case .removed(let version):
                 return try self.tell(
                     "removed '\(shown)': its writer does not allow stale values",

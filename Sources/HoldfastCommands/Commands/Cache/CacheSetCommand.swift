@@ -15,10 +15,14 @@ package struct CacheSetCommand: AsyncParsableCommand {
               holdfast cache set products 42 '{"name":"anvil"}' --ttl 5m --tag shop/7
               holdfast cache set products 42 < product.json
               holdfast cache set greetings en 'Hello' --raw
+              holdfast cache set orders 42 < order.json --key-file keys --schema-version 2
 
-            The value is JSON, which services read with their JSON codec. A value that does not fit the type of a \
-            service is a miss for it. Loads of the key that are in progress do not overwrite the value. Put -- before \
-            a value that begins with -.
+            The value is JSON, and is converted for other codecs. A value that does not fit the type of a service is a \
+            miss for it. Loads of the key that are in progress do not overwrite the value. Put -- before a value that \
+            begins with -.
+
+            If entries of the cache are encrypted, or have another codec or a schema version, nothing is stored \
+            without the option for it.
 
             Prints the version of the entry.
             """
@@ -43,6 +47,7 @@ package struct CacheSetCommand: AsyncParsableCommand {
     var tags: [String] = []
     @Flag(name: .long, help: "Store the value as a JSON string; it is a text that is not JSON.")
     var raw = false
+    @OptionGroup var settings: EntryOptions
     @OptionGroup var output: FormatOptions
 
     /// Creates the command for the argument parser.
@@ -51,20 +56,29 @@ package struct CacheSetCommand: AsyncParsableCommand {
     /// Stores the value.
     package func run() async throws {
         let cache = try self.target.open(writing: true)
-        let value = try await self.json()
+        let codec = try self.settings.writtenCodec()
+        let json = try await self.json()
+        let value: [UInt8]
+        do { value = try codec.bytes(ofJSON: json.bytes) } catch {
+            throw CommandFailure(
+                ExitStatus.dataError,
+                message: "\(TerminalText.escaped(error.message)); nothing was stored"
+            )
+        }
         let draft = TierEditor.Draft(
             key: Spelling.common(self.key),
-            value: value.bytes,
+            value: value,
             timeToLive: self.ttl,
             tags: self.tags
         )
         try draft.validate(in: self.target.namespace)
-        if value.bytes.count > CacheLimits.defaultMaximumValue {
+        let format = try await self.settings.format(for: [draft.key], in: cache.inspector)
+        if value.count > CacheLimits.defaultMaximumValue {
             Output.note(
                 "the value has more than \(CacheLimits.defaultMaximumValue) bytes: only services with a larger maximumSharedValue read it"
             )
         }
-        guard let version = try await cache.editor.write([draft]).first ?? nil else {
+        guard let version = try await cache.editor.write([draft], as: format).first ?? nil else {
             throw CommandFailure(ExitStatus.unavailable, message: "the store did not store the value")
         }
         switch self.output.format {

@@ -24,6 +24,9 @@ package struct CacheWarmCommand: AsyncParsableCommand {
 
             If a line is wrong, its number is printed and the exit code is 65. A file or a list is then not stored at \
             all, unless --skip-bad is given. The lines of a pipe are stored as they arrive.
+
+            If entries of the cache are encrypted, or have another codec or a schema version, the load stops without \
+            the option for it.
             """
     )
 
@@ -33,6 +36,7 @@ package struct CacheWarmCommand: AsyncParsableCommand {
     var onlyIfAbsent = false
     @Flag(name: .customLong("skip-bad"), help: "Skip lines that are wrong, and store the others.")
     var skipsBad = false
+    @OptionGroup var settings: EntryOptions
     @OptionGroup var output: FormatOptions
 
     /// Creates the command for the argument parser.
@@ -41,7 +45,12 @@ package struct CacheWarmCommand: AsyncParsableCommand {
     /// Loads the input into the cache.
     package func run() async throws {
         let cache = try self.target.open(writing: true)
-        let work = CacheWarming(cache.editor, namespace: self.target.namespace, onlyIfAbsent: self.onlyIfAbsent)
+        let work = try CacheWarming(
+            cache.editor,
+            inspector: cache.inspector,
+            settings: self.settings,
+            onlyIfAbsent: self.onlyIfAbsent
+        )
         let inbox = SignalInbox()
         do {
             let (file, skipsBad) = (self.file, self.skipsBad)
@@ -117,14 +126,22 @@ final class CacheWarming: Sendable {
     private static let mostNamed: Int64 = 20
 
     private let editor: TierEditor
-    private let namespace: String
+    private let inspector: TierInspector
+    private let settings: EntryOptions
+    private let codec: ValueCodec
+    /// The format of the entries, which the first batch decides.
+    private let format = Mutex<EntryFormat?>(nil)
     private let isOnlyIfAbsent: Bool
     private let state = Mutex(Counts())
     private let loadsAllOrNothing = Atomic(false)
 
-    init(_ editor: TierEditor, namespace: String, onlyIfAbsent isOnlyIfAbsent: Bool) {
+    init(_ editor: TierEditor, inspector: TierInspector, settings: EntryOptions, onlyIfAbsent isOnlyIfAbsent: Bool)
+        throws
+    {
         self.editor = editor
-        self.namespace = namespace
+        self.inspector = inspector
+        self.settings = settings
+        self.codec = try settings.writtenCodec()
         self.isOnlyIfAbsent = isOnlyIfAbsent
     }
 
@@ -262,7 +279,7 @@ final class CacheWarming: Sendable {
         case .bytes(let bytes) where bytes.allSatisfy({ $0 == 0x20 || $0 == 0x09 || $0 == 0x0D }): return nil
         case .bytes(let bytes):
             do throws(WarmLine.Problem) {
-                let draft = try WarmLine.draft(bytes, in: self.namespace)
+                let draft = try WarmLine.draft(bytes, in: self.inspector.namespace, encode: self.codec.bytes)
                 self.state.withLock { $0.lines += 1 }
                 return draft
             } catch {
@@ -275,9 +292,25 @@ final class CacheWarming: Sendable {
         return nil
     }
 
+    /// The format of a batch, after a comparison with the entries that it replaces.
+    private func format(for keys: [String]) async throws -> EntryFormat {
+        guard let format = self.format.withLock({ $0 }) else {
+            let format = try await self.settings.format(for: keys, in: self.inspector)
+            self.format.withLock { $0 = format }
+            return format
+        }
+        do {
+            try self.settings.check(format, against: try await self.inspector.inspect(keys).compactMap(\.valid))
+        } catch let failure as CommandFailure {
+            throw CommandFailure(failure.status, message: "\(self.counts.stop): \(failure.message ?? "")")
+        }
+        return format
+    }
+
     private func write(_ batch: [TierEditor.Draft], upTo number: Int64) async throws {
         if !batch.isEmpty {
-            let written = try await self.editor.put(batch, onlyIfAbsent: self.isOnlyIfAbsent)
+            let format = try await self.format(for: batch.map(\.key))
+            let written = try await self.editor.put(batch, as: format, onlyIfAbsent: self.isOnlyIfAbsent)
             let count = Int64(written.versions.count { $0 != nil })
             self.state.withLock { counts in
                 counts.loaded += count
