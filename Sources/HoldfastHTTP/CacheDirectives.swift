@@ -90,7 +90,8 @@ package struct CacheDirectives: Sendable, Hashable {
         }
     }
 
-    private static func seconds(_ text: String?) -> Int {
+    /// Parses a number of seconds, and returns 0 if it is invalid.
+    static func seconds(_ text: String?) -> Int {
         guard let text, !text.isEmpty, text.utf8.allSatisfy({ (0x30...0x39).contains($0) }) else { return 0 }
         return min(Int(text) ?? Self.longestTime, Self.longestTime)
     }

@@ -51,9 +51,9 @@ package struct Freshness: Sendable, Hashable {
         let date = fields[.date].flatMap { HTTPDate.parse($0) }
         let delay = max(0, received.timeIntervalSince(requested))
         let apparentAge = max(0, date.map { received.timeIntervalSince($0) } ?? 0)
-        // The first of several values applies. A value that is not a number is ignored.
-        let said = fields[values: .age].first.flatMap { HTTPList.split($0).first }.flatMap { Double($0) } ?? 0
-        self.age = max(apparentAge, (said.isFinite ? max(0, said) : 0) + delay)
+        // The first of several values applies. A value that is not a whole number is ignored.
+        let said = fields[values: .age].first.flatMap { HTTPList.split($0).first }.map { String($0) }
+        self.age = max(apparentAge, Double(CacheDirectives.seconds(said)) + delay)
         self.mustRevalidate =
             directives.mustRevalidate || directives.noCache
             || audience == .many && (directives.proxyRevalidate || directives.sharedMaxAge != nil)
@@ -65,8 +65,8 @@ package struct Freshness: Sendable, Hashable {
             self.lifetime = Double(seconds)
         } else if let seconds = directives.maxAge {
             self.lifetime = Double(seconds)
-        } else if let text = fields[values: .expires].first {
-            // An `Expires` value that is not a date means that the response has expired.
+        } else if let text = fields[.expires] {
+            // An `Expires` value that is not exactly one date means that the response has expired.
             self.lifetime = HTTPDate.parse(text).map { max(0, $0.timeIntervalSince(date ?? received)) } ?? 0
         } else {
             self.lifetime = nil

@@ -9,34 +9,30 @@ package import Foundation
 
 /// A parser for dates in HTTP headers (RFC 9110, section 5.6.7).
 package enum HTTPDate {
-    private static let months = [
-        "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
+    private static let months = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"]
+    private static let weekdays = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"]
+    /// The formats after the day of the week, with `D`, `M`, `Y` and `T` for each character of the day, the month, the
+    /// year and the time.
+    private static let formats = [
+        (text: ", DD MMM YYYY TTTTTTTT gmt", hasLongWeekday: false),
+        (text: ", DD-MMM-YY TTTTTTTT gmt", hasLongWeekday: true),
+        (text: " MMM DD TTTTTTTT YYYY", hasLongWeekday: false),
+        (text: " MMM  D TTTTTTTT YYYY", hasLongWeekday: false),
     ]
 
     /// Parses a date.
     ///
-    /// It accepts the three formats of the standard, in uppercase or lowercase and with any number of spaces. It
-    /// ignores the day of the week.
+    /// It accepts exactly the three formats of the standard, in uppercase or lowercase. It does not compare the day of
+    /// the week with the date.
     ///
     /// - Parameter text: The value of a header.
     /// - Returns: The date, or `nil` if the text is not a date, such as the `0` or `-1` in many `Expires` headers.
     package static func parse(_ text: String) -> Date? {
-        let words = text.lowercased().split { " ,-\t".contains($0) }
-        // "Sun, 06 Nov 1994 08:49:37 GMT", "Sunday, 06-Nov-94 08:49:37 GMT", "Sun Nov  6 08:49:37 1994"
-        guard let place = words.firstIndex(where: { Self.month($0) != nil }), let month = Self.month(words[place]),
-            let timePlace = words.firstIndex(where: { $0.contains(":") }), timePlace > place
-        else {
-            return nil
-        }
-        let last = words.dropFirst(timePlace + 1).first
-        let isUnixStyle = timePlace == place + 2 && last.flatMap { Self.year($0) } != nil
-        let dayPlace = isUnixStyle ? place + 1 : place - 1
-        let yearPlace = isUnixStyle ? timePlace + 1 : place + 1
-        guard words.indices.contains(dayPlace), yearPlace != timePlace,
-            let day = Self.number(words[dayPlace], in: 1...31),
-            let year = Self.year(words[yearPlace]),
-            let second = Self.secondOfDay(words[timePlace]),
-            words[(max(timePlace, yearPlace) + 1)...].allSatisfy({ ["gmt", "utc", "+0000"].contains($0) })
+        guard let parts = Self.parts(of: HTTPList.trim(text[...]).lowercased()),
+            let month = Self.months.firstIndex(of: parts["M", default: ""]).map({ $0 + 1 }),
+            let day = Self.number(parts["D", default: ""][...], in: 1...31),
+            let year = Self.year(parts["Y", default: ""][...]),
+            let second = Self.secondOfDay(parts["T", default: ""][...])
         else {
             return nil
         }
@@ -48,9 +44,21 @@ package enum HTTPDate {
 
     // MARK: - Parts
 
-    /// Returns the number of a month, from 1 to 12.
-    private static func month(_ word: Substring) -> Int? {
-        Self.months.firstIndex { $0.lowercased() == word }.map { $0 + 1 }
+    /// Returns the parts of a lowercase date by their letters in the format that it matches.
+    private static func parts(of text: String) -> [Character: String]? {
+        let weekday = text.prefix(while: \.isLetter)
+        let rest = text[weekday.endIndex...]
+        for format in Self.formats where format.text.count == rest.count {
+            let pairs = zip(format.text, rest)
+            guard Self.weekdays.contains(where: { $0.prefix(format.hasLongWeekday ? .max : 3) == weekday }),
+                pairs.allSatisfy({ $0.isUppercase || $0 == $1 })
+            else {
+                continue
+            }
+            let parts = Dictionary(pairs.map { ($0, String($1)) }, uniquingKeysWith: +)
+            if parts["D"]?.first != " " { return parts }
+        }
+        return nil
     }
 
     private static func number(_ text: Substring, in range: ClosedRange<Int>) -> Int? {
@@ -69,7 +77,7 @@ package enum HTTPDate {
 
     private static func secondOfDay(_ text: Substring) -> Int? {
         let parts = text.split(separator: ":", omittingEmptySubsequences: false)
-        guard parts.count == 3, let hour = Self.number(parts[0], in: 0...23),
+        guard parts.map(\.count) == [2, 2, 2], let hour = Self.number(parts[0], in: 0...23),
             let minute = Self.number(parts[1], in: 0...59),
             // The value 60 is a leap second.
             let second = Self.number(parts[2], in: 0...60)

@@ -24,7 +24,7 @@ struct RuleTests {
         "dates are parsed in all formats",
         arguments: [
             "Sun, 06 Nov 1994 08:49:37 GMT", "Sunday, 06-Nov-94 08:49:37 GMT", "Sun Nov  6 08:49:37 1994",
-            "sun, 6 nov 1994 08:49:37 gmt", "06 Nov 1994 08:49:37 UTC", "  Sun,06 Nov 1994  08:49:37 +0000 ",
+            "SUN, 06 nov 1994 08:49:37 gmt", " Sun Nov 06 08:49:37 1994 ",
         ]
     )
     func dates(text: String) { #expect(HTTPDate.parse(text) == Self.now) }
@@ -35,6 +35,9 @@ struct RuleTests {
             "", "0", "-1", "now", "Sun, 06 Nov 1994 08:49:37 PST", "Sun, 31 Feb 1994 08:49:37 GMT",
             "Sun, 06 Nov 1994 24:49:37 GMT", "Sun, 06 Nov 08:49:37 GMT", "06 Nov 1994", "Nov :", ": Nov", "1 Nov : 1",
             "Sun, 06 Nov 19944 08:49:37 GMT", "Sun, 06 Nov 1994 08:49:37 GMT GMT+1",
+            "Sun, 06 Nov 1994 08:49:37 UTC", "Sun, 06 Nov 94 08:49:37 GMT", "Sun 06 Nov 1994 08:49:37 GMT",
+            "Sun,  06 Nov 1994 08:49:37 GMT", "Sun, 06-Nov-1994 08:49:37 GMT", "Sun, 06 Nov 1994 8:49:37 GMT",
+            "Sun, 06 Nov 1994 8:049:37 GMT", "Sun, 06 Nov 1994 08:49:37 GMT, Sun, 06 Nov 1994 08:49:37 GMT",
         ]
     )
     func noDates(text: String) { #expect(HTTPDate.parse(text) == nil) }
@@ -71,6 +74,8 @@ struct RuleTests {
             ([.cacheControl: "max-age=60", .age: "50"], 10, 10),
             ([.cacheControl: "max-age=60", .age: "61"], 0, 0),
             ([.cacheControl: "max-age=60", .age: "old"], 60, 60),
+            ([.cacheControl: "max-age=60", .age: "5e1"], 60, 60),
+            ([.cacheControl: "max-age=60", .age: "99999999999999999999999"], 0, 0),
             ([.cacheControl: "max-age=60", .date: "Sun, 06 Nov 1994 08:49:07 GMT"], 30, 30),
             ([.cacheControl: "max-age=60", .date: "Sun, 06 Nov 1994 09:49:37 GMT"], 60, 60),
             ([.expires: "Sun, 06 Nov 1994 08:50:37 GMT"], 60, 60),
