@@ -2,6 +2,7 @@
 
 #if Hummingbird
 public import Holdfast
+import HoldfastCache
 import HoldfastCore
 import HoldfastHTTP
 public import Hummingbird
@@ -26,6 +27,9 @@ import Logging
 /// request runs the handler again. To prevent this, write the key and the effect in one transaction. `Lease.ofRequest`
 /// provides the fencing token.
 ///
+/// The names of locks and records contain a hash of the client's ID and its key. Records with the plain names of earlier
+/// versions are read too; see ``IdempotencyOptions/usesPlainNames``.
+///
 /// Source: draft-ietf-httpapi-idempotency-key-header.
 public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
     /// A function that returns the ID of the client that sent a request.
@@ -44,7 +48,7 @@ public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
     ///   - options: The requests to handle and the responses to store.
     ///   - client: Returns the ID of the client, for example of a user or an account. A client never gets the response
     ///     to a request of another client. Return the same text for all requests only if everyone who knows a key may
-    ///     see its response.
+    ///     see its response. Do not return a token: a request that is repeated with a renewed one is handled again.
     public init(
         _ store: any PersistDriver,
         locks: LockService,
@@ -52,7 +56,12 @@ public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
         client: @escaping Client
     ) {
         let busy = HTTPError.busy(.conflict, message: "a request with this Idempotency-Key is being handled")
-        self.requests = LockedRequests(locks: locks, busy: busy)
+        self.requests = LockedRequests(locks: locks, busy: busy, replacesLease: false)
+        var (store, options) = (store, options)
+        if var driver = store as? HoldfastPersistDriver, driver.usesPlainNames || options.usesPlainNames {
+            (driver.usesPlainNames, options.usesPlainNames) = (true, true)
+            store = driver
+        }
         self.store = store
         self.options = options
         self.client = client
@@ -81,17 +90,23 @@ public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
         }
         var request = request
         let body = try await request.collectBody(upTo: context.maxUploadSize)
+        let client = try self.client(request, context)
+        let fingerprint = KeptResponse.fingerprint(of: request, body: body)
+        // The length of the client's ID makes the names of the clients `a/b` and `a` differ.
+        let plainName = "\(client.utf8.count):\(client)/\(key)"
+        let hasPlainName = !(self.store is HoldfastPersistDriver) || plainName.utf8.count <= CacheLimits.maximumKey
         let call = Call(
-            name: Self.name(of: key, from: try self.client(request, context)),
-            fingerprint: KeptResponse.fingerprint(of: request, body: body),
+            hashed: Record(
+                name: Credentials.digest(of: [client, key]),
+                fingerprint: Credentials.digest(of: [fingerprint])
+            ),
+            plain: hasPlainName ? Record(name: plainName, fingerprint: fingerprint) : nil,
             request: request,
             context: context
         )
         if let response = try await self.keptResponse(to: call) { return response }
-        let options = LockOptions(waitLimit: .zero, lease: self.options.lease, label: "idempotency key")
         return try await NextResponder.lend(next) { next in
-            let resource = Resource(escaping: "idempotency/\(call.name)")
-            return try await self.requests.respond(under: resource, mode: .exclusive, options: options) {
+            try await self.respond(underLocksOf: call) {
                 // Another process may have handled the request since the first lookup.
                 if let response = try await self.keptResponse(to: call) { return response }
                 return try await self.keep(try await self.response(to: call, by: next), to: call)
@@ -99,35 +114,61 @@ public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
         }
     }
 
-    /// A request with a key.
-    private struct Call: Sendable {
-        /// The key of the response in the store, which identifies the client and its idempotency key.
+    /// The identity of a request in the store.
+    private struct Record: Sendable {
+        /// The key of the response, which identifies the client and its idempotency key.
         let name: String
         let fingerprint: String
+
+        /// The resource that the request locks.
+        var resource: Resource { Resource(escaping: "idempotency/\(self.name)") }
+    }
+
+    /// A request with a key.
+    private struct Call: Sendable {
+        let hashed: Record
+        /// The record that earlier versions use, or `nil` if its name is too long for the store.
+        let plain: Record?
         let request: Request
         let context: Context
     }
 
-    /// Returns the key of a response in the store.
-    ///
-    /// It begins with the length of the client's ID, so that the keys of the clients `a/b` and `a` differ.
-    private static func name(of key: String, from client: String) -> String { "\(client.utf8.count):\(client)/\(key)" }
+    /// Runs a handler while no other request with the same key is handled.
+    private func respond(
+        underLocksOf call: Call,
+        _ handler: @escaping @Sendable () async throws -> Response
+    ) async throws -> Response {
+        let options = LockOptions(waitLimit: .zero, lease: self.options.lease, label: "idempotency key")
+        return try await self.requests.respond(under: call.hashed.resource, mode: .exclusive, options: options) {
+            guard let plain = call.plain?.resource else { return try await handler() }
+            if self.options.usesPlainNames {
+                return try await self.requests.respond(under: plain, mode: .exclusive, options: options, handler)
+            }
+            // An earlier version may be handling the request. Acquiring its lock would show the name to operators.
+            guard try await self.requests.locks.status(of: plain).holders.isEmpty else { throw self.requests.busy }
+            return try await handler()
+        }
+    }
 
     /// Returns the stored response to an earlier request with the same key, or `nil` if there is none.
     private func keptResponse(to call: Call) async throws -> Response? {
-        let kept: KeptResponse?
-        do {
-            kept = try await self.store.get(key: call.name, as: KeptResponse.self)
-        } catch {
-            if error is CancellationError { throw error }
-            call.context.logger.warning("the store of idempotency keys cannot be read", metadata: ["error": "\(error)"])
-            throw HTTPError.unavailable("earlier requests cannot be looked up")
+        for case let record? in [call.hashed, call.plain] {
+            let kept: KeptResponse?
+            do {
+                kept = try await self.store.get(key: record.name, as: KeptResponse.self)
+            } catch {
+                if error is CancellationError { throw error }
+                let logger = call.context.logger
+                logger.warning("the store of idempotency keys cannot be read", metadata: ["error": "\(error)"])
+                throw HTTPError.unavailable("earlier requests cannot be looked up")
+            }
+            guard let kept else { continue }
+            guard kept.fingerprint == record.fingerprint else {
+                throw HTTPError(.unprocessableContent, message: "this Idempotency-Key was used for another request")
+            }
+            return try kept.replay()
         }
-        guard let kept else { return nil }
-        guard kept.fingerprint == call.fingerprint else {
-            throw HTTPError(.unprocessableContent, message: "this Idempotency-Key was used for another request")
-        }
-        return try kept.replay()
+        return nil
     }
 
     /// Runs the handler, and converts a final error into its response.
@@ -144,9 +185,10 @@ public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
         guard self.options.isFinal(response.status) else { return response }
         var response = response
         let body = try await BodyCollector.collect(&response, upTo: self.options.maximumResponse)
-        let kept = KeptResponse(fingerprint: call.fingerprint, head: response.head, body: body)
+        let record = (self.options.usesPlainNames ? call.plain : nil) ?? call.hashed
+        let kept = KeptResponse(fingerprint: record.fingerprint, head: response.head, body: body)
         do {
-            try await self.store.create(key: call.name, value: kept, expires: self.options.keptFor)
+            try await self.store.create(key: record.name, value: kept, expires: self.options.keptFor)
         } catch let error as PersistError where error == .duplicate {
             // This process lost the lock, and another one handled the request. All clients get the response of that
             // one.

@@ -24,6 +24,11 @@ public struct IdempotencyOptions: Sendable {
     ///
     /// If a process crashes while it handles a request, repeated requests get status 409 until the lease expires.
     public var lease: Duration?
+    /// Whether the names of locks and records contain the client's ID and its key as text instead of a hash.
+    ///
+    /// Set it while programs with an earlier version of Holdfast handle the same requests, because they know only these
+    /// names. It also applies if ``HoldfastPersistDriver/usesPlainNames`` is set.
+    public var usesPlainNames = false
     /// Returns whether a response with a status is final, so that repeated requests get the same response.
     ///
     /// By default, all statuses below 500 are final, except those that ask the client to log in, to wait or to try

@@ -14,7 +14,7 @@ import Foundation
 
 /// A stored response to a request with an idempotency key.
 struct KeptResponse: Codable, Sendable {
-    /// The fingerprint of the request that the response belongs to.
+    /// The fingerprint of the request that the response belongs to; its hash in a record with a hashed name.
     let fingerprint: String
     /// The status and the headers.
     let head: HTTPResponse

@@ -13,13 +13,15 @@ extension PrometheusMetrics {
     /// ```
     ///
     /// - Parameter request: The request.
-    /// - Returns: The response.
+    /// - Returns: The response, which caches must not store.
     public func response(to request: Request) -> Response {
         let format = ExpositionFormat(accept: request.headers[.accept])
         let text = self.text(as: format)
         return Response(
             status: .ok,
-            headers: [.contentType: format.contentType, .contentLength: "\(text.utf8.count)"],
+            headers: [
+                .contentType: format.contentType, .contentLength: "\(text.utf8.count)", .cacheControl: "no-store",
+            ],
             body: ResponseBody(byteBuffer: ByteBuffer(string: text))
         )
     }

@@ -2,7 +2,7 @@
 
 #if Hummingbird
 public import Holdfast
-import HoldfastCore
+public import HoldfastCore
 import HoldfastHTTP
 import Hummingbird
 
@@ -12,7 +12,22 @@ extension Lease {
     /// ```swift
     /// try await ledger.write(total, fencedBy: Lease.ofRequest?.fencingToken)
     /// ```
+    ///
+    /// With several middlewares, it is the lease of the innermost ``RequestLock``. It is the lease of an idempotency key
+    /// only if the request holds no other lock.
     @TaskLocal public static var ofRequest: Lease?
+    /// The leases of all middlewares of the current request.
+    @TaskLocal fileprivate static var allOfRequest: [Lease] = []
+
+    /// Returns the lease that a ``RequestLock`` holds on a resource for the current request, or `nil` if none does.
+    ///
+    /// Use it on routes with several locks, because fencing tokens of different resources cannot be compared.
+    ///
+    /// - Parameter resource: The resource.
+    /// - Returns: The lease.
+    public static func ofRequest(on resource: Resource) -> Lease? {
+        Self.allOfRequest.last { $0.resource == resource }
+    }
 }
 
 /// Runs request handlers under a lock, and converts errors of the lock into HTTP errors.
@@ -20,6 +35,8 @@ struct LockedRequests: Sendable {
     let locks: LockService
     /// The response to a request that does not get its lock within the wait limit.
     let busy: HTTPError
+    /// Whether the lease replaces that of an outer middleware as `Lease.ofRequest`.
+    var replacesLease = true
 
     /// A `LockError` that the handler threw, to distinguish it from an error of the request's lock.
     private struct HandlerFailure: Error {
@@ -44,7 +61,9 @@ struct LockedRequests: Sendable {
         do {
             return try await self.locks.withLock(resource, mode: mode, options: options) { lease in
                 do {
-                    return try await Lease.$ofRequest.withValue(lease) { try await handler() }
+                    return try await Lease.$ofRequest.withValue(self.replacesLease ? lease : Lease.ofRequest ?? lease) {
+                        try await Lease.$allOfRequest.withValue(Lease.allOfRequest + [lease]) { try await handler() }
+                    }
                 } catch let error as LockError {
                     throw HandlerFailure(error: error)
                 }

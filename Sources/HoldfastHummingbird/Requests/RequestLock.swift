@@ -34,7 +34,8 @@ public struct RequestLock<Context: RequestContext>: RouterMiddleware {
     ///   - locks: The lock service, which must run together with the server.
     ///   - mode: The mode of the lock. Use `.shared` for routes that read and `.exclusive` for routes that write, so
     ///     that readers do not wait for each other.
-    ///   - options: The wait limit, which is 10 s by default, the lease and other settings of the lock.
+    ///   - options: The wait limit, the lease and other settings of the lock. The wait limit is 10 s unless you set
+    ///     another one. Only `LockOptions()`, without any setting, waits without a limit.
     ///   - busyStatus: The status of the response if the wait limit is exceeded. The default is 423 (Locked).
     ///   - name: Returns the resource to lock. If it throws an error, the middleware throws the same error.
     public init(
@@ -49,6 +50,8 @@ public struct RequestLock<Context: RequestContext>: RouterMiddleware {
             busy: .busy(busyStatus, message: "another request is being handled; try again in a moment")
         )
         self.mode = mode
+        var options = options
+        if options != LockOptions() { options.waitLimit = options.waitLimit ?? .seconds(10) }
         self.options = options
         self.name = name
     }

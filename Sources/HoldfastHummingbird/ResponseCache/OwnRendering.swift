@@ -10,7 +10,10 @@ final class OwnRendering: Sendable {
     /// The response, or `nil` if the handler was not called for this request.
     var value: Rendering? { self.rendering.withLock { $0 } }
 
-    /// Sets the response.
-    func set(_ rendering: Rendering) { self.rendering.withLock { $0 = rendering } }
+    /// Sets the response, and returns the result for the load.
+    func keep(_ rendering: Rendering) -> RenderExchange.Answer {
+        self.rendering.withLock { $0 = rendering }
+        return rendering.answer
+    }
 }
 #endif

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
+import Holdfast
 public import HoldfastCache
 @_exported public import HoldfastHTTP
 public import Hummingbird
@@ -20,7 +21,9 @@ public import Hummingbird
 /// The cache stores responses to `GET` requests if their status is 200 or their headers define how long they are fresh.
 /// It follows the `Cache-Control`, `Expires` and `Vary` headers of a response (RFC 9111). The options of the cache
 /// apply if the headers define no lifetime. The cache never stores streams, large bodies, responses with `Set-Cookie`,
-/// `no-store` or `private`, and responses to requests with `Authorization`, `Range` or a session cookie.
+/// `no-store` or `private`, and responses to requests with credentials, `Range` or a session cookie.
+///
+/// A successful request with another method, such as `PUT`, invalidates the responses for its path.
 ///
 /// If a response is stale and `staleWhileRevalidate` allows its use, all requests except one get it without waiting.
 /// The remaining request calls the handler and waits for the new response, because Hummingbird lets a middleware call
@@ -75,52 +78,73 @@ public struct ResponseCache<Context: RequestContext>: RouterMiddleware {
         context: Context,
         next: @concurrent (Request, Context) async throws -> Response
     ) async throws -> Response {
+        try await self.respond(to: input, context: context, background: nil, next: next)
+    }
+
+    /// Returns the response to a request.
+    ///
+    /// - Parameters:
+    ///   - input: The request.
+    ///   - context: The context of the request.
+    ///   - background: The handler, if it can also run after the response was sent.
+    ///   - next: The handler.
+    @concurrent
+    fileprivate func respond(
+        to input: Request,
+        context: Context,
+        background: (any HTTPResponder<Context>)?,
+        next: RenderOperation<Context>.Next
+    ) async throws -> Response {
         let lookup = ResponseLookup(input, store: self.store, configuration: self.configuration)
         if let head = lookup.head { return head }
-        guard let request = lookup.request else { return lookup.note(try await next(input, context)) }
-        return try await lookup.respond { key in
-            let exchange = RenderExchange()
-            async let entry = exchange.read(key, in: self.store, options: lookup.options)
-            var own: Rendering?
-            // The loop ends when the response is stored, so that no later request gets an older one.
-            for await load in exchange.loads {
-                // If a load times out, the cache may start another one. The same response is valid for both.
-                let rendering: Rendering
-                if let own {
-                    rendering = own
-                } else {
-                    rendering = await lookup.judge { try await next(request, context) }
+        guard let request = lookup.cacheable else {
+            return lookup.note(try await self.forward(input, context: context, to: next))
+        }
+        let operation = RenderOperation(request: request, context: context, configuration: self.configuration)
+        return try await lookup.respond(to: request) { key in
+            let own = OwnRendering()
+            let exchange = RenderExchange(
+                background: background.map { responder in
+                    { @Sendable load in
+                        own.keep(await operation.render(for: load) { try await responder.respond(to: $0, context: $1) })
+                    }
                 }
-                exchange.answer(lookup.answer(of: rendering, to: load))
-                own = rendering
+            )
+            async let entry = exchange.read(key, in: self.store, options: lookup.options)
+            // The loop ends when the response is stored, so that no later request gets an older one.
+            for await question in exchange.questions {
+                guard own.value == nil else {
+                    // The first load timed out. Its response may have been invalidated before this load began.
+                    question.answer(.failure(CancellationError()))
+                    continue
+                }
+                question.answer(own.keep(await operation.render(for: question.load, by: next)))
             }
-            exchange.close()
-            return LoadedResponse(own: own, entry: await entry)
+            let result = await entry
+            return LoadedResponse(own: own.value, entry: result)
         } render: {
-            await lookup.judge { try await next(request, context) }
+            await operation.render(alone: input.headers, defaults: self.store.options, by: next)
         }
     }
 
-    /// Returns the response to a request from the cache, or from a handler that can run after the response was sent.
+    /// Passes a request on to the handler, and invalidates the pages that it has changed.
     @concurrent
-    fileprivate func respond(to input: Request, context: Context, next: some HTTPResponder<Context>) async throws
+    private func forward(_ input: Request, context: Context, to next: RenderOperation<Context>.Next) async throws
         -> Response
     {
-        let lookup = ResponseLookup(input, store: self.store, configuration: self.configuration)
-        if let head = lookup.head { return head }
-        guard let request = lookup.request else {
-            return lookup.note(try await next.respond(to: input, context: context))
-        }
-        return try await lookup.respond { key in
-            let own = OwnRendering()
-            let entry = await self.store.entry(of: key, options: lookup.options) { load in
-                let rendering = await lookup.judge { try await next.respond(to: request, context: context) }
-                own.set(rendering)
-                return try lookup.answer(of: rendering, to: load).get()
+        func invalidate(after response: HTTPResponse) async {
+            for tag in PageTag(for: input, configuration: self.configuration).changed(by: response) {
+                // The change is made, so the client gets its response. The cache repeats a failed invalidation.
+                try? await self.store.invalidate(tag: tag)
             }
-            return LoadedResponse(own: own.value, entry: entry)
-        } render: {
-            await lookup.judge { try await next.respond(to: request, context: context) }
+        }
+        do {
+            let response = try await next(input, context)
+            await invalidate(after: response.head)
+            return response
+        } catch let redirect as any HTTPResponseError where redirect.status.code < 400 {
+            await invalidate(after: try redirect.response(from: input, context: context).head)
+            throw redirect
         }
     }
 }
@@ -133,7 +157,10 @@ extension RouterMethods {
     /// ```
     ///
     /// Unlike with a ``ResponseCache`` that is added as middleware, no request waits while a stale response is renewed.
-    /// Middleware that is added to the group runs only if the handler is called.
+    /// The handler then runs in a task of the cache, without the task-local values of the request.
+    ///
+    /// Middleware that is added to the group runs only if the handler is called. Add middleware that must see every
+    /// request, such as authentication, to the router or to an outer group.
     ///
     /// - Parameters:
     ///   - path: The common prefix of the paths in the group.
@@ -152,7 +179,11 @@ private struct CachedRoutes<Context: RequestContext>: RouterMethods {
         let next: Next
 
         func respond(to request: Request, context: Context) async throws -> Response {
-            try await self.cache.respond(to: request, context: context, next: self.next)
+            // A handler that needs the lock of the request must not outlast the request.
+            let background = Lease.ofRequest == nil ? self.next : nil
+            return try await self.cache.respond(to: request, context: context, background: background) {
+                try await self.next.respond(to: $0, context: $1)
+            }
         }
     }
 

@@ -16,7 +16,8 @@ public struct ResponseCacheConfiguration: Sendable {
     /// The names of the query items that responses depend on.
     ///
     /// All other items are removed before the handler gets the request. Therefore clients cannot bypass the cache by
-    /// adding items to a URL, and a response cannot depend on an item that is not listed.
+    /// adding items to a URL, and a response cannot depend on an item that is not listed. The name `filter` also
+    /// stands for items such as `filter[color]`.
     public var queryItems: Set<String> = []
     /// The request headers that all responses depend on, such as `Accept-Language`.
     ///
@@ -31,6 +32,15 @@ public struct ResponseCacheConfiguration: Sendable {
     /// your session cookie here. Otherwise browsers that send any cookie, for example for analytics, never get a cached
     /// response.
     public var sessionCookies: Set<String>?
+    /// The request headers that identify a user.
+    ///
+    /// Requests with such a header are not cached. The default is the list of `CachedHTTPClient`, with `Authorization`,
+    /// `X-API-Key` and others. `Authorization` always counts, and ``sessionCookies`` decides about `Cookie`.
+    public var credentials: [HTTPField.Name] = Credentials.headers
+    /// The time for which an expired response is kept if the handler gave it an `ETag` or `Last-Modified` header.
+    ///
+    /// The handler can renew such a response with `304 Not Modified`. The default is one hour.
+    public var validationTime: Duration = .seconds(60 * 60)
     /// The maximum size in bytes of a body that is stored.
     ///
     /// The default is 1 MiB.

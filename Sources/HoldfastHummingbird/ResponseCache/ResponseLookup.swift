@@ -15,6 +15,8 @@ struct ResponseLookup: Sendable {
         case stored(StoredResponse, CacheStatus)
         /// The response that the handler returned for this request.
         case own(Rendering)
+        /// A mark that the last response could not be stored.
+        case uncacheable
         /// No response that this request can use. `detail` is the error code if the cache failed.
         case nothing(detail: String? = nil)
     }
@@ -23,13 +25,15 @@ struct ResponseLookup: Sendable {
     ///
     /// A request loads again if the load was cancelled together with the request that called the handler.
     private static let attempts = 3
+    /// The maximum number of keys that a request reads, which is more than two if variants differ in their `Vary`.
+    private static let maximumKeys = 3
 
     /// The original request.
     private let input: Request
     private let store: ResponseStore
     private let configuration: ResponseCacheConfiguration
-    /// The key and the tags, or `nil` if the response of the handler is not stored.
-    private let cacheable: CacheableRequest?
+    /// The request for the handler, or `nil` to pass on the original request without storing the response.
+    let cacheable: CacheableRequest?
     /// The stored response to a `GET` request, if this is a `HEAD` request.
     private let known: StoredResponse?
     /// The cache status of a request that is passed on to the handler.
@@ -44,7 +48,7 @@ struct ResponseLookup: Sendable {
             let cacheable = try CacheableRequest(input, configuration: configuration)
             let isHead = input.method == .head
             let known = isHead ? store.cached(cacheable.key)?.response : nil
-            self.known = known.flatMap { $0.fits(cacheable.request.headers) ? $0 : nil }
+            self.known = known.flatMap { $0.fits(cacheable.head.headerFields) ? $0 : nil }
             self.cacheable = isHead ? nil : cacheable
             self.status = .forwarded(.miss)
         } catch {
@@ -60,49 +64,48 @@ struct ResponseLookup: Sendable {
         self.known.map { self.respond(with: $0, status: .hit(lifetime: $0.remaining(at: self.configuration.now()))) }
     }
 
-    /// The request for the handler, or `nil` to pass on the original request without storing the response.
-    var request: Request? { self.cacheable?.request }
-
     /// The options of a load.
     var options: CacheOptions {
         self.store.options.with { options in
-            options.tags.formUnion(self.cacheable?.tags ?? [])
+            options.tags.formUnion(self.configuration.tags(self.input))
+            options.tags.insert(PageTag(for: self.input, configuration: self.configuration).name)
             // Other requests may wait for the response, even if the request that calls the handler is cancelled.
             options.abandonment = .finish
         }
     }
 
-    /// Returns the response to the request.
+    /// Returns the response to a request that takes part in caching.
     ///
     /// - Parameters:
+    ///   - request: The value of ``cacheable``.
     ///   - load: Reads a key from the cache, and calls the handler if the cache needs its response.
-    ///   - render: Calls the handler for this request only.
+    ///   - render: Calls the handler for this request only. Its response is not stored.
     /// - Returns: The response.
     /// - Throws: The error of the handler.
-    func respond(load: (String) async -> LoadedResponse, render: () async -> Rendering) async throws -> Response {
-        guard let cacheable = self.cacheable else { return try self.respond(with: await render(), reason: .bypass) }
-        let fields = cacheable.request.headers
-        var key = cacheable.key
-        var finding = try await self.find(key, load: load)
-        if case .stored(let response, _) = finding, !response.fits(fields) {
+    func respond(
+        to request: CacheableRequest,
+        load: (String) async -> LoadedResponse,
+        render: () async -> Rendering
+    ) async throws -> Response {
+        var key = request.key
+        for _ in 0..<Self.maximumKeys {
+            switch try await self.find(key, load: load) {
+            case .stored(let response, let status) where response.fits(request.head.headerFields):
+                return self.respond(with: response, status: status)
             // Each combination of the headers in `Vary` has its own key.
-            key = response.key(of: fields, at: key)
-            finding = try await self.find(key, load: load)
+            case .stored(let response, _): key = request.key(varyingAs: response)
+            case .own(let rendering): return try self.respond(with: rendering, reason: .miss)
+            case .nothing(let detail): return try self.respond(with: await render(), reason: .bypass, detail: detail)
+            case .uncacheable:
+                let rendering = await render()
+                if case .storable = rendering, let entry = self.store.cached(key), entry.response == nil {
+                    // Ends the mark, so that the next request loads the response. The cache repeats a failed call.
+                    try? await self.store.expire(key)
+                }
+                return try self.respond(with: rendering, reason: .bypass)
+            }
         }
-        var detail: String?
-        switch finding {
-        case .stored(let response, let status) where response.fits(fields):
-            return self.respond(with: response, status: status)
-        case .own(let rendering): return try self.respond(with: rendering, reason: .miss)
-        case .nothing(let reason): detail = reason
-        case .stored: break
-        }
-        let rendering = await render()
-        if case .storable(let response, let options) = rendering {
-            // The cache counts failed writes. The response is valid without being stored.
-            try? await self.store.set(CachedResponse(.response(response)), for: key, options: options)
-        }
-        return try self.respond(with: rendering, reason: .bypass, detail: detail)
+        return try self.respond(with: await render(), reason: .bypass)
     }
 
     /// Returns the response for a key from the cache, and loads it if it is missing.
@@ -110,7 +113,7 @@ struct ResponseLookup: Sendable {
         let start = self.configuration.now()
         // If the cache does not refresh entries before they expire, a fresh response needs no load.
         if self.store.options.refreshAhead == .never, let entry = self.store.cached(key) {
-            guard let response = entry.response else { return .nothing() }
+            guard let response = entry.response else { return .uncacheable }
             return .stored(response, .hit(lifetime: response.remaining(at: start)))
         }
         for _ in 0..<Self.attempts {
@@ -118,41 +121,23 @@ struct ResponseLookup: Sendable {
             if let own = loaded.own, !own.isFailure { return .own(own) }
             switch loaded.entry {
             case .success(let entry):
-                guard let response = entry.response else { return .nothing() }
-                let isNew = response.received >= start
-                let lifetime = response.remaining(at: start)
-                return .stored(response, isNew ? .forwarded(.miss, isCollapsed: true) : .hit(lifetime: lifetime))
+                guard let response = entry.response else { return loaded.own.map { .own($0) } ?? .uncacheable }
+                guard response.received < start else { return .stored(response, .forwarded(.miss, isCollapsed: true)) }
+                // After an error, the cache also returns a response that it keeps only for validation.
+                guard response.isUsable(at: start) else { return loaded.own.map { .own($0) } ?? .nothing() }
+                return .stored(response, .hit(lifetime: response.remaining(at: start)))
             case .failure(let error):
                 if let own = loaded.own { return .own(own) }
                 try Task.checkCancellation()
+                if let failure = error as? HandlerFailure {
+                    return failure.response.map { .stored($0, .forwarded(.miss, isCollapsed: true)) } ?? .nothing()
+                }
                 // If the cache fails, the request still gets a response from the handler.
                 if let error = error as? CacheError { return .nothing(detail: error.code.description) }
                 guard error is CancellationError else { throw error }
             }
         }
         return .nothing()
-    }
-
-    // MARK: - Making a response
-
-    /// Calls the handler, and determines whether its response can be stored.
-    func judge(_ handler: () async throws -> Response) async -> Rendering {
-        guard let cacheable = self.cacheable else { preconditionFailure("the request does not take part in caching") }
-        do {
-            return await self.configuration.judge(try await handler(), to: cacheable, defaults: self.store.options)
-        } catch {
-            let status = (error as? any HTTPResponseError)?.status.code ?? 500
-            return status < 500 ? .refusal(error) : .error(error)
-        }
-    }
-
-    /// Sets the options of the entry for a load, and returns the entry or the error for it.
-    func answer(of rendering: Rendering, to load: LoadContext<CachedResponse>) -> Result<CachedResponse, any Error> {
-        switch rendering {
-        case .storable(_, let options): load.options = options
-        default: load.options = self.configuration.uncacheableOptions(from: load.options)
-        }
-        return rendering.answer
     }
 
     // MARK: - Responding
@@ -164,12 +149,12 @@ struct ResponseLookup: Sendable {
         case .storable(let response, _):
             return self.respond(
                 with: response,
-                status: .forwarded(reason, isStored: detail == nil, detail: detail)
+                status: .forwarded(reason, isStored: reason == .miss, detail: detail)
             )
         case .personal(let response, let refusal):
             return self.note(response, status: .forwarded(reason, detail: detail ?? refusal))
-        case .failure(let response): return self.note(response, status: .forwarded(reason, detail: detail))
-        case .refusal(let error), .error(let error): throw error
+        case .failure(let response, _): return self.note(response, status: .forwarded(reason, detail: detail))
+        case .refusal(let error), .error(let error, _): throw error
         }
     }
 

@@ -3,6 +3,7 @@
 #if Hummingbird
 public import HoldfastCache
 public import HoldfastCore
+import HoldfastHTTP
 public import Hummingbird
 
 /// A persist driver that stores sessions, one-time codes and other values of Hummingbird in a shared cache tier.
@@ -21,7 +22,11 @@ public import Hummingbird
 /// - If several tasks or processes call ``create(key:value:expires:)`` for the same key, only one call succeeds. The
 ///   others throw `PersistError.duplicate`. The key can be created again when its value has expired or was removed.
 /// - ``set(key:value:expires:)`` without `expires` keeps the expiration time of the current value.
+/// - ``set(key:value:expires:)`` does not restore a value that was removed. Use `create` to use its key again.
 /// - If several tasks or processes call ``take(key:as:)`` for the same key, only one of them gets the value.
+///
+/// The tier stores a new value under a hash of its key. A value that an earlier version has stored under the plain key
+/// stays there until it ends, so that both versions see its changes and its removal; see ``usesPlainNames``.
 ///
 /// If the tier does not respond, calls throw `CacheError` with code `tierUnavailable`. It is then unknown whether a
 /// change took effect.
@@ -32,7 +37,11 @@ public struct HoldfastPersistDriver: PersistDriver {
     /// The maximum time to live of a value, and the default for values without an expiration time: ten years.
     public static let longestLife: Duration = .seconds(10 * 365 * 24 * 60 * 60)
 
-    /// The time for which a removed key rejects writes that began before the removal.
+    /// The beginning of hashed names.
+    private static let hashPrefix = "holdfast:sha256:"
+    /// The time for which a hashed name is reserved while the plain name is created.
+    private static let reservation: Duration = .seconds(10)
+    /// The minimum time for which a removed key rejects `set`.
     private static let tombstoneLife: Duration = .seconds(10 * 60)
     /// The maximum number of attempts to change a key that other calls change at the same time.
     ///
@@ -41,6 +50,16 @@ public struct HoldfastPersistDriver: PersistDriver {
 
     /// The namespace of the values in the tier.
     public let name: String
+    /// Whether new values are stored under their keys instead of hashes of them.
+    ///
+    /// Set it while programs with an earlier version of Holdfast use the same values, because they know only plain keys.
+    /// Values under both names are read whatever this setting is.
+    public var usesPlainNames = false
+    /// Whether ``set(key:value:expires:)`` can store a value for a key that was removed.
+    ///
+    /// Set it for values that are not sessions. With it, a request that has read a session before a logout restores the
+    /// session when it saves a change.
+    public var allowsSetAfterRemoval = false
     private let tier: any CacheTier
     private let clock: any LeaseClock
 
@@ -83,7 +102,7 @@ public struct HoldfastPersistDriver: PersistDriver {
     /// - Throws: `PersistError.duplicate` if the key has a value, `CacheError` if the tier fails or a limit is
     ///   exceeded, or `EncodingError`.
     public func create<Object: Codable & Sendable>(key: String, value: Object, expires: Duration?) async throws {
-        try await self.change(key) { present in
+        try await self.change(key) { present, _ in
             guard present.value == nil else { throw PersistError.duplicate }
             return try self.write(value, expires: expires, over: present)
         }
@@ -98,13 +117,15 @@ public struct HoldfastPersistDriver: PersistDriver {
     ///   - value: The value, with at most `CacheLimits.largestValue` bytes as JSON.
     ///   - expires: The time after which the value expires. If it is `nil`, the value keeps the expiration time of the
     ///     current one, or lives for ``longestLife`` if the key has no value.
-    /// - Throws: `CacheError` if the tier fails or a limit is exceeded, or `EncodingError`.
+    /// - Throws: `CacheError` with code `conflict` if the value was removed before the call, `CacheError` if the tier
+    ///   fails or a limit is exceeded, or `EncodingError`.
     public func set<Object: Codable & Sendable>(key: String, value: Object, expires: Duration?) async throws {
         var hadValue = false
-        try await self.change(key) { present in
+        try await self.change(key) { present, names in
             // The value existed in an earlier attempt and was removed since. Do not restore a session that has ended.
             if hadValue, present.value == nil { return nil }
             hadValue = present.value != nil
+            if !hadValue, !self.allowsSetAfterRemoval { try await self.refuseIfRemoved(names) }
             return try self.write(value, expires: expires ?? self.remaining(of: present), over: present)
         }
     }
@@ -136,20 +157,24 @@ public struct HoldfastPersistDriver: PersistDriver {
         key: String,
         as type: Object.Type
     ) async throws -> (object: Object, ttl: Duration?)? {
-        let present = try await self.read(key)
-        guard let object = present.value(as: type) else { return nil }
+        let present = try await self.read(key).last { $0.value != nil }
+        guard let present, let object = present.value(as: type) else { return nil }
         return (object, present.timeToLive)
     }
 
     /// Removes the value of a key for all processes.
     ///
-    /// The call takes one round trip. A ``set(key:value:expires:)`` that runs at the same time, in any process, does
-    /// not restore the value.
+    /// The call takes two round trips. ``set(key:value:expires:)``, in any process, does not restore the value until it
+    /// would have expired, for at least 10 minutes and at most 30 days.
     ///
     /// - Parameter key: The key.
     /// - Throws: `CacheError` if the tier fails. It is then unknown whether the value was removed.
     public func remove(key: String) async throws {
-        _ = try await self.tier.remove([Spelling.common(key)], in: self.name, keepFor: Self.tombstoneLife)
+        let names = try await self.read(key)
+        // A tombstone shows its name, so a plain name gets one only if it is in use.
+        let used = names.prefix(1) + names.dropFirst().filter { self.usesPlainNames || $0.version > 0 }
+        let life = Self.removalLife(of: names.last { $0.value != nil })
+        _ = try await self.tier.remove(used.map(\.key), in: self.name, keepFor: life)
     }
 
     // MARK: - Beyond PersistDriver
@@ -170,9 +195,9 @@ public struct HoldfastPersistDriver: PersistDriver {
         as type: Object.Type = Object.self
     ) async throws -> Object? {
         var taken: Object?
-        try await self.change(key) { present in
+        try await self.change(key) { present, _ in
             taken = present.value(as: type)
-            return taken == nil ? nil : present.replacement(nil, life: .zero, keptFor: Self.tombstoneLife)
+            return taken == nil ? nil : present.replacement(nil, life: .zero, keptFor: Self.removalLife(of: present))
         }
         return taken
     }
@@ -191,25 +216,75 @@ public struct HoldfastPersistDriver: PersistDriver {
 
     // MARK: - Entries
 
-    /// Reads a key from the tier.
-    private func read(_ key: String) async throws -> StoredValue {
-        let (key, askedAt) = (Spelling.common(key), self.clock.now)
-        let reading = try await self.tier.read([key], in: self.name)
-        return StoredValue(reading, of: key, in: self.name, askedAt: askedAt)
+    /// Reads the hashed name of a key and then its plain name, of which at most one has a value.
+    private func read(_ key: String) async throws -> [StoredValue] {
+        let key = Spelling.common(key)
+        try CacheLimits.check([key], in: self.name)
+        // Somebody who has seen a hashed name must not be able to use it as a key.
+        let keys = [Self.hashPrefix + Credentials.digest(of: [key])] + (key.hasPrefix(Self.hashPrefix) ? [] : [key])
+        for _ in 0..<Self.maximumAttempts {
+            let askedAt = self.clock.now
+            let reading = try await self.tier.read(keys, in: self.name)
+            let names = keys.indices.map { StoredValue(reading, at: $0, of: keys, in: self.name, askedAt: askedAt) }
+            guard names[0].isSuperseded else { return names }
+            // An earlier version has replaced or removed the value, which must not return when the plain name ends.
+            let removal =
+                names.contains(where: { $0.isRemoved })
+                ? names[0].replacement(nil, life: .zero, keptFor: Self.removalLife(of: names[0]))
+                : names[0].replacement([], life: .zero, keptFor: .milliseconds(1))
+            _ = try await self.tier.write([removal], in: self.name)
+        }
+        throw Self.contention
     }
 
     /// Changes a key if no other call changes it at the same time, and otherwise tries again.
     ///
     /// - Parameters:
     ///   - key: The key.
-    ///   - makeWrite: Returns the write for the current state of the key, or `nil` to change nothing.
+    ///   - makeWrite: Returns the write for the name to change, or `nil` to change nothing. It also gets all names.
     /// - Throws: The error of `makeWrite`, or `CacheError`.
-    private func change(_ key: String, makeWrite: (StoredValue) throws -> TierWrite?) async throws {
-        for _ in 0..<Self.maximumAttempts {
-            guard let write = try makeWrite(try await self.read(key)) else { return }
-            if case .written? = try await self.tier.write([write], in: self.name).first { return }
+    private func change(_ key: String, makeWrite: (StoredValue, [StoredValue]) async throws -> TierWrite?) async throws
+    {
+        attempts: for _ in 0..<Self.maximumAttempts {
+            let names = try await self.read(key)
+            let present = names.last { $0.value != nil } ?? names[self.usesPlainNames ? names.count - 1 : 0]
+            guard let write = try await makeWrite(present, names) else { return }
+            var writes = [write]
+            if present.value == nil, present.key != names[0].key {
+                // Excludes processes that create the hashed name. The write of the plain name supersedes this value.
+                writes.insert(names[0].replacement([], life: Self.reservation, keptFor: Self.reservation), at: 0)
+            }
+            for write in writes {
+                guard case .written? = try await self.tier.write([write], in: self.name).first else {
+                    continue attempts
+                }
+            }
+            return
         }
-        throw CacheError(.conflict, "other calls changed the key during each attempt")
+        throw Self.contention
+    }
+
+    private static var contention: CacheError {
+        CacheError(.conflict, "other calls changed the key during each attempt")
+    }
+
+    /// Throws an error if the value of a key was removed.
+    private func refuseIfRemoved(_ names: [StoredValue]) async throws {
+        let invalidated = names.filter(\.isInvalidated).map(\.key)
+        guard !invalidated.isEmpty || names.contains(where: \.isRemoved) else { return }
+        if !invalidated.isEmpty {
+            // The entry could stay for years. Its tombstone rejects writes for a limited time.
+            _ = try await self.tier.remove(invalidated, in: self.name, keepFor: Self.tombstoneLife)
+        }
+        throw CacheError(
+            .conflict,
+            "the value was removed, and set does not restore it; call create to use the key again"
+        )
+    }
+
+    /// Returns the time for which the tier remembers the removal of a value.
+    private static func removalLife(of present: StoredValue?) -> Duration {
+        min(max(present?.timeToLive ?? .zero, Self.tombstoneLife), CacheLimits.longestLife)
     }
 
     /// Returns the remaining time to live of a value, less the time since it was read.

@@ -4,17 +4,30 @@
 import HoldfastCache
 import HoldfastCore
 
-/// The state of a key of a ``HoldfastPersistDriver`` in its tier.
+/// The state of one name of a ``HoldfastPersistDriver`` in its tier.
 ///
 /// It contains the value, if there is one, and the version that makes a later write conditional. The tier stores values
 /// in the format of cache entries, so `holdfast cache` shows them.
 struct StoredValue: Sendable {
+    /// The form of entries with hashed names.
+    ///
+    /// Earlier versions reject it, so that nobody can present a hashed name to them as a key.
+    private static let hashedForm = PackedForm(schema: 1)
+
     let key: String
     let namespace: String
     /// The value as JSON, or `nil` if there is no valid value.
-    let value: ArraySlice<UInt8>?
+    private(set) var value: ArraySlice<UInt8>?
     /// The remaining time to live of the value, or `nil` if it has no expiration time.
-    let timeToLive: Duration?
+    private(set) var timeToLive: Duration?
+    /// Whether the value was removed or taken, and the tier still remembers that.
+    private(set) var isRemoved = false
+    /// Whether the tier still has a value from before all values were removed.
+    private(set) var isInvalidated = false
+    /// The version that the plain name had when the value with the hashed name was written.
+    private var writtenAfter: UInt64 = 0
+    /// The current version of the plain name, or `nil` if this is the plain name.
+    private let plainVersion: UInt64?
     /// The version of the key, which a key without a value has too.
     let version: UInt64
     /// The invalidation generation of the tier.
@@ -22,25 +35,45 @@ struct StoredValue: Sendable {
     /// The time at which the read began.
     let askedAt: ContinuousClock.Instant
 
-    /// Decodes the result of reading one key from a tier.
+    /// Decodes an entry of a tier.
     ///
     /// Bytes that are not a cache entry count as no value.
-    init(_ reading: TierReading, of key: String, in namespace: String, askedAt: ContinuousClock.Instant) {
-        let entry = reading.entries.first ?? .absent
-        (self.key, self.namespace) = (key, namespace)
+    ///
+    /// - Parameters:
+    ///   - reading: The result of reading the hashed name, and then the plain name if the key has one.
+    ///   - index: The index of the name.
+    ///   - names: The names.
+    ///   - namespace: The namespace.
+    ///   - askedAt: The time at which the read began.
+    init(
+        _ reading: TierReading,
+        at index: Int,
+        of names: [String],
+        in namespace: String,
+        askedAt: ContinuousClock.Instant
+    ) {
+        let entry = reading.entries.dropFirst(index).first ?? .absent
+        (self.key, self.namespace) = (names[index], namespace)
         (self.version, self.generation, self.askedAt) = (entry.version, reading.marks.current, askedAt)
-        let limit = CacheLimits.largestValue
-        guard let payload = entry.payload,
-            let envelope = try? Envelope(payload, for: key, in: namespace, limit: limit),
-            !envelope.isNotFound, envelope.form == nil, reading.marks.admits(key, since: envelope.generation),
-            entry.age.nanoseconds < envelope.freshFor
-        else {
-            (self.value, self.timeToLive) = (nil, nil)
+        self.plainVersion = index == 0 ? reading.entries.dropFirst().first?.version ?? 0 : nil
+        guard let payload = entry.payload else {
+            self.isRemoved = entry.version > 0
             return
         }
+        guard let envelope = try? Envelope(payload, for: self.key, in: namespace, limit: CacheLimits.largestValue),
+            envelope.form?.schema == (index == 0 ? Self.hashedForm.schema : nil)
+        else { return }
+        self.isRemoved = envelope.isNotFound
+        guard !envelope.isNotFound, entry.age.nanoseconds < envelope.freshFor else { return }
+        self.isInvalidated = !names.allSatisfy { reading.marks.admits($0, since: envelope.generation) }
+        guard !self.isInvalidated else { return }
         self.value = envelope.payload
         self.timeToLive = envelope.freshFor == .max ? nil : .nanoseconds(envelope.freshFor) - entry.age
+        self.writtenAfter = envelope.entityTag.flatMap { UInt64($0) } ?? 0
     }
+
+    /// Whether the plain name was written or removed after this value was written under the hashed name.
+    var isSuperseded: Bool { self.value != nil && self.plainVersion ?? 0 > self.writtenAfter }
 
     /// Decodes the value, or returns `nil` if there is none or it has another type.
     func value<Object: Codable & Sendable>(as type: Object.Type) -> Object? {
@@ -60,6 +93,10 @@ struct StoredValue: Sendable {
         envelope.generation = self.generation
         (envelope.freshFor, envelope.revalidateFor, envelope.keptFor) = (nanoseconds, nanoseconds, nanoseconds)
         (envelope.payload, envelope.isNotFound) = ((payload ?? [])[...], payload == nil)
+        if let plainVersion = self.plainVersion {
+            (envelope.form, envelope.entityTag) = (Self.hashedForm, String(plainVersion))
+            envelope.form?.decodedSize = envelope.payload.count
+        }
         return TierWrite(
             key: self.key,
             payload: envelope.encoded(for: self.key, in: self.namespace),

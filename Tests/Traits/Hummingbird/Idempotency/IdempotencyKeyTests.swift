@@ -109,6 +109,47 @@ struct IdempotencyKeyTests {
         }
     }
 
+    @Test("Names of locks and records contain neither the client nor its key, however long they are")
+    func hashedNames() async throws {
+        let (tier, gate) = (self.tier, HandlerGate())
+        try await self.withPayments { _, _ in
+            try await gate.pass()
+            return Response(status: .created)
+        } _: { client, locks async throws in
+            let user = String(repeating: "secret", count: 200)
+            async let first = client.pay("10 EUR", key: "secret", user: user, path: "/payments?secret")
+            async let second = client.pay("10 EUR", key: "secret", user: "secret")
+            try await eventually { gate.arrivals == 2 }
+            for try await status in locks.survey() { #expect(!status.resource.name.contains("secret")) }
+            gate.open()
+            #expect(try await [first.status, second.status] == [.created, .created])
+            let again = try await client.pay("10 EUR", key: "secret", user: user, path: "/payments?secret")
+            #expect(again.headers[PaymentClient.replayed] == "true")
+            let keys = try await tier.keys(in: "idempotency", prefix: "", after: nil).keys
+            let entries = try await tier.read(keys, in: "idempotency").entries
+            #expect(keys.count == 2 && !keys.joined().contains("secret"))
+            #expect(!entries.contains { String(decoding: $0.payload ?? [], as: UTF8.self).contains("secret") })
+        }
+    }
+
+    @Test("Locks and records with the plain names of earlier versions count")
+    func plainNames() async throws {
+        let (tier, payments) = (self.tier, self.payments)
+        var options = IdempotencyOptions()
+        options.usesPlainNames = true
+        for (key, options) in [("a", options), ("b", IdempotencyOptions())] {
+            try await self.withPayments(options: options) { client, locks async throws in
+                let lease = try await locks.acquire("idempotency/3:ada/\(key)")
+                #expect(try await client.pay("10 EUR", key: key).status == .conflict)
+                _ = await lease.release()
+                #expect(String(buffer: try await client.pay("10 EUR", key: "a").body) == "payment 1")
+                #expect(try await client.pay("11 EUR", key: "a").status == .unprocessableContent)
+            }
+        }
+        #expect(payments.all.count == 1)
+        #expect(try await EarlierDriver(tier: tier, name: "idempotency").get("3:ada/a")?.contains("POST ") == true)
+    }
+
     @Test("A key that was used for a different request is rejected with 422")
     func mismatch() async throws {
         let payments = self.payments
@@ -173,7 +214,9 @@ struct IdempotencyKeyTests {
             try await withApplication(store: store, routes: routes) { other, _ in
                 async let first = PaymentClient(client: one).pay("10 EUR", key: "a")
                 try await gate.awaitArrivals()
-                #expect(try await locks.forceRelease("idempotency/3:ada/a").count == 1)
+                for try await status in locks.survey("idempotency/*") {
+                    #expect(try await locks.forceRelease(status.resource).count == 1)
+                }
                 let second = try await PaymentClient(client: other).pay("10 EUR", key: "a")
                 #expect(String(buffer: second.body) == "payment 2")
                 gate.open()

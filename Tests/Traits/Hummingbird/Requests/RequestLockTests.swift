@@ -135,6 +135,63 @@ struct RequestLockTests {
         #expect(isCancelled.withLock { $0 })
     }
 
+    @Test("An error of a lock in a handler gets a response that reveals no names")
+    func lockErrors() async throws {
+        let cases: [(LockError.Code, Int)] = [
+            (.timeout, 503), (.storeUnavailable, 503), (.lost, 503), (.deadlock, 409), (.invalidArgument, 500),
+        ]
+        try await withApplication { router, _ in
+            for (code, _) in cases {
+                router.get("\(code.description)") { _, _ -> String in throw LockError(code, "orders/7") }
+            }
+        } test: { client, _ async throws in
+            for (code, status) in cases {
+                let response = try await client.get("/\(code)")
+                #expect(response.status.code == status && response.headers.contains(.retryAfter) == (status != 500))
+                #expect(response.text.contains(code.description) && !response.text.contains("orders"))
+            }
+        }
+    }
+
+    @Test("Options without a wait limit keep the default one")
+    func defaultWaitLimit() async throws {
+        let clock = ManualClock()
+        let locks = try LockService(store: MemoryStore(), clock: clock)
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask { try await locks.run() }
+            defer { group.cancelAll() }
+            let router = Router()
+            router.add(middleware: Lock(locks, options: LockOptions(lease: .seconds(600))) { _, _ in "order" })
+            router.get("order") { _, _ in "" }
+            let held = try await locks.acquire("order", options: LockOptions(lease: .seconds(600)))
+            try await Application(router: router).test(.router) { client async throws in
+                async let response = client.get("/order")
+                try await eventually { try await locks.status(of: "order").waiters.count == 1 }
+                clock.advance(by: .seconds(11))
+                try await eventually { try await locks.status(of: "order").waiters.isEmpty }
+                #expect(try await response.status.code == 423)
+            }
+            _ = await held.release()
+        }
+    }
+
+    @Test("The lease of a request is that of its innermost RequestLock, with and without an idempotency key")
+    func severalLocks() async throws {
+        try await withApplication { router, locks in
+            let persist = try HoldfastPersistDriver(MemoryCacheTier())
+            router.add(middleware: Lock(locks) { _, _ in "shop" })
+            router.add(middleware: Lock(locks) { _, _ in "order" })
+            router.add(middleware: IdempotencyKey(persist, locks: locks) { _, _ in "ada" })
+            router.post("payments") { _, _ in
+                [Lease.ofRequest, Lease.ofRequest(on: "shop")].map { $0?.resource.name ?? "" }.joined(separator: " ")
+            }
+        } test: { client, _ async throws in
+            for key in ["a", nil] {
+                #expect(try await PaymentClient(client: client).pay("", key: key).text == "order shop")
+            }
+        }
+    }
+
     @Test("Errors of the handler are not changed")
     func handlerErrors() async throws {
         try await withApplication { router, locks in
@@ -144,7 +201,7 @@ struct RequestLockTests {
             group.get("locked") { _, _ -> HTTPResponse.Status in throw LockError(.timeout, "another lock") }
         } test: { client, _ async throws in
             #expect(try await client.execute(uri: "/orders/1/missing", method: .get).status == .notFound)
-            #expect(try await client.execute(uri: "/orders/1/locked", method: .get).status == .internalServerError)
+            #expect(try await client.execute(uri: "/orders/1/locked", method: .get).status == .serviceUnavailable)
         }
     }
 

@@ -119,7 +119,9 @@ struct PageServer: Sendable {
         let router = Router()
         router.add(middleware: cache)
         router.get("**") { request, _ in try await handler.respond(to: request) }
-        router.post("**") { request, _ in try await handler.respond(to: request) }
+        for method in [HTTPRequest.Method.post, .put, .patch, .delete] {
+            router.on("**", method: method) { request, _ in try await handler.respond(to: request) }
+        }
         return Application(router: router)
     }
 }

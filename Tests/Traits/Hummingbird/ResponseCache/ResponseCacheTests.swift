@@ -127,7 +127,10 @@ struct ResponseCacheTests {
 
     @Test(
         "requests with credentials or a range bypass the cache",
-        arguments: [[.authorization: "Bearer a"], [.cookie: "theme=dark; id=1"], [.range: "bytes=0-1"]] as [HTTPFields]
+        arguments: [
+            [.authorization: "Bearer a"], [.cookie: "theme=dark; id=1"], [.range: "bytes=0-1"],
+            [.init(valid: "X-API-Key"): "a"], [.proxyAuthorization: "a"], [.ifMatch: "*"],
+        ] as [HTTPFields]
     )
     func personalRequests(headers: HTTPFields) async throws {
         let (server, handler) = (try PageServer(), PageHandler.numbers())

@@ -73,6 +73,91 @@ struct PersistDriverTests {
         #expect(try await driver.get(key: "session", as: String.self) == nil)
     }
 
+    @Test("set does not restore a value, however it was removed", arguments: 0..<4, [nil, Duration.seconds(60)])
+    func setAfterRemoval(way: Int, expires: Duration?) async throws {
+        let driver = try self.driver()
+        try await driver.create(key: "session", value: "ada", expires: .seconds(3600))
+        switch way {
+        case 0: try await driver.remove(key: "session")
+        case 1: _ = try await driver.take(key: "session", as: String.self)
+        case 2: try await driver.removeAll()
+        default: try await EarlierDriver(tier: self.tier).remove("session")
+        }
+        for pause in [0, way == 2 ? 500 : 3000] {
+            self.clock.advance(by: .seconds(pause))
+            await #expect(throws: CacheError.self) {
+                try await driver.set(key: "session", value: "a", expires: expires)
+            }
+            #expect(try await driver.get(key: "session", as: String.self) == nil)
+        }
+        self.clock.advance(by: .seconds(601))
+        try await driver.set(key: "session", value: "bob", expires: expires)
+        #expect(try await driver.get(key: "session", as: String.self) == "bob")
+    }
+
+    @Test("set stores a value for a removed key if the driver allows it")
+    func allowedSet() async throws {
+        var driver = try self.driver()
+        driver.allowsSetAfterRemoval = true
+        try await driver.remove(key: "counter")
+        try await driver.set(key: "counter", value: 1)
+        #expect(try await driver.get(key: "counter", as: Int.self) == 1)
+    }
+
+    @Test("The tier has no keys as text, and its names do not work as keys")
+    func hashedNames() async throws {
+        let driver = try self.driver()
+        try await driver.create(key: "secret", value: "ada")
+        try await driver.remove(key: "other secret")
+        let names = try await self.tier.keys(in: "persist", prefix: "", after: nil).keys
+        #expect(!names.isEmpty && !names.joined().contains("secret"))
+        for name in names {
+            #expect(try await driver.get(key: name, as: String.self) == nil)
+            #expect(try await EarlierDriver(tier: self.tier).get(name) == nil)
+            try await driver.remove(key: name)
+        }
+        #expect(try await driver.get(key: "secret", as: String.self) == "ada")
+    }
+
+    @Test(
+        "Values of earlier versions stay valid, and both versions see changes and removals",
+        arguments: [false, true]
+    )
+    func earlierVersions(usesPlainNames: Bool) async throws {
+        var driver = try self.driver()
+        driver.usesPlainNames = usesPlainNames
+        let earlier = EarlierDriver(tier: self.tier)
+        try await earlier.set("old", json: "1")
+        await #expect(throws: PersistError.duplicate) { try await driver.create(key: "old", value: 2) }
+        #expect(try await driver.get(key: "old", as: Int.self) == 1)
+        try await driver.set(key: "old", value: 2)
+        #expect(try await earlier.get("old") == "2")
+        try await driver.remove(key: "old")
+        #expect(try await earlier.get("old") == nil)
+
+        try await driver.create(key: "new", value: 3)
+        #expect(try await earlier.get("new") == (usesPlainNames ? "3" : nil))
+        try await earlier.set("new", json: "4")
+        #expect(try await driver.get(key: "new", as: Int.self) == 4)
+        try await earlier.remove("new")
+        self.clock.advance(by: .seconds(3600))
+        #expect(try await driver.get(key: "new", as: Int.self) == nil)
+    }
+
+    @Test("Only one process creates a key, whichever names the processes use")
+    func mixedNames() async throws {
+        let hashed = try self.driver()
+        var plain = hashed
+        plain.usesPlainNames = true
+        for (key, other) in [("a", hashed), ("b", plain)] {
+            let tier = InterruptedTier(self.tier) { try? await other.create(key: key, value: 1) }
+            var slow = try HoldfastPersistDriver(tier, clock: self.clock)
+            slow.usesPlainNames = !other.usesPlainNames
+            await #expect(throws: PersistError.duplicate) { try await slow.create(key: key, value: 2) }
+            #expect(try await hashed.get(key: key, as: Int.self) == 1)
+        }
+    }
+
     @Test("removeAll removes all values, but no later ones")
     func removeAll() async throws {
         let driver = try self.driver()
