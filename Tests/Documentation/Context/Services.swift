@@ -21,5 +21,6 @@ let metrics = PrometheusMetrics()
 
 func changeOrder(_ request: Request, _ context: some RequestContext) async throws -> HTTPResponse.Status { .ok }
 func pay(_ request: Request, _ context: some RequestContext) async throws -> HTTPResponse.Status { .ok }
+func accountID(of request: Request) throws -> String { "" }
 func render(_ request: Request, _ context: some RequestContext) async throws -> ResponseBody { placeholder() }
 func report(for time: Date, fencedBy token: FencingToken) async throws {}
