@@ -63,7 +63,9 @@ package enum CacheURL {
         guard let colon = url.firstRange(of: "://") else { return nil }
         let scheme = url[..<colon.lowerBound].lowercased()
         let rest = url[colon.upperBound...].prefix { $0 != "#" }
-        var host = rest.prefix { $0 != "/" && $0 != "?" }.lowercased()
+        var host = String(rest.prefix { $0 != "/" && $0 != "?" })
+        // In `http+unix`, the host is the path of a socket.
+        if !scheme.hasSuffix("+unix") { host = host.lowercased() }
         guard !scheme.isEmpty, !host.isEmpty, !host.contains("@") else { return nil }
         if let port = ["http": ":80", "https": ":443"][scheme], host.hasSuffix(port) { host.removeLast(port.count) }
         let path = Self.normalize(rest.drop { $0 != "/" && $0 != "?" })

@@ -20,7 +20,7 @@ public struct CachedResponse: Sendable {
         case response(StoredResponse)
         /// A mark that the response must not be stored, so that each request needs its own response.
         case uncacheable
-        /// The error of a request, which is passed to the callers that waited for it and never stored.
+        /// The reason why a load has no response, which is passed to the callers that waited for it and never stored.
         case failed(any Error)
     }
 
@@ -38,12 +38,33 @@ public struct CachedResponse: Sendable {
     public var size: Int {
         guard let response = self.response else { return StoredResponse.overhead }
         let fields = response.fields.reduce(0) { $0 + $1.name.rawName.utf8.count + $1.value.utf8.count + 64 }
-        return response.body.readableBytes + fields + response.variant.utf8.count + StoredResponse.overhead
+        let texts = response.history.flatMap { [$0.url, $0.reason] + $0.fields.joined() }
+        let history = texts.reduce(0) { $0 + $1.utf8.count + 32 }
+        return response.body.readableBytes + fields + history + response.variant.utf8.count + StoredResponse.overhead
     }
 }
 
 /// A response and the time for which it can be used.
 package struct StoredResponse: Sendable, Hashable {
+    /// One request of a client, which sends several if it follows redirects, and the head of its response.
+    package struct Hop: Sendable, Hashable, Codable {
+        /// The URL; empty for the first request.
+        package var url = ""
+        /// The major version of HTTP.
+        package var major: UInt16 = 1
+        /// The minor version of HTTP.
+        package var minor: UInt16 = 1
+        /// The status code.
+        package var status: UInt16 = 200
+        /// The reason phrase.
+        package var reason = ""
+        /// The names and values of the headers; empty for the last response.
+        package var fields: [[String]] = []
+
+        /// Creates a hop with default values.
+        package init() {}
+    }
+
     /// The size of an entry in bytes, without its headers and its body.
     static let overhead = 256
 
@@ -67,6 +88,8 @@ package struct StoredResponse: Sendable, Hashable {
     package var varyNames: [String]
     /// The values of these headers in the request, in the format of ``VaryRule/variant(of:by:)``.
     package var variant: String
+    /// The requests that led to the response; empty for a response of a server's own handler.
+    package var history: [Hop] = []
 
     /// Creates a response without a limit to its lifetime.
     ///

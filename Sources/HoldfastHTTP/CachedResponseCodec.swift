@@ -27,6 +27,7 @@ package struct CachedResponseCodec: CacheCodec {
         var staleWhileRevalidate: Double
         var varyNames: [String]
         var variant: String
+        var history: [StoredResponse.Hop]?
     }
 
     /// The error for bytes that are not an encoded response.
@@ -52,7 +53,8 @@ package struct CachedResponseCodec: CacheCodec {
                 staleIfError: response.staleIfError,
                 staleWhileRevalidate: response.staleWhileRevalidate,
                 varyNames: response.varyNames,
-                variant: response.variant
+                variant: response.variant,
+                history: response.history.isEmpty ? nil : response.history
             )
             let json = Array(try JSONEncoder().encode(head))
             var bytes: [UInt8] = []
@@ -84,6 +86,8 @@ package struct CachedResponseCodec: CacheCodec {
         (response.initialAge, response.lifetime) = (head.initialAge, head.lifetime)
         (response.staleIfError, response.staleWhileRevalidate) = (head.staleIfError, head.staleWhileRevalidate)
         (response.varyNames, response.variant) = (head.varyNames, head.variant)
+        response.history = head.history ?? []
+        guard response.history.allSatisfy({ $0.fields.allSatisfy { $0.count == 2 } }) else { throw Malformed() }
         return CachedResponse(.response(response))
     }
 }

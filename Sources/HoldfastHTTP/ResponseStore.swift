@@ -82,6 +82,14 @@ package enum ResponseStore: Sendable {
         }
     }
 
+    /// Returns a fresh entry from memory or from the shared tier.
+    package func get(_ key: String) async throws -> CachedResponse? {
+        switch self {
+        case .local(let cache): cache.cached(key)
+        case .shared(let cache): try await cache.get(key)
+        }
+    }
+
     /// Returns an entry, and loads it if it is missing.
     package func value(
         for key: String,
@@ -120,6 +128,14 @@ package enum ResponseStore: Sendable {
         switch self {
         case .local(let cache): cache.expire(key)
         case .shared(let cache): try await cache.expire(key)
+        }
+    }
+
+    /// Removes an entry.
+    package func remove(_ key: String) async throws {
+        switch self {
+        case .local(let cache): cache.remove(key)
+        case .shared(let cache): try await cache.remove(key)
         }
     }
 

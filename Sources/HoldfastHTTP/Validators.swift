@@ -62,8 +62,9 @@ package enum Validators {
     package static func update(_ stored: HTTPFields, by fields: HTTPFields) -> HTTPFields {
         let names = Set(fields.map(\.name)).subtracting(Self.kept)
         var updated = stored
-        // The stored age belongs to the earlier response.
+        // The stored age and date belong to the earlier response.
         updated[.age] = nil
+        updated[.date] = nil
         for name in names { updated[fields: name] = fields[fields: name] }
         return updated
     }

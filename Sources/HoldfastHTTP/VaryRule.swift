@@ -29,20 +29,22 @@ package struct VaryRule: Sendable, Hashable {
         Self.variant(of: fields, by: self.names)
     }
 
-    /// Returns the values of certain request headers as one text.
+    /// Returns a hash of the values of certain request headers, which can be secrets.
     ///
     /// - Parameters:
     ///   - fields: The headers of the request.
     ///   - names: The names of the headers, always in the same order.
-    /// - Returns: The text.
+    /// - Returns: The hash, or an empty text if there are no names.
     package static func variant(of fields: HTTPFields, by names: [String]) -> String {
-        names.map { name in
+        guard !names.isEmpty else { return "" }
+        let parts = names.map { name in
             let values = HTTPField.Name(name).map { fields[values: $0] } ?? []
             guard !values.isEmpty else { return name }
             let members = values.flatMap { HTTPList.split($0) }.joined(separator: ",")
-            return "\(name):\(CacheURL.escape(members))"
+            // Language tags are case-insensitive.
+            return "\(name):\(name == "accept-language" ? members.lowercased() : members)"
         }
-        .joined(separator: "&")
+        return Credentials.digest(of: parts)
     }
 }
 #endif

@@ -7,71 +7,98 @@ import HoldfastCache
 import HoldfastHTTP
 import NIOHTTP1
 
-/// A request whose response can come from the cache.
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
+
+/// A request whose response can come from the cache, and the rules for which stored responses it may get.
 struct CacheableClientRequest: Sendable {
-    /// The error for a request that must be sent without the cache.
-    struct Refusal: Error {
-        let reason: CacheStatus.Forward
-    }
+    /// The request headers that name a site behind a gateway.
+    private static let siteHeaders = ["Host", "X-Forwarded-Host"]
+    /// The request headers that only the server can answer.
+    private static let serverHeaders = ["If-Match", "If-Unmodified-Since", "If-Range", "Upgrade"]
 
-    /// A random value of this process, so that a key does not reveal the credentials that it depends on.
-    private static let salt = UInt64.random(in: .min ... .max)
-
-    /// The key of the response.
+    /// The request of the caller.
+    let original: HTTPClientRequest
+    /// The method and the headers.
+    let head: HTTPRequest
+    /// The `Cache-Control` header.
+    let directives: CacheDirectives
+    /// The users of the cache.
+    let audience: CacheAudience
+    /// The key of the response: the URL up to its query, `#`, and a hash of everything that selects the response.
+    ///
+    /// Versions that stored responses by other rules have no `#` in their keys, so their entries are never read.
     let key: String
     /// The tag of all responses for the same URL.
     let tag: String
-    /// The method and the headers.
-    let head: HTTPRequest
 
-    /// Determines the key of a request.
+    /// Determines the key of a request, or returns `nil` if the response must not come from the cache.
     ///
     /// - Parameters:
     ///   - request: The request.
     ///   - audience: The users of the cache.
-    ///   - configuration: The headers that contain credentials.
-    /// - Throws: ``Refusal`` if the response must not come from the cache.
-    init(
-        _ request: HTTPClientRequest,
-        audience: CacheAudience,
-        configuration: CachedHTTPClientConfiguration
-    ) throws(Refusal) {
+    ///   - credentials: The headers that contain credentials.
+    init?(_ request: HTTPClientRequest, audience: CacheAudience, credentials: [HTTPField.Name]) {
         let head = request.head
-        guard request.method == .GET else { throw Refusal(reason: .method) }
-        guard request.body == nil, !CacheDirectives(in: head.headerFields).noStore,
-            !Validators.conditions.contains(where: { head.headerFields.contains($0) }),
+        let directives = CacheDirectives(in: head.headerFields)
+        let present = credentials.filter { head.headerFields.contains($0) }
+        // A TLS configuration can hold an identity, and has no form that could be part of a key.
+        guard request.method == .GET, request.body == nil, request.tlsConfiguration == nil, !directives.noStore,
+            !Self.serverHeaders.contains(where: { request.headers.contains(name: $0) }),
+            audience == .one || present.allSatisfy({ $0 == .authorization }),
             let address = CacheURL.address(request.url)
         else {
-            throw Refusal(reason: .bypass)
+            return nil
         }
-        let credentials = configuration.credentials.filter { head.headerFields.contains($0) }
-        if audience == .many {
-            // The headers of the response decide whether other users may see the response to an `Authorization`.
-            guard credentials.allSatisfy({ $0 == .authorization }) else { throw Refusal(reason: .bypass) }
-            self.key = address
-        } else if credentials.isEmpty {
-            self.key = address
-        } else {
-            let values = credentials.map { [$0.canonicalName] + head.headerFields[values: $0] }
-            self.key = "\(address) as \(Self.digest(of: values, round: 0))\(Self.digest(of: values, round: 1))"
-        }
+        // In a shared cache, `mayShare` decides what a request with `Authorization` gets.
+        let names = Self.siteHeaders + (audience == .one ? present.map(\.canonicalName) : [])
+        let values = names.flatMap { name in request.headers[name].map { "\(name):\($0)" } }
+        let digest = Credentials.digest(of: [address, request.localAddress ?? ""] + values)
+        let path = address.utf8.prefix { $0 != UInt8(ascii: "?") }.prefix(CacheLimits.maximumKey / 2)
+        self.key = "\(String(decoding: path, as: UTF8.self))#\(digest)"
         self.tag = Self.tag(of: address)
-        self.head = head
+        (self.original, self.head, self.directives, self.audience) = (request, head, directives, audience)
     }
 
-    /// Returns the tag of a URL, which is a hash if the URL is too long for a tag.
+    /// Returns the tag of a URL, which is a hash if the URL has a query or is too long for a tag.
+    ///
+    /// The tags of URLs without a query are the same in all versions, which invalidate each other's responses.
     static func tag(of address: String) -> String {
+        guard !address.utf8.contains(UInt8(ascii: "?")) else { return "url \(Credentials.digest(of: [address]))" }
         guard address.utf8.count > CacheLimits.maximumTag else { return address }
         return "url \(Validators.entityTag(of: address.utf8))"
     }
 
-    /// Returns a hash that is salted with a random value, which is known only to this process.
-    private static func digest(of values: [[String]], round: Int) -> String {
-        var hasher = Hasher()
-        hasher.combine(Self.salt)
-        hasher.combine(round)
-        hasher.combine(values)
-        return String(UInt64(bitPattern: Int64(hasher.finalize())), radix: 36)
+    /// Whether the request has a condition or a range of its own, so that its response is of no use to others.
+    var isConditional: Bool { Validators.conditions.contains { self.head.headerFields.contains($0) } }
+
+    /// Whether the request limits the age of its response, and therefore accepts no stale one.
+    var limitsAge: Bool { self.directives.noCache || self.directives.maxAge != nil || self.directives.minFresh != nil }
+
+    /// Returns whether a stored response is an answer to this request, whatever its age is.
+    func mayShare(_ response: StoredResponse) -> Bool {
+        guard response.fits(self.head.headerFields) else { return false }
+        guard self.audience == .many, self.head.headerFields.contains(.authorization) else { return true }
+        let heads = response.history.dropLast().map { HTTPFields(HTTPResponseHead($0).headers) } + [response.fields]
+        return heads.allSatisfy { CacheDirectives(in: $0).isPublic }
+    }
+
+    /// Returns whether the request may get a stored response without asking the server.
+    ///
+    /// - Parameters:
+    ///   - response: The response.
+    ///   - now: The current time.
+    ///   - grace: The number of seconds for which the server allows the response to be stale.
+    /// - Returns: Whether the response is shared with this request and young enough.
+    func accepts(_ response: StoredResponse, at now: Date, grace: Double = 0) -> Bool {
+        guard self.mayShare(response), !self.directives.noCache, self.directives.maxAge != 0 else { return false }
+        let (age, lifetime) = (response.age(at: now), response.lifetime ?? 0)
+        guard self.limitsAge else { return age < lifetime + grace }
+        return age < lifetime && age <= Double(self.directives.maxAge ?? .max)
+            && lifetime - age >= Double(self.directives.minFresh ?? 0)
     }
 }
 #endif

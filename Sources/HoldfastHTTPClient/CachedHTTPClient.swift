@@ -8,12 +8,6 @@ public import HoldfastHTTP
 public import NIOCore
 import NIOHTTP1
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// An HTTP client that caches responses according to RFC 9111.
 ///
 /// ```swift
@@ -25,9 +19,11 @@ import Foundation
 /// - The client uses a stored response for as long as its `Cache-Control`, `Expires` and `Age` headers allow. After
 ///   that, it asks the server whether the response has changed. If it has not, the server returns `304 Not Modified`
 ///   without a body.
-/// - The client sends one request for all callers that request the same URL at the same time.
+/// - The client sends one request for all callers that request the same URL at the same time, if they may all use
+///   its response.
+/// - The client returns a response as soon as its head has arrived, and stores it when its body has been read.
 /// - The client follows the directives `stale-while-revalidate` and `stale-if-error` of the server.
-/// - A successful `POST`, `PUT`, `PATCH` or `DELETE` request invalidates the stored responses for its URL.
+/// - A `POST`, `PUT`, `PATCH` or `DELETE` request that may have succeeded invalidates the stored responses for its URL.
 /// - Requests with different credentials never share a response, unless the cache is shared and the response is
 ///   `public`.
 ///
@@ -89,135 +85,43 @@ public struct CachedHTTPClient: Sendable {
     ///
     /// - Parameters:
     ///   - request: The request.
-    ///   - timeout: The time limit for the response.
+    ///   - timeout: The time limit for the head of the response.
     /// - Returns: The response.
     /// - Throws: The error of the client, or `CacheError` with code `notRunning` if the cache service is not running.
     public func execute(_ request: HTTPClientRequest, timeout: TimeAmount) async throws -> HTTPClientResponse {
         let deadline = NIODeadline.now() + timeout
-        let cacheable: CacheableClientRequest
+        let credentials = self.configuration.credentials
+        guard let cacheable = CacheableClientRequest(request, audience: self.audience, credentials: credentials) else {
+            let response = try await self.forward(request, deadline: deadline)
+            return self.note(.forwarded(request.method == .GET ? .bypass : .method), on: response)
+        }
+        let fetch = ClientFetch(
+            request: cacheable,
+            client: self.client,
+            configuration: self.configuration,
+            deadline: deadline
+        )
+        let (response, status) = try await ClientLookup(fetch: fetch, store: self.store).answer()
+        return self.note(status, on: response)
+    }
+
+    /// Sends a request as it is, and invalidates the responses that it may have changed.
+    private func forward(_ request: HTTPClientRequest, deadline: NIODeadline) async throws -> HTTPClientResponse {
         do {
-            cacheable = try CacheableClientRequest(request, audience: self.audience, configuration: self.configuration)
-        } catch {
             let response = try await self.client.execute(request, deadline: deadline)
-            if error.reason == .method { await self.forget(request, after: response) }
-            return self.note(.forwarded(error.reason), on: response)
-        }
-        let start = self.configuration.now()
-        if let response = try await self.stored(cacheable, at: start) { return response }
-        let options = self.store.options.with { options in
-            options.hardTimeout = min(max(.nanoseconds(timeout.nanoseconds), .milliseconds(1)), CacheLimits.longestLoad)
-            options.softTimeout = nil
-            options.tags.insert(cacheable.tag)
-        }
-        var key = cacheable.key
-        // The second iteration is for a response that depends on headers in which this request differs from the first
-        // one.
-        for _ in 0..<2 {
-            let fetch = ClientFetch(
-                request,
-                client: self.client,
-                audience: self.audience,
-                configuration: self.configuration
-            )
-            guard let entry = try await self.load(key, by: fetch, options: options) else { break }
-            if let own = fetch.takeOwn() { return self.note(.forwarded(.miss), on: own) }
-            if case .failed(let error) = entry.content { throw error }
-            guard let response = entry.response else { break }
-            guard response.fits(cacheable.head.headerFields) else {
-                key = response.key(of: cacheable.head.headerFields, at: cacheable.key)
-                continue
-            }
-            let isNew = response.received >= start
-            guard isNew || self.isUsable(response, at: self.configuration.now()) else { break }
-            return self.respond(with: response, isNew: isNew)
-        }
-        return self.note(.forwarded(.bypass), on: try await self.client.execute(request, deadline: deadline))
-    }
-
-    // MARK: - The cache
-
-    /// Returns a stored response if it can be used without a request to the server.
-    ///
-    /// If the stored response is too old for this request, the method marks it as stale.
-    private func stored(_ request: CacheableClientRequest, at now: Date) async throws -> HTTPClientResponse? {
-        let directives = CacheDirectives(in: request.head.headerFields)
-        var key = request.key
-        var response = self.store.cached(key)?.response
-        if let found = response, !found.fits(request.head.headerFields) {
-            key = found.key(of: request.head.headerFields, at: request.key)
-            response = self.store.cached(key)?.response
-        }
-        if let response, response.fits(request.head.headerFields) {
-            let isYoung = directives.maxAge.map { response.age(at: now) <= Double($0) } ?? true
-            let isFresh = response.remaining(at: now).map { $0 >= directives.minFresh ?? 0 } ?? true
-            if isYoung, isFresh, !directives.noCache { return self.respond(with: response, isNew: false) }
-            if !directives.onlyIfCached { try await self.store.expire(key) }
-        }
-        guard directives.onlyIfCached else { return nil }
-        return self.note(.forwarded(.miss), on: HTTPClientResponse(status: .gatewayTimeout))
-    }
-
-    /// Reads an entry from the cache, and fetches it if it is missing or stale.
-    ///
-    /// - Returns: The entry, or `nil` if the cache failed.
-    private func load(_ key: String, by fetch: ClientFetch, options: CacheOptions) async throws -> CachedResponse? {
-        do {
-            return try await self.store.value(for: key, options: options) { try await fetch.run($0) }
-        } catch let error as CacheError {
-            switch error.code {
-            case .deadline: throw HTTPClientError.deadlineExceeded
-            case .notRunning: throw error
-            default: return nil
-            }
-        } catch is ClientFetch.ServerFailure {
-            // The expired response was removed from the cache in the meantime.
-            return nil
+            await self.invalidate(response.history.flatMap { $0.request.changedAddresses(by: $0.responseHead) })
+            return response
+        } catch {
+            await self.invalidate(request.changedAddresses(by: nil))
+            throw error
         }
     }
 
-    /// Returns whether a stale response can be used, either during a refresh or after an error.
-    private func isUsable(_ response: StoredResponse, at now: Date) -> Bool {
-        guard let lifetime = response.lifetime else { return true }
-        return response.age(at: now) <= lifetime + max(response.staleWhileRevalidate, response.staleIfError)
-    }
-
-    /// Invalidates the responses for the URLs that a request has changed (RFC 9111, section 4.4).
-    private func forget(_ request: HTTPClientRequest, after response: HTTPClientResponse) async {
-        let safeMethods: [HTTPMethod] = [.GET, .HEAD, .OPTIONS, .TRACE]
-        guard !safeMethods.contains(request.method), response.status.code < 400,
-            let address = CacheURL.address(request.url)
-        else {
-            return
-        }
-        var addresses = [address]
-        // A response must not invalidate URLs of other servers.
-        let parts = address.split(separator: "/")
-        let origin = "\(parts[0])//\(parts[1])/"
-        for name in ["Location", "Content-Location"] {
-            guard let text = response.headers.first(name: name) else { continue }
-            let absolute = text.hasPrefix("/") && !text.hasPrefix("//") ? "\(origin.dropLast())\(text)" : text
-            guard let other = CacheURL.address(absolute), other.hasPrefix(origin) else { continue }
-            addresses.append(other)
-        }
-        for address in addresses {
-            // The server has made the change even if a shared cache cannot be reached. Its entries expire later.
+    private func invalidate(_ addresses: [String]) async {
+        for address in Set(addresses) {
+            // After an error or a cancellation, the cache repeats the invalidation until the tier has it.
             try? await self.store.invalidate(tag: CacheableClientRequest.tag(of: address))
         }
-    }
-
-    // MARK: - Responses
-
-    private func respond(with stored: StoredResponse, isNew: Bool) -> HTTPClientResponse {
-        let now = self.configuration.now()
-        var headers = HTTPHeaders(stored.fields)
-        headers.replaceOrAdd(name: "Age", value: String(Int(stored.age(at: now))))
-        let response = HTTPClientResponse(
-            status: HTTPResponseStatus(statusCode: stored.status),
-            headers: headers,
-            body: .bytes(stored.body)
-        )
-        let status = isNew ? CacheStatus.forwarded(.miss, isStored: true) : .hit(lifetime: stored.remaining(at: now))
-        return self.note(status, on: response)
     }
 
     private func note(_ status: CacheStatus, on response: HTTPClientResponse) -> HTTPClientResponse {

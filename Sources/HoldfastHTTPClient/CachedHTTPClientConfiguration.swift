@@ -25,6 +25,11 @@ public struct CachedHTTPClientConfiguration: Sendable {
     ///
     /// The default is 1 MiB.
     public var maximumBody = 1 << 20
+    /// The time after the head of a response within which its body must be read to be stored.
+    ///
+    /// Other requests for the same URL wait for the body at most this long, and are then sent themselves. The default
+    /// is 1 s.
+    public var maximumBodyTime: Duration = .seconds(1)
     /// The time for which requests bypass the cache after a response that must not be stored.
     ///
     /// The default is 10 s.
@@ -32,16 +37,16 @@ public struct CachedHTTPClientConfiguration: Sendable {
     /// The request headers that contain credentials.
     ///
     /// In a cache of this process, requests with different values never share a response. A shared cache stores no
-    /// responses to requests with such a header. The exception is `Authorization`, if the response allows other users
-    /// to see it, for example with `public`.
-    public var credentials: [HTTPField.Name] = [
-        .authorization, .cookie, .proxyAuthorization, HTTPField.Name(valid: "X-API-Key"),
-        HTTPField.Name(valid: "X-Auth-Token"),
-    ]
+    /// responses to requests with such a header. The exception is `Authorization`, if the response is `public`.
+    ///
+    /// The default has `Authorization`, `Cookie`, `Proxy-Authorization`, `X-API-Key` and other common names.
+    public var credentials: [HTTPField.Name] = Credentials.headers
     /// The name of the cache in `Cache-Status` headers, or `nil` to add no such header.
     public var statusName: String? = "holdfast"
     /// The wall clock for `Age` and `Expires`.
     package var now: @Sendable () -> Date = { Date() }
+    /// Waits for ``maximumBodyTime``.
+    package var sleep: @Sendable (Duration) async throws -> Void = { try await Task.sleep(for: $0) }
 
     /// Creates a configuration with default values.
     public init() {}
