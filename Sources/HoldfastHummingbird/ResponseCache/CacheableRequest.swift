@@ -65,11 +65,6 @@ struct CacheableRequest: Sendable {
         return Request(head: head, body: RequestBody(buffer: ByteBuffer()))
     }
 
-    /// Returns the key of this request's variant of a response that has `Vary`.
-    func key(varyingAs response: StoredResponse) -> String {
-        "\(self.key) \(Credentials.digest(of: [VaryRule.variant(of: self.head.headerFields, by: response.varyNames)]))"
-    }
-
     /// Returns the headers that belong to the key.
     private static func variant(of fields: HTTPFields, configuration: ResponseCacheConfiguration) -> [String] {
         let names = configuration.headers + Self.addressing + (configuration.separatesHosts ? Self.hosts : [])

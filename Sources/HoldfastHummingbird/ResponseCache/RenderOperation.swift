@@ -155,14 +155,7 @@ extension StoredResponse {
 
     /// Returns the response with the headers of a `304 Not Modified`.
     fileprivate func renewed(by headers: HTTPFields) -> Response {
-        var fields = self.fields
-        // The age of the renewed response does not count from the earlier date.
-        fields[.date] = nil
-        return Response(
-            status: .ok,
-            headers: Validators.update(fields, by: headers),
-            body: ResponseBody(kept: self.body)
-        )
+        Response(status: .ok, headers: Validators.update(self.fields, by: headers), body: ResponseBody(kept: self.body))
     }
 
     /// Returns whether the response is fresh, or stale for a time in which it may still be sent.

@@ -93,14 +93,14 @@ struct ResponseLookup: Sendable {
             case .stored(let response, let status) where response.fits(request.head.headerFields):
                 return self.respond(with: response, status: status)
             // Each combination of the headers in `Vary` has its own key.
-            case .stored(let response, _): key = request.key(varyingAs: response)
+            case .stored(let response, _): key = response.key(of: request.head.headerFields, at: request.key)
             case .own(let rendering): return try self.respond(with: rendering, reason: .miss)
             case .nothing(let detail): return try self.respond(with: await render(), reason: .bypass, detail: detail)
             case .uncacheable:
                 let rendering = await render()
                 if case .storable = rendering, let entry = self.store.cached(key), entry.response == nil {
                     // Ends the mark, so that the next request loads the response. The cache repeats a failed call.
-                    try? await self.store.expire(key)
+                    try? await self.store.remove(key)
                 }
                 return try self.respond(with: rendering, reason: .bypass)
             }

@@ -155,23 +155,25 @@ struct RequestLockTests {
 
     @Test("Options without a wait limit keep the default one")
     func defaultWaitLimit() async throws {
-        let clock = ManualClock()
-        let locks = try LockService(store: MemoryStore(), clock: clock)
-        try await withThrowingTaskGroup(of: Void.self) { group in
-            group.addTask { try await locks.run() }
-            defer { group.cancelAll() }
-            let router = Router()
-            router.add(middleware: Lock(locks, options: LockOptions(lease: .seconds(600))) { _, _ in "order" })
-            router.get("order") { _, _ in "" }
-            let held = try await locks.acquire("order", options: LockOptions(lease: .seconds(600)))
-            try await Application(router: router).test(.router) { client async throws in
-                async let response = client.get("/order")
-                try await eventually { try await locks.status(of: "order").waiters.count == 1 }
-                clock.advance(by: .seconds(11))
-                try await eventually { try await locks.status(of: "order").waiters.isEmpty }
-                #expect(try await response.status.code == 423)
+        let (clock, store) = (ManualClock(), MemoryStore())
+        let locks = try LockService(store: store, clock: clock)
+        try await withLockService(store: store) { other in
+            let held = try await other.acquire("order", options: LockOptions(lease: .seconds(600)))
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                group.addTask { try await locks.run() }
+                defer { group.cancelAll() }
+                let router = Router()
+                router.add(middleware: Lock(locks, options: LockOptions(lease: .seconds(600))) { _, _ in "order" })
+                router.get("order") { _, _ in "" }
+                try await Application(router: router).test(.router) { client async throws in
+                    async let response = client.get("/order")
+                    try await eventually(within: .seconds(60)) { await store.status(of: "order").waiters.count == 1 }
+                    clock.advance(by: .seconds(11))
+                    try await eventually(within: .seconds(60)) { await store.status(of: "order").waiters.isEmpty }
+                    _ = await held.release()
+                    #expect(try await response.status.code == 423)
+                }
             }
-            _ = await held.release()
         }
     }
 
