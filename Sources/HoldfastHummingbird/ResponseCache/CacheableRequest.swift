@@ -59,6 +59,7 @@ struct CacheableRequest: Sendable {
     /// Returns the request for the handler.
     ///
     /// - Parameter conditions: The headers that let the handler respond with `304 Not Modified`.
+    /// - Returns: The request.
     func request(if conditions: HTTPFields) -> Request {
         var head = self.head
         head.headerFields.append(contentsOf: conditions)

@@ -27,6 +27,7 @@ struct PageTag {
     /// Returns the tags of the pages that the request has changed (RFC 9111, section 4.4).
     ///
     /// - Parameter response: The response to the request.
+    /// - Returns: The tags; none for a safe method or an error.
     func changed(by response: HTTPResponse) -> Set<String> {
         guard ![.get, .head, .options, .trace].contains(self.request.method), response.status.code < 400 else {
             return []

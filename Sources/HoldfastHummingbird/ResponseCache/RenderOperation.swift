@@ -61,6 +61,7 @@ struct RenderOperation<Context: RequestContext>: Sendable {
     ///   - input: The headers of the original request, whose conditions the handler gets.
     ///   - defaults: The options of the cache.
     ///   - next: The handler.
+    /// - Returns: The result of the handler, which is not stored.
     func render(alone input: HTTPFields, defaults: CacheOptions, by next: Next) async -> Rendering {
         await self.call(next, if: HTTPFields(input.filter { Validators.conditions.contains($0.name) })) {
             try await self.judge($0, defaults: defaults, storesFailure: true)
@@ -88,6 +89,8 @@ struct RenderOperation<Context: RequestContext>: Sendable {
     ///   - response: The response of the handler.
     ///   - defaults: The options for responses that do not define their lifetime.
     ///   - storesFailure: Whether a response with status 500 or higher is stored if it has a lifetime.
+    /// - Returns: The response and its use.
+    /// - Throws: The error of the body.
     private func judge(_ response: Response, defaults: CacheOptions, storesFailure: Bool) async throws -> Rendering {
         let now = self.configuration.now()
         let freshness = Freshness(of: response.headers, for: .many, requested: now, received: now)

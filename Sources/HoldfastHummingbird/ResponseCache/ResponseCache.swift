@@ -88,6 +88,8 @@ public struct ResponseCache<Context: RequestContext>: RouterMiddleware {
     ///   - context: The context of the request.
     ///   - background: The handler, if it can also run after the response was sent.
     ///   - next: The handler.
+    /// - Returns: The response.
+    /// - Throws: The error of the handler.
     @concurrent
     fileprivate func respond(
         to input: Request,
