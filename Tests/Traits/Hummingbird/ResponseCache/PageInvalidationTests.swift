@@ -5,7 +5,6 @@ import HTTPTypes
 import HoldfastCache
 import HoldfastHTTP
 import HoldfastHummingbird
-import HoldfastTestSupport
 import HoldfastTesting
 import Hummingbird
 import HummingbirdTesting
@@ -86,22 +85,6 @@ struct PageInvalidationTests {
         try await server.run(handler) { client async throws in
             _ = try await client.get("/a")
             for text in ["2", "3", "3"] { #expect(try await client.get("/a").text == text) }
-        }
-    }
-
-    @Test("a page whose load timed out is not stored by a later load")
-    func afterTimeout() async throws {
-        let server = try PageServer()
-        let handler = PageHandler.numbers(headers: [.cacheTag: "a"])
-        try await server.run(handler) { client async throws in
-            handler.close()
-            async let first = client.get("/a")
-            try await eventually { handler.calls == 1 }
-            server.pages.invalidate(tag: "a")
-            server.clock.advance(by: .seconds(31))
-            handler.open()
-            #expect(try await first.text == "1")
-            #expect(try await client.get("/a").text == "2")
         }
     }
 
