@@ -191,6 +191,7 @@ let testTargets: [Target] = [
             product("NIOCore", of: "swift-nio", for: "HTTPClient"),
             product("NIOHTTP1", of: "swift-nio", for: "HTTPClient"),
             product("NIOPosix", of: "swift-nio", for: "HTTPClient"),
+            product("NIOSSL", of: "swift-nio-ssl", for: "HTTPClient"),
         ]
     ),
 ]

@@ -186,9 +186,8 @@ struct CachedHTTPClientTests {
             Origin.Answer(headers: ["Cache-Control": "max-age=60"], body: body, hasLength: hasLength)
         } body: { origin, url async throws in
             #expect(try await bench.send("\(url)/a").text == body)
-            let count = origin.count
             #expect(try await bench.send("\(url)/a").text == body)
-            #expect(origin.count == count + 1)
+            #expect(origin.count == 2)
         }
     }
 

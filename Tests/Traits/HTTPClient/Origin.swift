@@ -25,6 +25,8 @@ final class Origin: Sendable {
         var body = ""
         /// Whether the response has a `Content-Length` header.
         var hasLength = true
+        /// Returns the end of the body, which is sent after the head and `body`.
+        var rest: (@Sendable () async -> String)?
     }
 
     typealias Responder = @Sendable (Request) async -> Answer
@@ -103,11 +105,18 @@ private final class OriginHandler: ChannelInboundHandler {
             Task {
                 let answer = await origin.answer(head)
                 var headers = answer.headers
-                if answer.hasLength { headers.replaceOrAdd(name: "Content-Length", value: "\(answer.body.utf8.count)") }
+                if answer.hasLength, answer.rest == nil {
+                    headers.replaceOrAdd(name: "Content-Length", value: "\(answer.body.utf8.count)")
+                }
                 let response = HTTPResponseHead(version: .http1_1, status: answer.status, headers: headers)
                 let body = ByteBuffer(string: answer.body)
                 channel.write(HTTPServerResponsePart.head(response), promise: nil)
                 channel.write(HTTPServerResponsePart.body(.byteBuffer(body)), promise: nil)
+                if let rest = answer.rest {
+                    channel.flush()
+                    let end = ByteBuffer(string: await rest())
+                    channel.write(HTTPServerResponsePart.body(.byteBuffer(end)), promise: nil)
+                }
                 // The write fails if the client has closed the connection.
                 try? await channel.writeAndFlush(HTTPServerResponsePart.end(nil)).get()
             }

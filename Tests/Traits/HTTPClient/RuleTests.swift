@@ -127,10 +127,12 @@ struct RuleTests {
         "status codes and headers decide whether a response is stored",
         arguments: [
             (200, [:], nil, nil), (200, [.cacheControl: "no-store"], .noStore, .noStore),
-            (200, [.cacheControl: "Private=\"x, y\""], nil, .isPrivate), (200, [.setCookie: "a=b"], nil, .cookie),
+            (200, [.cacheControl: "Private=\"x, y\""], nil, .isPrivate), (200, [.setCookie: "a=b"], .cookie, .cookie),
             (200, [.vary: "Accept, *"], .vary, .vary), (404, [:], nil, nil), (500, [:], .status, .status),
             (206, [:], .status, .status), (302, [:], .status, .status), (302, [.cacheControl: "max-age=5"], nil, nil),
             (200, [.cacheControl: "no-store, must-understand"], nil, nil),
+            (503, [.cacheControl: "max-age=5"], nil, nil), (503, [.cacheControl: "s-maxage=5"], .status, nil),
+            (401, [.cacheControl: "max-age=5"], .status, .status), (429, [.expires: "0"], .status, .status),
             (299, [.cacheControl: "no-store, must-understand"], .noStore, .noStore),
         ] as [(Int, HTTPFields, StorageRefusal?, StorageRefusal?)]
     )
@@ -155,7 +157,8 @@ struct RuleTests {
             return StorageRefusal.check(response, to: request, for: audience)
         }
         #expect(check("max-age=60", for: .many) == .authorization && check("max-age=60", for: .one) == nil)
-        for directives in ["public", "s-maxage=5", "must-revalidate"] { #expect(check(directives, for: .many) == nil) }
+        for directives in ["s-maxage=5", "must-revalidate"] { #expect(check(directives, for: .many) == .authorization) }
+        #expect(check("public", for: .many) == nil)
     }
 
     // MARK: - Validation
@@ -191,6 +194,7 @@ struct RuleTests {
             ("HTTP://Example.COM:80", "http://example.com/"),
             ("https://a.b:443/%7euser?q=%2f#x", "https://a.b/~user?q=%2F"),
             ("http://a.b:8080?x=1", "http://a.b:8080/?x=1"), ("http://a.b/100%", "http://a.b/100%"),
+            ("http+unix://%2Frun%2FA/x", "http+unix://%2Frun%2FA/x"),
             ("http://user:word@a.b/", nil), ("/path", nil), ("://a.b", nil), ("http://", nil), ("", nil),
         ]
     )

@@ -6,29 +6,44 @@ import Foundation
 import HoldfastCache
 import HoldfastHTTP
 import HoldfastHTTPClient
+import HoldfastTestSupport
 import HoldfastTesting
 import NIOCore
 import NIOHTTP1
+import Synchronization
+import Testing
 
 /// A caching HTTP client whose cache uses a manual clock.
 struct ClientBench: Sendable {
     let clock = ManualClock()
     let caches: CacheService
     let cache: Cache<String, CachedResponse>
+    let tier: MemoryCacheTier
+    let shared: SharedCache<String, CachedResponse>
     let client: CachedHTTPClient
 
-    init(configure: (inout CachedHTTPClientConfiguration) -> Void = { _ in }) throws {
-        self.caches = try CacheService(clock: self.clock)
-        self.cache = try self.caches.responses("api") {
-            $0.options.jitter = 0
-            $0.options.errorBackoff = .zero
-        }
+    init(isShared: Bool = false, configure: (inout CachedHTTPClientConfiguration) -> Void = { _ in }) throws {
         let clock = self.clock
-        self.client = CachedHTTPClient(.shared, cache: self.cache) { configuration in
+        func exact(_ configuration: inout CacheConfiguration<String, CachedResponse>) {
+            (configuration.options.jitter, configuration.options.errorBackoff) = (0, .zero)
+        }
+        func manual(_ configuration: inout CachedHTTPClientConfiguration) {
             configuration.now = { Date(timeIntervalSince1970: 784_111_777 + clock.elapsed.seconds) }
+            configuration.sleep = { try await clock.sleep(for: $0) }
             configure(&configuration)
         }
+        self.tier = MemoryCacheTier(clock: clock)
+        self.caches = try CacheService(tier: self.tier, clock: clock)
+        self.cache = try self.caches.responses("api", configure: exact)
+        self.shared = try self.caches.sharedResponses("shared", configure: exact)
+        self.client =
+            isShared
+            ? CachedHTTPClient(.shared, cache: self.shared, configure: manual)
+            : CachedHTTPClient(.shared, cache: self.cache, configure: manual)
     }
+
+    /// The number of callers that have waited for the load of another one.
+    var joins: Int { Int(self.cache.statistics().joins + self.shared.statistics().joins) }
 
     /// Runs the cache and a server while a closure runs.
     func run(
@@ -49,6 +64,15 @@ struct ClientBench: Sendable {
         let body = try await response.body.collect(upTo: 1 << 24)
         return Reply(status: response.status, headers: response.headers, text: String(buffer: body))
     }
+}
+
+/// Holds a server back until a test opens it.
+final class Barrier: Sendable {
+    private let isOpen = Atomic(false)
+
+    func open() { self.isOpen.store(true, ordering: .relaxed) }
+
+    func wait() async { try? await eventually { self.isOpen.load(ordering: .relaxed) } }
 }
 
 /// A response with its body.
