@@ -22,7 +22,8 @@ public import Hummingbird
 /// - If several tasks or processes call ``create(key:value:expires:)`` for the same key, only one call succeeds. The
 ///   others throw `PersistError.duplicate`. The key can be created again when its value has expired or was removed.
 /// - ``set(key:value:expires:)`` without `expires` keeps the expiration time of the current value.
-/// - ``set(key:value:expires:)`` does not restore a value that was removed. Use `create` to use its key again.
+/// - ``set(key:value:expires:)`` does not restore a removed value without `expires`, and never a removed session
+///   (``sessionPrefix``). `create` can use the key again.
 /// - If several tasks or processes call ``take(key:as:)`` for the same key, only one of them gets the value.
 ///
 /// The tier stores a new value under a hash of its key. A value that an earlier version has stored under the plain key
@@ -55,11 +56,10 @@ public struct HoldfastPersistDriver: PersistDriver {
     /// Set it while programs with an earlier version of Holdfast use the same values, because they know only plain keys.
     /// Values under both names are read whatever this setting is.
     public var usesPlainNames = false
-    /// Whether ``set(key:value:expires:)`` can store a value for a key that was removed.
+    /// The beginning of the keys of sessions, which ``set(key:value:expires:)`` does not restore even with `expires`.
     ///
-    /// Set it for values that are not sessions. With it, a request that has read a session before a logout restores the
-    /// session when it saves a change.
-    public var allowsSetAfterRemoval = false
+    /// The default is that of Hummingbird's `SessionMiddleware`. Set it to an empty string if all values are sessions.
+    public var sessionPrefix = "hbs."
     private let tier: any CacheTier
     private let clock: any LeaseClock
 
@@ -117,15 +117,15 @@ public struct HoldfastPersistDriver: PersistDriver {
     ///   - value: The value, with at most `CacheLimits.largestValue` bytes as JSON.
     ///   - expires: The time after which the value expires. If it is `nil`, the value keeps the expiration time of the
     ///     current one, or lives for ``longestLife`` if the key has no value.
-    /// - Throws: `CacheError` with code `conflict` if the value was removed before the call, `CacheError` if the tier
-    ///   fails or a limit is exceeded, or `EncodingError`.
+    /// - Throws: `CacheError` with code `conflict` if the value was removed before the call, and it is a session or
+    ///   `expires` is `nil`; `CacheError` if the tier fails or a limit is exceeded; or `EncodingError`.
     public func set<Object: Codable & Sendable>(key: String, value: Object, expires: Duration?) async throws {
         var hadValue = false
         try await self.change(key) { present, names in
             // The value existed in an earlier attempt and was removed since. Do not restore a session that has ended.
             if hadValue, present.value == nil { return nil }
             hadValue = present.value != nil
-            if !hadValue, !self.allowsSetAfterRemoval { try await self.refuseIfRemoved(names) }
+            if !hadValue, expires == nil || key.hasPrefix(self.sessionPrefix) { try await self.refuseIfRemoved(names) }
             return try self.write(value, expires: expires ?? self.remaining(of: present), over: present)
         }
     }
@@ -164,7 +164,7 @@ public struct HoldfastPersistDriver: PersistDriver {
 
     /// Removes the value of a key for all processes.
     ///
-    /// The call takes two round trips. ``set(key:value:expires:)``, in any process, does not restore the value until it
+    /// The call takes two round trips. The tier remembers the removal for ``set(key:value:expires:)`` until the value
     /// would have expired, for at least 10 minutes and at most 30 days.
     ///
     /// - Parameter key: The key.

@@ -75,7 +75,9 @@ struct PersistDriverTests {
 
     @Test("set does not restore a value, however it was removed", arguments: 0..<4, [nil, Duration.seconds(60)])
     func setAfterRemoval(way: Int, expires: Duration?) async throws {
-        let driver = try self.driver()
+        var driver = try self.driver()
+        if expires != nil { driver.sessionPrefix = "sess" }
+
         try await driver.create(key: "session", value: "ada", expires: .seconds(3600))
         switch way {
         case 0: try await driver.remove(key: "session")
@@ -95,13 +97,15 @@ struct PersistDriverTests {
         #expect(try await driver.get(key: "session", as: String.self) == "bob")
     }
 
-    @Test("set stores a value for a removed key if the driver allows it")
+    @Test("set with an expiration time stores a value for a removed key, unless it is a session of Hummingbird")
     func allowedSet() async throws {
-        var driver = try self.driver()
-        driver.allowsSetAfterRemoval = true
-        try await driver.remove(key: "counter")
-        try await driver.set(key: "counter", value: 1)
+        let driver = try self.driver()
+        for key in ["counter", "hbs.7"] {
+            try await driver.remove(key: key)
+            try? await driver.set(key: key, value: 1, expires: .seconds(60))
+        }
         #expect(try await driver.get(key: "counter", as: Int.self) == 1)
+        #expect(try await driver.get(key: "hbs.7", as: Int.self) == nil)
     }
 
     @Test("The tier has no keys as text, and its names do not work as keys")
