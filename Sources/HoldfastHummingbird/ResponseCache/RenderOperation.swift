@@ -31,14 +31,17 @@ struct RenderOperation<Context: RequestContext>: Sendable {
         let canReplaceFailure = stale?.isUsable(at: self.configuration.now()) ?? false
         let known = stale.flatMap { $0.fits(self.request.head.headerFields) ? $0 : nil }
         let conditions = known?.conditions ?? [:]
-        let rendering = await self.call(next, if: conditions) { response in
-            var response = response
-            if response.status == .notModified, !conditions.isEmpty, let known {
-                // Keeps the tags of the entry.
-                _ = try load.notModified()
-                response = known.renewed(by: response.headers)
+        // The handler usually runs in the task of the request, not in that of the load.
+        let rendering = await RunningLoader.$current.withValue(load.loader) {
+            await self.call(next, if: conditions) { response in
+                var response = response
+                if response.status == .notModified, !conditions.isEmpty, let known {
+                    // Keeps the tags of the entry.
+                    _ = try load.notModified()
+                    response = known.renewed(by: response.headers)
+                }
+                return try await self.judge(response, defaults: load.options, storesFailure: !canReplaceFailure)
             }
-            return try await self.judge(response, defaults: load.options, storesFailure: !canReplaceFailure)
         }
         switch rendering {
         case .storable(_, let options): load.options = options
