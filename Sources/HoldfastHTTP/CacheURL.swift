@@ -39,22 +39,6 @@ package enum CacheURL {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// Returns the query items with certain names.
-    ///
-    /// - Parameters:
-    ///   - query: The query without its question mark.
-    ///   - names: The names of the items to keep.
-    /// - Returns: The items sorted by name. Items with the same name keep their order.
-    package static func items(of query: String, named names: Set<String>) -> String {
-        guard !names.isEmpty else { return "" }
-        let items = query.split(separator: "&").map { item in
-            item.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map { Self.normalize($0) }
-        }
-        let kept = items.filter { names.contains($0[0]) }.enumerated()
-        let sorted = kept.sorted { ($0.element[0], $0.offset) < ($1.element[0], $1.offset) }
-        return sorted.map { $0.element.joined(separator: "=") }.joined(separator: "&")
-    }
-
     /// Normalizes a URL: lowercase scheme and host, no default port and no fragment.
     ///
     /// - Parameter url: An absolute URL.

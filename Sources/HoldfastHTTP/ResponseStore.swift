@@ -115,22 +115,6 @@ package enum ResponseStore: Sendable {
         }
     }
 
-    /// Stores an entry.
-    package func set(_ response: CachedResponse, for key: String, options: CacheOptions) async throws {
-        switch self {
-        case .local(let cache): try cache.set(response, for: key, options: options)
-        case .shared(let cache): try await cache.set(response, for: key, options: options)
-        }
-    }
-
-    /// Marks an entry as stale, so that the next read loads it again.
-    package func expire(_ key: String) async throws {
-        switch self {
-        case .local(let cache): cache.expire(key)
-        case .shared(let cache): try await cache.expire(key)
-        }
-    }
-
     /// Removes an entry.
     package func remove(_ key: String) async throws {
         switch self {
