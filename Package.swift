@@ -169,7 +169,12 @@ let testTargets: [Target] = [
     ),
     tests("NATS", "Trait", nats + [product("NIOSSL", of: "swift-nio-ssl", for: "HTTPClient")]),
     // The cache libraries of Python, which `make traits` installs.
-    tests("Python", "Trait", python, exclude: ["Partners"]),
+    tests(
+        "Python",
+        "Trait",
+        python + [product("SwiftProtobuf", of: "swift-protobuf", for: "Protobuf")],
+        exclude: ["Partners"]
+    ),
     // Values in caches: compressed, encrypted, and in formats with libraries of their own.
     tests(
         "Values",
@@ -523,6 +528,7 @@ let package = Package(
         .target(
             name: "HoldfastCodec",
             dependencies: [
+                "Holdfast",
                 "HoldfastCache",
                 product("SwiftProtobuf", of: "swift-protobuf", for: "Protobuf"),
                 product("Yams", of: "Yams", for: "YAML"),

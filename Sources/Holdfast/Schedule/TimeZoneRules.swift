@@ -10,7 +10,7 @@ import Foundation
 #endif
 
 /// How far the clocks of a time zone differ from UTC, from the system's time zone database (RFC 8536).
-struct TimeZoneRules: Sendable, Hashable {
+package struct TimeZoneRules: Sendable, Hashable {
     static let utc = TimeZoneRules(name: "UTC", changes: [], first: 0, later: nil)
 
     /// A moment at which the offset changes.
@@ -40,7 +40,7 @@ struct TimeZoneRules: Sendable, Hashable {
     /// Finds a time zone by its name, such as `Europe/Berlin`.
     ///
     /// - Throws: ``LockError`` with code ``LockError/Code/invalidArgument``.
-    init(name: String) throws(LockError) {
+    package init(name: String) throws(LockError) {
         guard name != "UTC" else {
             self = .utc
             return
@@ -95,7 +95,7 @@ struct TimeZoneRules: Sendable, Hashable {
     }
 
     /// How many seconds the local clock is ahead of UTC at a time, which is given in seconds since 1970.
-    func offset(at time: Int64) -> Int64 {
+    package func offset(at time: Int64) -> Int64 {
         guard let last = self.changes.last, time < last.time else {
             return self.later?.offset(at: time) ?? self.changes.last?.offset ?? self.first
         }

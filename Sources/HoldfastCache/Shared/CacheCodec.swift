@@ -23,7 +23,7 @@ public protocol CacheCodec<Value>: Sendable {
     ///
     /// - Parameter value: The value.
     /// - Returns: The bytes.
-    /// - Throws: When the value cannot be encoded. It is not shared then.
+    /// - Throws: When the value cannot be encoded, or would not be decoded as the same value. It is not shared then.
     func encode(_ value: Value) throws -> [UInt8]
 
     /// Decodes a value.
@@ -38,11 +38,26 @@ public protocol CacheCodec<Value>: Sendable {
 
 /// A codec that stores values as JSON.
 public struct JSONCacheCodec<Value: Codable & Sendable>: CacheCodec {
+    /// How a `Date` is written.
+    public enum Dates: Sendable, Hashable {
+        /// As the number of seconds since 1 January 2001 in UTC, as Foundation does.
+        case secondsSince2001
+        /// As a string such as `2026-02-03T04:05:06.789Z`, with up to nine digits of the second.
+        case iso8601
+    }
+
     /// 1.
     public let id: UInt8 = 1
 
+    private let dates: Dates
+
+    /// Creates a codec that writes dates as seconds since 2001.
+    public init() { self.init(dates: .secondsSince2001) }
+
     /// Creates a codec.
-    public init() {}
+    ///
+    /// - Parameter dates: How dates are written. With ``Dates/iso8601``, both forms are read.
+    public init(dates: Dates) { self.dates = dates }
 
     /// Encodes a value as JSON with sorted keys, so that equal values have equal bytes.
     ///
@@ -52,7 +67,16 @@ public struct JSONCacheCodec<Value: Codable & Sendable>: CacheCodec {
     public func encode(_ value: Value) throws -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        return Array(try encoder.encode(value))
+        encoder.userInfo = CodingUserInfoKey.exactValues
+        if self.dates == .iso8601 { encoder.dateEncodingStrategy = .custom(Self.encode(date:to:)) }
+        let bytes = Array(try encoder.encode(value))
+        // JSON has one null for all levels of an optional, and Foundation writes a `NaN` that it cannot read.
+        if bytes.contains(word: "null") || bytes.contains(word: "NaN"),
+            try EncodedValue(value).contains(where: { $0.hidesNil || ($0.leaf as? Decimal)?.isNaN == true })
+        {
+            try self.verify(bytes, isEncodingOf: value)
+        }
+        return bytes
     }
 
     /// Decodes a value from JSON.
@@ -61,6 +85,37 @@ public struct JSONCacheCodec<Value: Codable & Sendable>: CacheCodec {
     /// - Returns: The value.
     /// - Throws: `DecodingError`.
     public func decode(_ bytes: ArraySlice<UInt8>) throws -> Value {
-        try JSONDecoder().decode(Value.self, from: Data(bytes))
+        let decoder = JSONDecoder()
+        if self.dates == .iso8601 { decoder.dateDecodingStrategy = .custom(Self.date(from:)) }
+        return try decoder.decode(Value.self, from: Data(bytes))
+    }
+
+    private static func encode(date: Date, to encoder: any Encoder) throws {
+        guard let text = date.exactISO8601 else {
+            throw EncodingError.refusing(Date.self, because: "ISO 8601 has no such time")
+        }
+        try text.encode(to: encoder)
+    }
+
+    private static func date(from decoder: any Decoder) throws -> Date {
+        try (try? String(from: decoder)).flatMap(Date.init(exactISO8601:)) ?? Date(from: decoder)
+    }
+}
+
+extension [UInt8] {
+    /// Whether the bytes of a word occur, which is found out faster than by `contains(_:)`.
+    fileprivate func contains(word: StaticString) -> Bool {
+        self.withUnsafeBufferPointer { bytes in
+            word.withUTF8Buffer { word in
+                var index = 0
+                while index + word.count <= bytes.count {
+                    if bytes[index] == word[0], bytes[index + 1] == word[1], bytes[index...].starts(with: word) {
+                        return true
+                    }
+                    index += 1
+                }
+                return false
+            }
+        }
     }
 }

@@ -23,7 +23,13 @@ public struct MessagePackCacheCodec<Value: Codable & Sendable>: CacheCodec {
     /// - Parameter value: The value.
     /// - Returns: The bytes.
     /// - Throws: `EncodingError`.
-    public func encode(_ value: Value) throws -> [UInt8] { try self.encoder.encode(value) }
+    public func encode(_ value: Value) throws -> [UInt8] {
+        let (bytes, hidesNil) = try self.encoder.convert(value)
+        if hidesNil || self.encoder.maximumDepth > self.decoder.maximumDepth {
+            try self.verify(bytes, isEncodingOf: value)
+        }
+        return bytes
+    }
 
     /// Decodes a value.
     ///

@@ -24,7 +24,33 @@ public struct PropertyListCacheCodec<Value: Codable & Sendable>: CacheCodec {
     public func encode(_ value: Value) throws -> [UInt8] {
         let encoder = PropertyListEncoder()
         encoder.outputFormat = .binary
-        return Array(try encoder.encode(value))
+        encoder.userInfo = CodingUserInfoKey.exactValues
+        let bytes = Array(try encoder.encode(value))
+        if try Self.mayChange(EncodedValue(value)) { try self.verify(bytes, isEncodingOf: value) }
+        return bytes
+    }
+
+    /// Whether a value has something that a property list may change.
+    ///
+    /// The string `$null` stands for `nil`, and values that are equal in Swift are stored once: both zeros, and the normal
+    /// forms of a string.
+    private static func mayChange(_ value: EncodedValue) -> Bool {
+        var texts: Set<String> = []
+        func mayChange(_ text: String) -> Bool {
+            if text.utf8.allSatisfy({ $0 < 0x80 }) { return text == "$null" }
+            // These are a byte order mark, or equal to a character of ASCII.
+            return text.unicodeScalars.contains { [0xFEFF, 0xFFFE, 0x212A, 0x37E, 0x1FEF].contains($0.value) }
+                || !texts.insert(text).memberAfterInsert.utf8.elementsEqual(text.utf8)
+        }
+        return value.contains { node in
+            switch node.leaf {
+            case nil: node.hidesNil || node.keys.contains(where: mayChange)
+            case let text as String: mayChange(text)
+            case let number as Double: number.bitPattern == (-0.0).bitPattern
+            case let number as Float: number.bitPattern == Float(-0.0).bitPattern
+            default: false
+            }
+        }
     }
 
     /// Decodes a value.

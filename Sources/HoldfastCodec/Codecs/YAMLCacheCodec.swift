@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if YAML
+import Foundation
 public import HoldfastCache
 import Yams
 
@@ -21,10 +22,50 @@ public struct YAMLCacheCodec<Value: Codable & Sendable>: CacheCodec {
     /// - Returns: UTF-8.
     /// - Throws: `EncodingError`.
     public func encode(_ value: Value) throws -> [UInt8] {
-        let encoder = YAMLEncoder()
-        encoder.options.sortKeys = true
-        encoder.options.allowUnicode = true
-        return Array(try encoder.encode(value).utf8)
+        let encoded = try EncodedValue(value, userInfo: CodingUserInfoKey.exactValues)
+        let bytes = Array(try Yams.serialize(node: Self.node(of: encoded), allowUnicode: true, sortKeys: true).utf8)
+        if encoded.contains(where: Self.mayChange) { try self.verify(bytes, isEncodingOf: value) }
+        return bytes
+    }
+
+    private static func node(of value: EncodedValue) throws -> Node {
+        switch value.kind {
+        case .null: return Node("null", Tag(.null))
+        case .list: return Node(try value.elements.map(Self.node))
+        case .map: return Node(try zip(value.keys, value.elements).map { (Node($0), try Self.node(of: $1)) })
+        case .leaf: break
+        }
+        // Yams would round numbers to 15 digits.
+        switch value.leaf {
+        case let number as Double where number.isFinite: return Self.node(ofNumber: number.description)
+        case let number as Float where number.isFinite: return Self.node(ofNumber: number.description)
+        case let date as Date: if let text = date.exactISO8601 { return Node(text, Tag(.timestamp)) }
+        case let other as any YAMLEncodable: return other.box()
+        default: break
+        }
+        throw EncodingError.refusing(Value.self, because: "YAML has no form for one of its numbers or dates")
+    }
+
+    /// A number with a point, without which YAML 1.1 reads a string.
+    private static func node(ofNumber text: String) -> Node {
+        Node(text.contains(".") ? text : text.replacingOccurrences(of: "e", with: ".0e"), Tag(.float))
+    }
+
+    /// Whether a value is one that Yams may not read as it was written.
+    private static func mayChange(_ value: EncodedValue) -> Bool {
+        switch value.leaf {
+        case nil:
+            value.hidesNil
+                || value.keys.contains { key in
+                    let isName = key.unicodeScalars.allSatisfy { $0.properties.isIDContinue || $0 == "-" }
+                    return key.isEmpty || key.hasPrefix("-") || key.hasPrefix("yaml") || !isName
+                }
+        case let text as String: text.unicodeScalars.contains { $0 == "\0" || $0 == "\u{FEFF}" }
+        case let number as Decimal: number.isNaN
+        case let data as Data: data.count < 4
+        case is URL: true
+        default: false
+        }
     }
 
     /// Decodes a value.

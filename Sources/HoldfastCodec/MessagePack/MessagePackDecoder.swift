@@ -15,6 +15,9 @@ public struct MessagePackDecoder: Sendable {
     /// What the `init(from:)` of values finds in its decoder.
     public var userInfo: [CodingUserInfoKey: any Sendable] = [:]
 
+    /// Whether all dictionaries can be maps with strings as keys.
+    package var isForPython = false
+
     /// Creates a decoder.
     public init() {}
 

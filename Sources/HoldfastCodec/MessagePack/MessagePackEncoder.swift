@@ -15,9 +15,9 @@ public struct MessagePackEncoder: Sendable {
     public enum DateEncoding: Sendable, Hashable {
         /// As MessagePack's timestamp extension, with nanoseconds.
         case timestamp
-        /// As a floating-point number of seconds since 1970.
+        /// As a floating-point number of seconds since 1970, which is rounded to a quarter of a microsecond.
         case secondsSince1970
-        /// As a text such as `2026-12-21T07:00:00Z`, in whole seconds.
+        /// As a text such as `2026-12-21T07:00:00Z`, with up to nine digits of the second.
         case iso8601
     }
 
@@ -46,6 +46,9 @@ public struct MessagePackEncoder: Sendable {
     /// What the `encode(to:)` of values finds in its encoder.
     public var userInfo: [CodingUserInfoKey: any Sendable] = [:]
 
+    /// Whether `nil` properties are written, and all dictionaries are maps with strings as keys.
+    package var isForPython = false
+
     /// Creates an encoder.
     public init() {}
 
@@ -54,13 +57,16 @@ public struct MessagePackEncoder: Sendable {
     /// - Parameter value: The value.
     /// - Returns: One MessagePack value.
     /// - Throws: `EncodingError`, or what the value itself throws.
-    public func encode(_ value: some Encodable) throws -> [UInt8] {
+    public func encode(_ value: some Encodable) throws -> [UInt8] { try self.convert(value).bytes }
+
+    /// Encodes a value, and tells whether an optional in it has a value that looks like `nil`.
+    package func convert(_ value: some Encodable) throws -> (bytes: [UInt8], hidesNil: Bool) {
         let output = MessagePackOutput(options: self)
         defer { output.abandon() }
         try output.write(value)
         guard output.bytes.count <= Int(UInt32.max) else {
             throw output.refusal(of: value, "The value needs more than 4 GiB.")
         }
-        return output.bytes.array
+        return (output.bytes.array, output.hidesNil)
     }
 }

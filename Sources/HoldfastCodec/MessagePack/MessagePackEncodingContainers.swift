@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import HoldfastCache
+
 /// A value that is being encoded, and the output that it is written to.
 struct MessagePackLevel {
     let output: MessagePackOutput
@@ -103,12 +105,22 @@ struct MessagePackValueEncoder: Encoder {
     }
 }
 
-struct MessagePackKeyedEncodingContainer<Key: CodingKey>: KeyedEncodingContainerProtocol {
+struct MessagePackKeyedEncodingContainer<Key: CodingKey>: NilWritingContainer {
     let level: MessagePackLevel
 
     var codingPath: [any CodingKey] { self.level.codingPath }
 
     func encodeNil(forKey key: Key) throws { try self.level.addNil { self.level.output.write(key: key) } }
+
+    @inline(__always)
+    func encode<Value: Encodable>(optional value: Value?, forKey key: Key) throws {
+        if let value {
+            try self.level.add(value, key: key)
+            self.level.output.notePresentValue()
+        } else if self.level.output.options.isForPython, !(Value.self is any AnyOptional.Type) {
+            try self.encodeNil(forKey: key)
+        }
+    }
 
     // This function serves all types but two, for which the standard library has functions that throw.
     func encode<Value: Encodable>(_ value: Value, forKey key: Key) throws { try self.level.add(value, key: key) }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import HoldfastCache
+
 /// What an encoder has written, and the values that it is still writing.
 ///
 /// A value writes directly behind the key or element before it. Each value that is being encoded has a level; only the
@@ -72,6 +74,9 @@ final class MessagePackOutput {
     /// Why a container could not be created, where the function that creates it cannot throw.
     private(set) var failure: EncodingError?
 
+    /// Whether an optional has a value that was written as nil.
+    private(set) var hidesNil = false
+
     init(options: MessagePackEncoder) { self.options = options }
 
     // MARK: - Levels
@@ -117,15 +122,27 @@ final class MessagePackOutput {
     /// Encodes a value with containers of its own.
     func encode(nested value: some Encodable) throws {
         try self.checkDepth(of: value)
+        let start = self.bytes.count
         try value.encode(to: MessagePackValueEncoder(level: self.begin()))
         self.end()
+        if self.bytes.count == start + 1, self.bytes.view[start] == MessagePackFormat.null, isPresentOptional(value) {
+            self.hidesNil = true
+        }
         if let failure { throw failure }
+    }
+
+    /// Notes that the value of an optional property was written.
+    func notePresentValue() {
+        guard self.bytes.view[self.bytes.count - 1] == MessagePackFormat.null, let key = self.keys.last,
+            let header = MessagePackHeader(in: self.bytes.view, at: key.start)
+        else { return }
+        if key.start + header.size + header.count + 1 == self.bytes.count { self.hidesNil = true }
     }
 
     /// Refuses a container that would be nested too deeply.
     @inline(__always)
-    func checkDepth(of value: @autoclosure () -> Any) throws {
-        if self.depth + self.levels.count >= self.options.maximumDepth { throw self.depthRefusal(of: value()) }
+    func checkDepth(of value: @autoclosure () -> Any, adding more: Int = 0) throws {
+        if self.depth + self.levels.count + more >= self.options.maximumDepth { throw self.depthRefusal(of: value()) }
     }
 
     @inline(never)
@@ -247,6 +264,7 @@ final class MessagePackOutput {
         output.place = nil
         if let failure = output.failure { self.failure = failure }
         output.failure = nil
+        if output.hidesNil { self.hidesNil = true }
     }
 
     /// Sets an error for a container that cannot be created.

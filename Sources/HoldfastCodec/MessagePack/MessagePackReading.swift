@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import HoldfastCache
+
 #if canImport(FoundationEssentials)
 import FoundationEssentials
 #else
@@ -59,6 +61,10 @@ extension MessagePackDocument {
             return same(try self.wideInteger(UInt128.self, at: position))
         } else if type == MessagePackValue.self {
             return same(self.value(at: position))
+        } else if type == PythonValue.self {
+            return same(try PythonValue(messagePack: self.value(at: position)))
+        } else if self.options.isForPython {
+            return try self.read(forPython: type, at: position)
         }
         return try Value(from: MessagePackValueDecoder(document: self, position: position))
     }
@@ -141,8 +147,10 @@ extension MessagePackDocument {
         if self.first(at: position) == MessagePackFormat.float32 {
             return Double(Float(bitPattern: self.load(UInt32.self, at: position)))
         }
-        if let integer = self.integer(at: position, as: Int64.self) { return Double(integer) }
-        if let integer = self.integer(at: position, as: UInt64.self) { return Double(integer) }
+        if let integer = self.integer(at: position, as: Int128.self) {
+            guard let double = Double(exactly: integer) else { throw self.misfit(Double.self, at: position) }
+            return double
+        }
         throw self.mismatch(Double.self, expected: "a number", at: position)
     }
 
@@ -150,9 +158,9 @@ extension MessagePackDocument {
         if self.first(at: position) == MessagePackFormat.float32 {
             return Float(bitPattern: self.load(UInt32.self, at: position))
         }
-        let double = try self.double(at: position)
-        let float = Float(double)
-        guard float.isFinite || !double.isFinite else { throw self.misfit(Float.self, at: position) }
+        guard let float = Float(python: .float(try self.double(at: position))) else {
+            throw self.misfit(Float.self, at: position)
+        }
         return float
     }
 
@@ -165,8 +173,7 @@ extension MessagePackDocument {
         case .float: text = "\(try self.double(at: position))"
         default: throw self.mismatch(Decimal.self, expected: "a number", at: position)
         }
-        // Foundation ignores what follows a number.
-        guard Double(text)?.isFinite == true, !text.contains("x"), let decimal = Decimal(string: text) else {
+        guard let decimal = PythonDecimal(text)?.decimal else {
             throw self.damage(at: Int(position.offset), "The value is no decimal number")
         }
         return decimal
@@ -234,9 +241,7 @@ extension MessagePackDocument {
             guard seconds.isFinite else { throw self.damage(at: Int(position.offset), "The number is no time") }
             return Date(timeIntervalSince1970: seconds)
         case .text:
-            let text = try self.text(at: position)
-            let styles = [Date.ISO8601FormatStyle(), Date.ISO8601FormatStyle(includingFractionalSeconds: true)]
-            if let date = styles.lazy.compactMap({ try? $0.parse(text) }).first { return date }
+            if let date = Date(exactISO8601: try self.text(at: position)) { return date }
         default: break
         }
         throw self.mismatch(Date.self, expected: "a timestamp", at: position)

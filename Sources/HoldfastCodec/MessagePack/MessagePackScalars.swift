@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import HoldfastCache
+
 #if canImport(FoundationEssentials)
 import FoundationEssentials
 #else
@@ -27,6 +29,7 @@ extension MessagePackOutput {
         } else if let truth = sameValue(value, as: Bool.self) {
             self.bytes.write(byte: truth ? MessagePackFormat.yes : MessagePackFormat.no)
         } else if let number = sameValue(value, as: Float.self) {
+            if self.options.isForPython { return self.write(double: number.decimalDouble) }
             self.bytes.write(MessagePackFormat.float32, number: number.bitPattern)
         } else if let integer = sameValue(value, as: Int64.self) {
             self.bytes.write(signed: integer)
@@ -77,12 +80,15 @@ extension MessagePackOutput {
         } else if let url = sameValue(value, as: URL.self) {
             self.bytes.write(text: url.absoluteString)
         } else if let decimal = sameValue(value, as: Decimal.self) {
+            guard !decimal.isNaN else { throw self.refusal(of: decimal, "The decimal is no number.") }
             self.bytes.write(text: decimal.description)
         } else if let integer = sameValue(value, as: Int128.self) {
             self.write(wide: integer)
         } else if let integer = sameValue(value, as: UInt128.self) {
             self.write(wide: integer)
-        } else {
+        } else if let python = sameValue(value, as: PythonValue.self) {
+            try self.write(python: python)
+        } else if try !self.options.isForPython || !self.write(forPython: value) {
             try self.encode(nested: value)
         }
     }
@@ -111,15 +117,13 @@ extension MessagePackOutput {
         let seconds = date.timeIntervalSince1970
         switch self.options.dateEncoding {
         case .timestamp:
-            if let timestamp = MessagePackTimestamp(date) { return self.bytes.write(timestamp) }
+            if let timestamp = MessagePackTimestamp(date), timestamp.date == date { return self.bytes.write(timestamp) }
         case .secondsSince1970:
             if seconds.isFinite { return self.write(double: seconds) }
         case .iso8601:
-            if MessagePackTimestamp.calendar.contains(seconds) {
-                return self.bytes.write(text: date.formatted(.iso8601))
-            }
+            if let text = date.exactISO8601 { return self.bytes.write(text: text) }
         }
         // The error has a number, since Foundation cannot print every date.
-        throw self.refusal(of: seconds, "The date is too far away for its form, or is no number.")
+        throw self.refusal(of: seconds, "The date is too far away or too precise for its form, or is no number.")
     }
 }

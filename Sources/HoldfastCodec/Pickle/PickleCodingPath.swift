@@ -57,6 +57,12 @@ enum PickleKeyStyle {
     case texts
     /// The integers of a Swift dictionary.
     case integers
+    /// The strings that the keys of a Swift dictionary make of themselves as `CodingKeyRepresentable`.
+    case codingKeys
+    /// Any other keys of a Swift dictionary, which encodes itself as a list of keys and values.
+    case pairs
+    /// The elements of a Swift set.
+    case set
 
     /// The style of a Swift type.
     static func of(_ type: Any.Type) -> Self {
@@ -70,24 +76,19 @@ enum PickleKeyStyle {
     }
 }
 
-/// A Swift dictionary whose keys are those of a Python dictionary.
+/// A Swift dictionary or set.
 private protocol PickleKeyedByValues {
     static var pickleKeyStyle: PickleKeyStyle { get }
 }
 
-extension Dictionary: PickleKeyedByValues where Key: PickleDictionaryKey {
-    fileprivate static var pickleKeyStyle: PickleKeyStyle { Key.pickleKeyStyle }
+extension Dictionary: PickleKeyedByValues {
+    fileprivate static var pickleKeyStyle: PickleKeyStyle {
+        if Key.self == String.self { return .texts }
+        if Key.self == Int.self { return .integers }
+        return Key.self is any CodingKeyRepresentable.Type ? .codingKeys : .pairs
+    }
 }
 
-/// A type of keys that `Dictionary` encodes as keys and not as a list.
-private protocol PickleDictionaryKey {
-    static var pickleKeyStyle: PickleKeyStyle { get }
-}
-
-extension String: PickleDictionaryKey {
-    fileprivate static var pickleKeyStyle: PickleKeyStyle { .texts }
-}
-
-extension Int: PickleDictionaryKey {
-    fileprivate static var pickleKeyStyle: PickleKeyStyle { .integers }
+extension Set: PickleKeyedByValues {
+    fileprivate static var pickleKeyStyle: PickleKeyStyle { .set }
 }

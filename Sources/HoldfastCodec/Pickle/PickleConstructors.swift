@@ -21,6 +21,14 @@ extension PickleMachine {
         case (.time, 1...2): return try .value(.time(self.time(first, zone: second)))
         case (.timedelta, 0...3): return try .value(.timedelta(self.timedelta(arguments)))
         case (.timezone, 1...2): return try self.timezone(first)
+        case (.getattr(let name), _):
+            guard count == 2, case .type(.zoneInfo)? = first, case .value(.text("_unpickle"))? = second else {
+                throw PickleType.refusal(of: name)
+            }
+            return .type(.zoneInfo)
+        case (.zoneInfo, 1...2), (.pytzZone, 1): return .namedZone(try self.text(first))
+        case (.pytzZone, 4): return try self.timezone(second, unit: 1)
+        case (.pytzOffset, 1): return try self.timezone(first, unit: 60)
         case (.decimal, 1): return try .value(.decimal(self.decimal(first)))
         case (.uuid, 1): return try .value(.uuid(self.uuid(first)))
         case (.orderedDict, 0), (.defaultDict, 0...1): return .object(try self.objects.create(.dictionary))
@@ -179,6 +187,12 @@ extension PickleMachine {
     }
 
     private mutating func datetime(_ item: PickleItem?, zone: PickleItem?) throws(PickleError) -> PythonDateTime {
+        if case .namedZone(let name)? = zone {
+            guard let datetime = try self.datetime(item, zone: nil).placed(inZone: name) else {
+                throw PickleError(.unsupportedValue, message: "a time zone of the pickle is unknown; install tzdata")
+            }
+            return datetime
+        }
         let state = try self.bytes(item)
         let offset = try self.offset(zone)
         guard state.count == 10, let date = Self.date(state.prefix(4)),
@@ -201,6 +215,14 @@ extension PickleMachine {
             throw self.damaged("the offset of a time zone is less than a day")
         }
         return .timeZone(offset)
+    }
+
+    /// A time zone whose offset is a number of units, each of some seconds.
+    private func timezone(_ item: PickleItem?, unit: Int) throws(PickleError) -> PickleItem {
+        guard case .value(.int(let count))? = item, count.magnitude < 86_400,
+            let offset = PythonTimeDelta(seconds: count * unit)
+        else { throw self.damaged("the offset of a time zone is less than a day") }
+        return try self.timezone(.value(.timedelta(offset)))
     }
 
     private func timedelta(_ arguments: Int) throws(PickleError) -> PythonTimeDelta {

@@ -39,9 +39,10 @@ struct PickleConversion {
         case .oldText(let text): return try self.value(of: .value(.text(text)))
         case .object(let object):
             return try self.objects.isShared(object) ? self.value(ofShared: object) : self.value(ofObject: object)
+        case .type(.getattr(let name)): throw PickleType.refusal(of: name)
         case .type(let type):
             throw PickleError(.unsupportedValue, message: "the pickle contains the type \(type), not an instance of it")
-        case .timeZone:
+        case .timeZone, .namedZone:
             throw PickleError(.unsupportedValue, message: "the pickle contains a time zone without a time")
         }
     }

@@ -3,7 +3,8 @@
 /// Decodes Swift values from pickles of plain data, without running any code.
 ///
 /// The types are those of ``PickleEncoder``. Arrays can also be made of a `tuple` or `set`, floating-point numbers and
-/// `Decimal` of an `int`, and `UUID` of a `str`.
+/// `Decimal` of an `int`, and `UUID` of a `str`. A number that the type would round is an error, and so are two keys
+/// or elements of a set that are equal only in Swift.
 public struct PickleDecoder: Sendable {
     /// What reads the pickles, with its limits and further Python types.
     public var reader: PickleReader
@@ -61,7 +62,16 @@ public struct PickleDecoder: Sendable {
     /// - Returns: The value.
     /// - Throws: `DecodingError`.
     public func decode<T: Decodable>(_ type: T.Type, from value: PythonValue) throws -> T {
-        let options = PickleDecodingOptions(naiveOffset: self.naiveOffset, userInfo: self.userInfo)
+        try self.decode(type, from: value, isJSON: false)
+    }
+
+    /// Decodes a value from what ``PythonJSON`` has read, where strings stand for the types that JSON lacks.
+    package func decode<T: Decodable>(_ type: T.Type, fromJSON value: PythonValue) throws -> T {
+        try self.decode(type, from: value, isJSON: true)
+    }
+
+    private func decode<T: Decodable>(_ type: T.Type, from value: PythonValue, isJSON: Bool) throws -> T {
+        let options = PickleDecodingOptions(naiveOffset: self.naiveOffset, userInfo: self.userInfo, isJSON: isJSON)
         return try PickleValueDecoder(value: value, path: .root, keyStyle: .names, options: options).decode(type)
     }
 }
@@ -70,8 +80,10 @@ public struct PickleDecoder: Sendable {
 private final class PickleDecodingOptions: Sendable {
     let naiveOffset: PythonTimeDelta?
     let userInfo: [CodingUserInfoKey: any Sendable]
+    let isJSON: Bool
 
-    init(naiveOffset: PythonTimeDelta?, userInfo: [CodingUserInfoKey: any Sendable]) {
+    init(naiveOffset: PythonTimeDelta?, userInfo: [CodingUserInfoKey: any Sendable], isJSON: Bool) {
+        self.isJSON = isJSON
         self.naiveOffset = naiveOffset
         self.userInfo = userInfo
     }
@@ -88,28 +100,47 @@ private struct PickleValueDecoder: Decoder {
 
     /// Decodes the value itself.
     func decode<T: Decodable>(_ type: T.Type) throws -> T {
-        guard let convertible = type as? any PythonConvertible.Type else {
-            return try T(
-                from: Self(value: self.value, path: self.path, keyStyle: .of(type), options: self.options)
-            )
+        guard let convertible = type as? any PythonConvertible.Type else { return try self.decode(container: type) }
+        let value = self.options.isJSON ? convertible.pythonValue(ofJSON: self.value) : self.value
+        if let result = convertible.init(python: self.withOffset(value, for: type)) as? T { return result }
+        // JSON can have a `Duration` as `Codable` writes it.
+        if self.options.isJSON, type == Duration.self, case .list = value { return try T(from: self) }
+        throw self.mismatch(type, expected: "\(type)")
+    }
+
+    private func decode<T: Decodable>(container type: T.Type) throws -> T {
+        var (style, value) = (PickleKeyStyle.of(type), self.value)
+        if style == .integers, self.options.isJSON { style = .texts }
+        if style == .pairs, case .dictionary(let pairs) = value {
+            if self.options.isJSON, let dictionary = type as? any TextKeyDecodable.Type,
+                let result = try dictionary.init(textKeysFrom: self) as? T
+            {
+                return result
+            }
+            value = .list(pairs.flatMap { [$0.key, $0.value] })
         }
-        guard let result = convertible.init(python: self.valueWithOffset(for: type)) as? T else {
-            throw self.mismatch(type, expected: "\(type)")
+        let result = try T(from: Self(value: value, path: self.path, keyStyle: style, options: self.options))
+        if style != .names, let count = style == .set ? value.elements?.count : self.value.dictionary?.count,
+            (result as? any Collection)?.count != count
+        {
+            throw self.mismatch(type, expected: "keys or elements that differ in Swift")
         }
         return result
     }
 
     /// Decodes the value itself, if its type is known when the program is compiled.
     func convert<T: PythonConvertible>(_ type: T.Type) throws -> T {
-        guard let result = T(python: self.value) else { throw self.mismatch(type, expected: "\(type)") }
+        guard let result = T(python: self.options.isJSON ? T.pythonValue(ofJSON: self.value) : self.value) else {
+            throw self.mismatch(type, expected: "\(type)")
+        }
         return result
     }
 
-    /// The value, or the same `datetime` with the offset that the options give it.
-    private func valueWithOffset(for type: Any.Type) -> PythonValue {
-        guard case .datetime(let datetime) = self.value, datetime.time.offset == nil, type != PythonValue.self,
+    /// A value, or the same `datetime` with the offset that the options give it.
+    private func withOffset(_ value: PythonValue, for type: Any.Type) -> PythonValue {
+        guard case .datetime(let datetime) = value, datetime.time.offset == nil, type != PythonValue.self,
             let offset = self.options.naiveOffset
-        else { return self.value }
+        else { return value }
         return .datetime(PythonDateTime(date: datetime.date, time: datetime.time.with(offset: offset)))
     }
 
@@ -162,7 +193,7 @@ extension PickleValueDecoder {
             // Other keys of a structure are ignored; those of a dictionary would be lost.
             let isKey: (PythonValue) -> Bool
             switch decoder.keyStyle {
-            case .names: return
+            case .names, .codingKeys, .pairs, .set: return
             case .texts: isKey = { $0.text != nil }
             case .integers: isKey = { $0.int != nil }
             }
@@ -214,6 +245,8 @@ extension PickleValueDecoder {
         // The usual types need no search for their conversion.
         func decode(_ type: Bool.Type, forKey key: Key) throws -> Bool { try self.inner(key).convert(type) }
         func decode(_ type: Int.Type, forKey key: Key) throws -> Int { try self.inner(key).convert(type) }
+        func decode(_ type: Int128.Type, forKey key: Key) throws -> Int128 { try self.inner(key).convert(type) }
+        func decode(_ type: UInt128.Type, forKey key: Key) throws -> UInt128 { try self.inner(key).convert(type) }
         func decode(_ type: Double.Type, forKey key: Key) throws -> Double { try self.inner(key).convert(type) }
         func decode(_ type: String.Type, forKey key: Key) throws -> String { try self.inner(key).convert(type) }
 
@@ -267,7 +300,11 @@ extension PickleValueDecoder {
             return true
         }
 
-        mutating func decode<T: Decodable>(_ type: T.Type) throws -> T {
+        mutating func decode<T: Decodable>(_ type: T.Type) throws -> T { try self.element(type) }
+        mutating func decode(_ type: Int128.Type) throws -> Int128 { try self.element(type) }
+        mutating func decode(_ type: UInt128.Type) throws -> UInt128 { try self.element(type) }
+
+        private mutating func element<T: Decodable>(_ type: T.Type) throws -> T {
             let result = try self.next(type).decode(type)
             self.currentIndex += 1
             return result
@@ -300,5 +337,7 @@ extension PickleValueDecoder {
         func decodeNil() -> Bool { self.decoder.value.isNone }
 
         func decode<T: Decodable>(_ type: T.Type) throws -> T { try self.decoder.decode(type) }
+        func decode(_ type: Int128.Type) throws -> Int128 { try self.decoder.convert(type) }
+        func decode(_ type: UInt128.Type) throws -> UInt128 { try self.decoder.convert(type) }
     }
 }

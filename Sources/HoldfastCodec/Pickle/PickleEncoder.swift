@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import HoldfastCache
+
 #if canImport(FoundationEssentials)
 internal import FoundationEssentials
 #else
@@ -10,11 +12,12 @@ internal import Foundation
 ///
 /// | Swift | Python |
 /// |---|---|
-/// | structures and classes, dictionaries with `String` keys | `dict` with `str` keys; properties that are `nil` are left out |
-/// | dictionaries with `Int` keys | `dict` with `int` keys |
-/// | arrays and sets | `list` |
+/// | structures and classes, dictionaries with `String` keys | `dict` with `str` keys; properties that are `nil` are `None` |
+/// | other dictionaries | `dict`; a `list` of keys and values if Python has no such keys |
+/// | arrays | `list` |
+/// | sets | `set`; a `list` if Python has no such elements |
 /// | `Date` | `datetime` in UTC, to the microsecond |
-/// | `Duration` | `timedelta`, to the microsecond |
+/// | `Duration` | `timedelta`; a fraction of a microsecond is an error |
 /// | `Data`, `UUID`, `Decimal`, `URL` | `bytes`, `UUID`, `Decimal`, `str` |
 /// | ``PythonValue`` | what it says |
 public struct PickleEncoder: Sendable {
@@ -56,7 +59,39 @@ public struct PickleEncoder: Sendable {
     /// - Returns: What ``encode(_:)`` writes.
     /// - Throws: `EncodingError` if a value has no counterpart in Python, or what the type throws.
     public func pythonValue(of value: some Encodable) throws -> PythonValue {
-        try PickleValueEncoder.encode(value, at: .root, userInfo: self.userInfo)
+        try self.convert(value, for: .pickle).value
+    }
+
+    /// Encodes a value as plain Python data, and tells whether an optional in it has a value that looks like `nil`.
+    package func convert(_ value: some Encodable, for target: PythonTarget) throws -> (
+        value: PythonValue, hidesNil: Bool
+    ) {
+        let context = PickleEncodingContext(target: target, userInfo: self.userInfo)
+        let python = try PickleValueEncoder.encode(value, at: .root, context: context)
+        return (python, context.hidesNil)
+    }
+}
+
+/// What a Swift value is converted for.
+package enum PythonTarget {
+    /// A pickle.
+    case pickle
+    /// A pickle that replaces one of a Python program, so that a dictionary has to be a `dict`.
+    case partner
+    /// JSON, with strings for what it has no type for, as Django writes it.
+    case json
+}
+
+/// What all encoders of a value share.
+private final class PickleEncodingContext {
+    let target: PythonTarget
+    let userInfo: [CodingUserInfoKey: any Sendable]
+    /// Whether an optional has a value that became `None`.
+    var hidesNil = false
+
+    init(target: PythonTarget, userInfo: [CodingUserInfoKey: any Sendable]) {
+        self.target = target
+        self.userInfo = userInfo
     }
 }
 
@@ -113,8 +148,8 @@ private final class PickleEncodedNode {
         case .empty, .dictionary:
             var pairs = zip(self.keys, self.contents).map { (key: $0, value: $1.value) }
             switch self.keyStyle {
-            case .names: break
-            case .texts: pairs.sort { $0.key.text ?? "" < $1.key.text ?? "" }
+            case .names, .pairs, .set: break
+            case .texts, .codingKeys: pairs.sort { $0.key.text ?? "" < $1.key.text ?? "" }
             case .integers: pairs.sort { $0.key.int ?? 0 < $1.key.int ?? 0 }
             }
             return .dictionary(PythonDictionary(pairs))
@@ -131,15 +166,15 @@ private final class PickleEncodedNode {
 private struct PickleValueEncoder: Encoder {
     let node: PickleEncodedNode
     let path: PickleCodingPath
-    let sendableInfo: [CodingUserInfoKey: any Sendable]
+    let context: PickleEncodingContext
 
     var codingPath: [any CodingKey] { self.path.keys }
-    var userInfo: [CodingUserInfoKey: Any] { self.sendableInfo }
+    var userInfo: [CodingUserInfoKey: Any] { self.context.userInfo }
 
     static func encode<T: Encodable>(
         _ value: T,
         at path: PickleCodingPath,
-        userInfo: [CodingUserInfoKey: any Sendable]
+        context: PickleEncodingContext
     ) throws -> PythonValue {
         func failure(_ problem: String) -> EncodingError {
             // Foundation cannot print a `Date` that is out of range.
@@ -147,24 +182,47 @@ private struct PickleValueEncoder: Encoder {
             return .invalidValue(printable, .init(codingPath: path.keys, debugDescription: problem))
         }
         if let convertible = value as? any PythonConvertible {
-            guard let python = convertible.pythonValue else { throw failure("Python has no such \(T.self)") }
+            guard let python = context.target == .json ? convertible.jsonValue : convertible.pythonValue else {
+                throw failure("Python has no such \(T.self)")
+            }
+            if case .none = python, isPresentOptional(value) { context.hidesNil = true }
             return python
         }
         guard path.depth <= PickleLimits().nesting else {
             throw failure("the value is nested deeper than \(PickleLimits().nesting) levels")
         }
-        let encoder = Self(node: PickleEncodedNode(keyStyle: .of(T.self)), path: path, sendableInfo: userInfo)
+        var style = PickleKeyStyle.of(T.self)
+        if context.target == .json {
+            if style == .pairs, let dictionary = value as? any TextKeyEncodable {
+                return try Self.encode(dictionary.withTextKeys(), at: path, context: context)
+            }
+            style = style == .integers ? .texts : style == .set ? .names : style
+        }
+        let encoder = Self(node: PickleEncodedNode(keyStyle: style), path: path, context: context)
         try value.encode(to: encoder)
         guard !encoder.node.hasContradiction else { throw failure("\(T.self) encodes itself in more than one way") }
-        return encoder.node.value
+        let python = encoder.node.value
+        if case .none = python, isPresentOptional(value) { context.hidesNil = true }
+        guard style == .pairs || style == .set, case .list(let elements) = python else { return python }
+        let keys = style == .set ? elements : stride(from: 0, to: elements.count, by: 2).map { elements[$0] }
+        guard keys.allSatisfy(\.isHashable) else {
+            if style == .pairs, context.target == .partner {
+                throw failure("Python has no keys such as those of \(T.self)")
+            }
+            return python
+        }
+        guard Set(keys).count == keys.count else { throw failure("two keys or elements are equal in Python") }
+        if style == .set { return .set(PythonSet(keys)) }
+        let order = keys.indices.map { (name: keys[$0].plainText, index: $0) }.sorted { $0.name < $1.name }
+        return .dictionary(PythonDictionary(order.map { (keys[$0.index], elements[2 * $0.index + 1]) }))
     }
 
     func encode(_ value: some Encodable, at path: PickleCodingPath) throws -> PickleEncodedNode.Content {
-        .value(try Self.encode(value, at: path, userInfo: self.sendableInfo))
+        .value(try Self.encode(value, at: path, context: self.context))
     }
 
     func inner(_ node: PickleEncodedNode, at path: PickleCodingPath) -> Self {
-        Self(node: node, path: path, sendableInfo: self.sendableInfo)
+        Self(node: node, path: path, context: self.context)
     }
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) -> KeyedEncodingContainer<Key> {
@@ -181,7 +239,7 @@ private struct PickleValueEncoder: Encoder {
 }
 
 extension PickleValueEncoder {
-    private struct Keyed<Key: CodingKey>: KeyedEncodingContainerProtocol {
+    private struct Keyed<Key: CodingKey>: NilWritingContainer {
         let encoder: PickleValueEncoder
 
         var codingPath: [any CodingKey] { self.encoder.codingPath }
@@ -201,6 +259,20 @@ extension PickleValueEncoder {
         mutating func encode(_ value: some Encodable, forKey key: Key) throws {
             self.add(try self.encoder.encode(value, at: self.encoder.path.appending(key)), for: key)
         }
+
+        mutating func encode<Value: Encodable>(optional value: Value?, forKey key: Key) throws {
+            guard let value else {
+                // In an optional of an optional, `None` is the inner `nil`.
+                if !(Value.self is any AnyOptional.Type) { try self.encodeNil(forKey: key) }
+                return
+            }
+            let content = try self.encoder.encode(value, at: self.encoder.path.appending(key))
+            if case .value(.none) = content { self.encoder.context.hidesNil = true }
+            self.add(content, for: key)
+        }
+
+        mutating func encode(_ value: Int128, forKey key: Key) throws { try self.encode(optional: value, forKey: key) }
+        mutating func encode(_ value: UInt128, forKey key: Key) throws { try self.encode(optional: value, forKey: key) }
 
         // The usual types need no search for their conversion.
         mutating func encode(_ value: Bool, forKey key: Key) throws { self.add(.value(.bool(value)), for: key) }
@@ -243,6 +315,9 @@ extension PickleValueEncoder {
             self.encoder.node.append(try self.encoder.encode(value, at: self.encoder.path.appending(index: self.count)))
         }
 
+        mutating func encode(_ value: Int128) throws { try self.encode(PythonValue(value)) }
+        mutating func encode(_ value: UInt128) throws { try self.encode(PythonValue(value)) }
+
         mutating func nestedContainer<Key: CodingKey>(keyedBy keyType: Key.Type) -> KeyedEncodingContainer<Key> {
             self.addNode().container(keyedBy: keyType)
         }
@@ -266,5 +341,8 @@ extension PickleValueEncoder {
             self.encoder.node.begin(.single)
             self.encoder.node.append(try self.encoder.encode(value, at: self.encoder.path))
         }
+
+        mutating func encode(_ value: Int128) throws { try self.encode(PythonValue(value)) }
+        mutating func encode(_ value: UInt128) throws { try self.encode(PythonValue(value)) }
     }
 }

@@ -388,8 +388,7 @@ extension PickleMachine {
         let fullName = module + "." + name
         if let type = PickleType.named(fullName) { return type }
         if let form = self.forms[fullName] { return .added(form) }
-        var printer = PythonValuePrinter(limit: 200)
-        printer.write(unquoted: fullName)
-        throw PickleError(.unsupportedName, message: "the pickle asks for \(printer.text), which is not plain data")
+        if let type = PickleType.ofLibraries[fullName] { return type }
+        throw PickleType.refusal(of: fullName)
     }
 }

@@ -12,6 +12,8 @@ enum PickleItem {
     case type(PickleType)
     /// A time zone, which is only part of other values.
     case timeZone(PythonTimeDelta)
+    /// A time zone of the system's database, such as `Europe/Berlin`.
+    case namedZone(String)
 }
 
 /// The containers of a pickle while it is read.

@@ -83,10 +83,25 @@ extension PickleOutput {
 
     private mutating func write(list: some Collection<PythonValue>) throws(PickleError) {
         self.emit(.emptyList)
-        guard !list.isEmpty else { return }
-        self.emit(.mark)
-        for element in list { try self.write(element) }
-        self.emit(.appends)
+        try self.write(list, inBatchesEndingWith: .appends) { output, element throws(PickleError) in
+            try output.write(element)
+        }
+    }
+
+    /// Writes the elements of a container 1,000 at a time, as Python does, so that the stack of a reader stays small.
+    private mutating func write<Element>(
+        _ elements: some Sequence<Element>,
+        inBatchesEndingWith end: PickleOpcode,
+        each write: (inout Self, Element) throws(PickleError) -> Void
+    ) throws(PickleError) {
+        var count = 0
+        for element in elements {
+            if count == 0 { self.emit(.mark) }
+            try write(&self, element)
+            count = (count + 1) % 1000
+            if count == 0 { self.emit(end) }
+        }
+        if count > 0 { self.emit(end) }
     }
 
     private mutating func write(tuple: [PythonValue]) throws(PickleError) {
@@ -98,23 +113,23 @@ extension PickleOutput {
 
     private mutating func write(dictionary: PythonDictionary) throws(PickleError) {
         self.emit(.emptyDict)
-        guard !dictionary.isEmpty else { return }
-        self.emit(.mark)
-        for (key, value) in dictionary {
-            try self.check(key: key)
-            if self.depth > 1, case .text(let text) = key {
-                // Rows of a table have the same keys.
-                self.write(remembered: .text(text)) { $0.write(text: text) }
+        try self.check(keys: dictionary.pairs.lazy.map(\.key))
+        try self.write(dictionary, inBatchesEndingWith: .setItems) { output, pair throws(PickleError) in
+            // Rows of a table have the same keys. Beyond ASCII, equal strings can have different bytes, and a reader counts
+            // a long one as several values.
+            if output.depth > 1, case .text(let text) = pair.key, text.utf8.count < 128,
+                text.utf8.allSatisfy({ $0 < 0x80 })
+            {
+                output.write(remembered: .text(text)) { $0.write(text: text) }
             } else {
-                try self.write(key)
+                try output.write(pair.key)
             }
-            try self.write(value)
+            try output.write(pair.value)
         }
-        self.emit(.setItems)
     }
 
     private mutating func write(_ set: PythonSet, asFrozen isFrozen: Bool) throws(PickleError) {
-        for element in set { try self.check(key: element) }
+        try self.check(keys: set)
         if self.isOld {
             self.write(name: isFrozen ? "frozenset" : "set", of: "__builtin__")
             try self.write(list: set)
@@ -124,11 +139,28 @@ extension PickleOutput {
             for element in set { try self.write(element) }
             self.emit(.frozenSet)
         } else {
-            self.emit(.emptySet, .mark)
-            for element in set { try self.write(element) }
-            self.emit(.addItems)
+            self.emit(.emptySet)
+            try self.write(set, inBatchesEndingWith: .addItems) { output, element throws(PickleError) in
+                try output.write(element)
+            }
         }
     }
+
+    private func check(keys: some Collection<PythonValue>) throws(PickleError) {
+        // In Python, `True` and `1.0` are the key `1`.
+        var numbers: [Int: PythonValue] = [:]
+        for key in keys {
+            try self.check(key: key)
+            if case .int = key { continue }
+            guard let number = key.bool.map({ $0 ? 1 : 0 }) ?? key.double.flatMap({ Int(exactly: $0) }) else {
+                continue
+            }
+            guard numbers.updateValue(key, forKey: number) ?? key == key else { throw Self.equalKeys }
+        }
+        if !numbers.isEmpty, keys.contains(where: { $0.int.flatMap { numbers[$0] } != nil }) { throw Self.equalKeys }
+    }
+
+    private static let equalKeys = PickleError(.unsupportedValue, message: "two keys or elements are equal in Python")
 
     private func check(key: PythonValue) throws(PickleError) {
         guard key.isHashable else {
@@ -160,7 +192,13 @@ extension PickleOutput {
             var state = Self.state(of: datetime.date) + Self.state(of: datetime.time)
             if self.marksFold(of: datetime.time) { state[2] |= 0x80 }
             self.write(bytes: state)
-            self.write(zone: datetime.time.offset)
+            if let zone = datetime.zone, !self.isOld {
+                self.write(name: "ZoneInfo", of: "zoneinfo")
+                self.write(text: zone)
+                self.emit(.tuple1, .reduce, .tuple2)
+            } else {
+                self.write(zone: datetime.time.offset)
+            }
         case .timedelta(let delta): return self.write(delta)
         default: return
         }

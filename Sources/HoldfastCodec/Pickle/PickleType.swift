@@ -37,11 +37,34 @@ enum PickleType: Hashable {
     case object
     /// A type that is only named as the default value of a `defaultdict`.
     case factory
+    /// `zoneinfo.ZoneInfo`, and its function `_unpickle`.
+    case zoneInfo
+    /// `getattr` under this name, which is allowed only to find `ZoneInfo._unpickle`.
+    case getattr(String)
+    /// `pytz._p`, with a name and, unless the zone has only one, the offset in seconds.
+    case pytzZone
+    /// `pytz.FixedOffset`, with minutes.
+    case pytzOffset
     /// A type that the program has added.
     case added(PickleForm)
 
     /// The type of a name such as `datetime.date`, or `nil` if it is not plain data.
     static func named(_ name: String) -> Self? { self.names[name] }
+
+    /// The types of common libraries, for which a program can choose another form.
+    static let ofLibraries: [String: Self] = [
+        "django.utils.safestring.SafeString": .added(.argument), "django.utils.safestring.SafeText": .added(.argument),
+        "markupsafe.Markup": .added(.argument), "collections.Counter": .added(.argument),
+        "zoneinfo.ZoneInfo": .zoneInfo, "pytz._UTC": .added(.utc), "pytz._p": .pytzZone,
+        "pytz.FixedOffset": .pytzOffset,
+    ]
+
+    /// The error for a name that is not plain data.
+    static func refusal(of name: String) -> PickleError {
+        var printer = PythonValuePrinter(limit: 200)
+        printer.write(unquoted: name)
+        return PickleError(.unsupportedName, message: "the pickle asks for \(printer.text), which is not plain data")
+    }
 
     private static let names: [String: Self] = {
         var names: [String: Self] = [
@@ -56,6 +79,7 @@ enum PickleType: Hashable {
             let own: [String: Self] = [
                 "set": .set, "frozenset": .frozenset, "bytes": .bytes, "bytearray": .bytearray, "object": .object,
             ]
+            names["\(module).getattr"] = .getattr("\(module).getattr")
             for (name, type) in own { names["\(module).\(name)"] = type }
             for name in ["list", "dict", "tuple", "int", "long", "float", "str", "unicode", "bool"] {
                 names["\(module).\(name)"] = .factory

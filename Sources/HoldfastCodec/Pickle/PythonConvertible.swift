@@ -13,6 +13,18 @@ protocol PythonConvertible {
 
     /// The counterpart, or `nil` if Python's type does not reach as far.
     var pythonValue: PythonValue? { get }
+
+    /// What stands for the value in JSON, or `nil` if there is nothing.
+    var jsonValue: PythonValue? { get }
+
+    /// The counterpart that a value of JSON stands for, or that value itself.
+    static func pythonValue(ofJSON value: PythonValue) -> PythonValue
+}
+
+extension PythonConvertible {
+    var jsonValue: PythonValue? { self.pythonValue }
+
+    static func pythonValue(ofJSON value: PythonValue) -> PythonValue { value }
 }
 
 extension PythonValue: PythonConvertible {
@@ -45,14 +57,20 @@ extension PythonConvertible where Self: FixedWidthInteger {
     init?(python value: PythonValue) {
         switch value {
         case .int(let value): self.init(exactly: value)
-        case .largeInt(let value):
-            guard let unsigned = value.unsigned else { return nil }
-            self.init(exactly: unsigned)
+        case .largeInt(let value) where value.littleEndianBytes.count <= 17: self.init(value.description)
         default: return nil
         }
     }
 
     var pythonValue: PythonValue? { PythonValue(self) }
+
+    static func pythonValue(ofJSON value: PythonValue) -> PythonValue {
+        if case .float(let number) = value, abs(number) < 0x1p53, let integer = Int(exactly: number) {
+            .int(integer)
+        } else {
+            value
+        }
+    }
 }
 
 extension Int: PythonConvertible {}
@@ -60,28 +78,52 @@ extension Int8: PythonConvertible {}
 extension Int16: PythonConvertible {}
 extension Int32: PythonConvertible {}
 extension Int64: PythonConvertible {}
+extension Int128: PythonConvertible {}
 extension UInt: PythonConvertible {}
 extension UInt8: PythonConvertible {}
 extension UInt16: PythonConvertible {}
 extension UInt32: PythonConvertible {}
 extension UInt64: PythonConvertible {}
+extension UInt128: PythonConvertible {}
 
 extension Double: PythonConvertible {
     init?(python value: PythonValue) {
-        guard let double = value.double else { return nil }
-        self = double
+        switch value {
+        case .float(let number): self = number
+        case .int(let number): self.init(exactly: number)
+        default:
+            guard let number = Int128(python: value) else { return nil }
+            self.init(exactly: number)
+        }
     }
 
     var pythonValue: PythonValue? { .float(self) }
+
+    static func pythonValue(ofJSON value: PythonValue) -> PythonValue {
+        // Python reads the same `float`.
+        guard case .decimal(let text) = value, let number = Double(text.description), number.isFinite else {
+            return value
+        }
+        return .float(number)
+    }
 }
 
 extension Float: PythonConvertible {
     init?(python value: PythonValue) {
-        guard let double = value.double else { return nil }
+        guard let double = Double(python: value) else { return nil }
         self.init(double)
+        guard Double(self) == double || double.isNaN || Double(self.description) == double else { return nil }
     }
 
-    var pythonValue: PythonValue? { .float(Double(self)) }
+    var pythonValue: PythonValue? { .float(self.decimalDouble) }
+
+    /// The `Double` that prints like this number: 0.1, and not 0.10000000149011612.
+    var decimalDouble: Double {
+        guard self != self.rounded(), let short = Double(self.description), Float(short) == self else {
+            return Double(self)
+        }
+        return short
+    }
 }
 
 extension Decimal: PythonConvertible {
@@ -91,30 +133,45 @@ extension Decimal: PythonConvertible {
             guard let decimal = number.decimal else { return nil }
             self = decimal
         case .int(let number): self.init(number)
+        case .largeInt(let number):
+            guard let decimal = PythonDecimal(number.description)?.decimal else { return nil }
+            self = decimal
         default: return nil
         }
     }
 
-    var pythonValue: PythonValue? { PythonDecimal(self.description).map(PythonValue.decimal) }
+    var pythonValue: PythonValue? { self.isNaN ? nil : PythonDecimal(self.description).map(PythonValue.decimal) }
+
+    var jsonValue: PythonValue? { self.isNaN ? nil : .text(self.description) }
+
+    static func pythonValue(ofJSON value: PythonValue) -> PythonValue {
+        let text = if case .float(let number) = value { number.description } else { value.text }
+        return text.flatMap { PythonDecimal($0) }.map(PythonValue.decimal) ?? value
+    }
 }
 
 extension PythonDecimal {
-    /// The most digits that every `Decimal` of Swift can hold.
-    private static let maximumDigits = 38
-
     /// The same as a `Decimal` of Swift, or `nil` if that has no such number.
     ///
-    /// Swift has 38 digits, exponents of three digits and no infinity.
+    /// Swift has 38 or 39 digits, exponents of three digits and no infinity.
     public var decimal: Decimal? {
         let text = self.description
-        let digits = text.utf8.prefix { $0 | 0x20 != UInt8(ascii: "e") }
-            .filter { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
-            .drop { $0 == UInt8(ascii: "0") }
-        guard digits.count <= Self.maximumDigits, let decimal = Decimal(string: text), decimal.isFinite,
-            decimal.isZero == digits.isEmpty
+        guard let decimal = Decimal(string: text), decimal.isFinite,
+            // Foundation drops the digits that do not fit, and makes zero of a tiny number.
+            (text.utf8.count <= 38 && !decimal.isZero) || haveSameDigits(text, as: decimal.description)
         else { return nil }
         return decimal
     }
+}
+
+/// Whether two decimal numbers have the same digits, apart from zeros at both ends and the exponent.
+func haveSameDigits(_ text: String, as other: String) -> Bool {
+    func digits(_ text: String) -> [UInt8] {
+        let zero = UInt8(ascii: "0")
+        let all = text.utf8.prefix { $0 | 0x20 != UInt8(ascii: "e") }.filter { $0 >= zero }
+        return Array(all.drop { $0 == zero }.reversed().drop { $0 == zero })
+    }
+    return text == other || digits(text) == digits(other)
 }
 
 // MARK: - Times
@@ -125,15 +182,50 @@ extension Date: PythonConvertible {
 
     init?(python value: PythonValue) {
         guard case .datetime(let time) = value, let microseconds = time.microsecondsSince1970 else { return nil }
-        self.init(timeIntervalSinceReferenceDate: Double(microseconds - Self.microsecondsTo2001) / 1_000_000)
+        let sinceReference = microseconds - Self.microsecondsTo2001
+        let (seconds, rest) = sinceReference.quotientAndRemainder(dividingBy: 1_000_000)
+        let isNear = abs(sinceReference) < 1 << 53
+        self.init(
+            timeIntervalSinceReferenceDate: isNear ? Double(sinceReference) / 1e6 : Double(seconds) + Double(rest) / 1e6
+        )
+        // More than 270 years from 2001, a `Date` does not have each microsecond.
+        guard self.microsecondsSince1970 == microseconds else { return nil }
     }
 
-    var pythonValue: PythonValue? {
-        let sinceReference = (self.timeIntervalSinceReferenceDate * 1_000_000).rounded()
+    /// The nearest microsecond.
+    private var microsecondsSince1970: Int? {
+        let whole = self.timeIntervalSinceReferenceDate.rounded(.down)
         // Python's years end long before these numbers.
-        guard abs(sinceReference) < 1e18 else { return nil }
-        return PythonDateTime(microsecondsSince1970: Int(sinceReference) + Self.microsecondsTo2001)
-            .map(PythonValue.datetime)
+        guard abs(whole) < 1e12 else { return nil }
+        let rest = ((self.timeIntervalSinceReferenceDate - whole) * 1e6).rounded()
+        return Int(whole) * 1_000_000 + Int(rest) + Self.microsecondsTo2001
+    }
+
+    private var datetime: PythonDateTime? {
+        self.microsecondsSince1970.flatMap(PythonDateTime.init(microsecondsSince1970:))
+    }
+
+    var pythonValue: PythonValue? { self.datetime.map(PythonValue.datetime) }
+
+    var jsonValue: PythonValue? { self.datetime.map { .text($0.utcISO8601) } }
+
+    static func pythonValue(ofJSON value: PythonValue) -> PythonValue {
+        value.text.flatMap(PythonDateTime.init(iso8601:)).map(PythonValue.datetime) ?? value
+    }
+}
+
+extension PythonDate: PythonConvertible {
+    init?(python value: PythonValue) {
+        guard case .date(let date) = value else { return nil }
+        self = date
+    }
+
+    var pythonValue: PythonValue? { .date(self) }
+
+    var jsonValue: PythonValue? { .text(self.description) }
+
+    static func pythonValue(ofJSON value: PythonValue) -> PythonValue {
+        value.text.flatMap(PythonDate.init(iso8601:)).map(PythonValue.date) ?? value
     }
 }
 
@@ -143,7 +235,20 @@ extension Duration: PythonConvertible {
         self = delta.duration
     }
 
-    var pythonValue: PythonValue? { PythonTimeDelta(self).map(PythonValue.timedelta) }
+    private var timedelta: PythonTimeDelta? {
+        // The components of a longer duration overflow.
+        guard (Duration.seconds(-1 << 50) ... .seconds(1 << 50)).contains(self), let delta = PythonTimeDelta(self)
+        else { return nil }
+        return delta.duration == self ? delta : nil
+    }
+
+    var pythonValue: PythonValue? { self.timedelta.map(PythonValue.timedelta) }
+
+    var jsonValue: PythonValue? { self.timedelta?.iso8601.map(PythonValue.text) }
+
+    static func pythonValue(ofJSON value: PythonValue) -> PythonValue {
+        value.text.flatMap(PythonTimeDelta.init(iso8601:)).map(PythonValue.timedelta) ?? value
+    }
 }
 
 // MARK: - Others
@@ -155,6 +260,12 @@ extension Data: PythonConvertible {
     }
 
     var pythonValue: PythonValue? { .bytes(Array(self)) }
+
+    var jsonValue: PythonValue? { .text(self.base64EncodedString()) }
+
+    static func pythonValue(ofJSON value: PythonValue) -> PythonValue {
+        value.text.flatMap { Data(base64Encoded: $0) }.map { .bytes(Array($0)) } ?? value
+    }
 }
 
 extension UUID: PythonConvertible {
@@ -167,6 +278,8 @@ extension UUID: PythonConvertible {
     }
 
     var pythonValue: PythonValue? { .uuid(self) }
+
+    var jsonValue: PythonValue? { .text(self.uuidString.lowercased()) }
 }
 
 extension URL: PythonConvertible {

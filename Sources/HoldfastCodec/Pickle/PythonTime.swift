@@ -164,6 +164,9 @@ public struct PythonDateTime: Hashable, Sendable, CustomStringConvertible {
     /// The time, with the offset.
     public let time: PythonTime
 
+    /// The key of the `ZoneInfo` that the offset comes from, such as `Europe/Berlin`; `nil` for a fixed offset.
+    public internal(set) var zone: String?
+
     /// Creates a date with a time.
     ///
     /// - Parameters:
@@ -287,7 +290,7 @@ public struct PythonTimeDelta: Hashable, Sendable, CustomStringConvertible {
 }
 
 /// Returns a number with zeros before it.
-private func padded(_ number: Int, to width: Int) -> String {
+func padded(_ number: Int, to width: Int) -> String {
     let digits = String(number)
     return String(repeating: "0", count: max(0, width - digits.count)) + digits
 }

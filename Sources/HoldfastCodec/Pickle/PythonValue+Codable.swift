@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import HoldfastCache
+
 #if canImport(FoundationEssentials)
 internal import FoundationEssentials
 #else
@@ -19,6 +21,8 @@ extension PythonValue: Codable {
             self = .bool(value)
         } else if let value = try? container.decode(Int.self) {
             self = .int(value)
+        } else if let value = try? container.decode(UInt64.self) {
+            self.init(value)
         } else if let value = try? container.decode(Double.self) {
             self = .float(value)
         } else if let value = try? container.decode(String.self) {
@@ -33,11 +37,16 @@ extension PythonValue: Codable {
 
     /// Encodes the value, also for other formats such as JSON.
     ///
-    /// What these do not have becomes text, and the keys of dictionaries do as well.
+    /// What these do not have becomes text, and the keys of dictionaries do as well. A codec of a cache
+    /// refuses such a value instead.
     ///
     /// - Parameter encoder: The encoder.
     /// - Throws: `EncodingError`.
     public func encode(to encoder: any Encoder) throws {
+        if !self.isSameInEachFormat, CodingUserInfoKey.exactValues.keys.contains(where: { encoder.userInfo[$0] != nil })
+        {
+            throw EncodingError.refusing(Self.self, because: "the format has no such \(self.typeName)")
+        }
         var container = encoder.singleValueContainer()
         switch self {
         case .none: try container.encodeNil()
@@ -51,6 +60,17 @@ extension PythonValue: Codable {
         case .dictionary(let pairs):
             try container.encode(Dictionary(pairs.map { ($0.key.plainText, $0.value) }) { $1 })
         case .largeInt, .datetime, .date, .time, .timedelta, .decimal, .uuid: try container.encode(self.plainText)
+        }
+    }
+
+    /// Whether ``init(from:)`` reads what ``encode(to:)`` writes, without regard to the elements.
+    private var isSameInEachFormat: Bool {
+        switch self {
+        case .none, .bool, .int, .text, .list: true
+        // A whole number comes back as an integer.
+        case .float(let number): Int128(exactly: number).map { $0.magnitude >> 64 > 0 } ?? true
+        case .dictionary(let pairs): Set(pairs.compactMap(\.key.text)).count == pairs.count
+        default: false
         }
     }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCache
 public import HoldfastCodec
 public import HoldfastCompression
 
@@ -9,7 +10,7 @@ public struct PythonValueRule: Sendable {
     public enum Format: Sendable, Hashable {
         /// Pickles, written with this version of the format and read in all.
         case pickle(PickleProtocol)
-        /// JSON, with dates as ISO 8601.
+        /// JSON, with strings for dates, durations, decimals and UUIDs, as Django writes them.
         case json
         /// MessagePack.
         case messagePack
@@ -42,6 +43,10 @@ public struct PythonValueRule: Sendable {
     public var compression: (any SelfContainedCompression)?
     /// What surrounds the value, or its compressed form.
     public var frame = Frame.none
+    /// Reads pickles: its reader has the limits and further Python types, such as data classes.
+    ///
+    /// Its offset for times without a time zone also holds for JSON.
+    public var decoder = PickleDecoder()
 
     /// Creates a rule without compression and frame.
     ///
@@ -51,5 +56,6 @@ public struct PythonValueRule: Sendable {
     public init(_ format: Format, integers: PythonIntegerText? = nil) {
         self.format = format
         self.integers = integers
+        self.decoder.reader.limits.bytes = CacheLimits.largestValue
     }
 }

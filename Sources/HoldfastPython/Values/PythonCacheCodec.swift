@@ -3,12 +3,6 @@
 public import HoldfastCache
 import HoldfastCodec
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// A codec for the values that a cache shares with Python programs by a ``PythonCacheTier``.
 ///
 /// ``PythonPartner/codec()`` creates it. ``PickleEncoder`` lists which types of Swift and Python belong together.
@@ -27,23 +21,38 @@ public struct PythonCacheCodec<Value: Codable & Sendable>: CacheCodec {
     ///
     /// - Parameter value: The value.
     /// - Returns: The bytes.
-    /// - Throws: `EncodingError`.
+    /// - Throws: `EncodingError`, also for a value that the format would change.
     public func encode(_ value: Value) throws -> [UInt8] {
+        let (bytes, hidesNil) = try self.convert(value)
+        if hidesNil { try self.verify(bytes, isEncodingOf: value) }
+        return bytes
+    }
+
+    /// Encodes a value, and tells whether an optional in it has a value that looks like `nil`.
+    private func convert(_ value: Value) throws -> (bytes: [UInt8], hidesNil: Bool) {
         switch self.rule.format {
         case .pickle(let version):
-            let python = try PickleEncoder(version: version).pythonValue(of: value)
-            if let text = self.integers?.encode(python) { return text }
-            if case .bytes(let bytes) = python, !self.rule.bytesMark.isEmpty { return self.rule.bytesMark.utf8 + bytes }
-            return try self.rule.pickleMark.utf8 + PickleWriter(version: version).write(python)
-        case .json: return try Self.integer(value).flatMap { self.integers?.encode($0) } ?? Self.json(of: value)
+            let (python, hidesNil) = try PickleEncoder().convert(value, for: .partner)
+            if let text = self.integers?.encode(python) { return (text, hidesNil) }
+            if case .bytes(let bytes) = python, !self.rule.bytesMark.isEmpty {
+                return (self.rule.bytesMark.utf8 + bytes, hidesNil)
+            }
+            return (
+                try self.rule.pickleMark.utf8 + self.rule.decoder.readablePickle(of: python, version: version), hidesNil
+            )
+        case .json:
+            let (python, hidesNil) = try PickleEncoder().convert(value, for: .json)
+            return (try PythonJSON.write(python), hidesNil)
         case .messagePack:
-            if let text = Self.integer(value).flatMap({ self.integers?.encode($0) }) { return text }
-            let bytes = try MessagePackEncoder().encode(value)
+            if let text = Self.integer(value).flatMap({ self.integers?.encode($0) }) { return (text, false) }
+            var encoder = MessagePackEncoder()
+            encoder.isForPython = true
+            let (bytes, hidesNil) = try encoder.convert(value)
             // A type of its own can be encoded as an integer too, such as an enumeration.
             guard let integers = self.integers, bytes.count <= Self.longestInteger,
                 let integer = Self.integer(in: bytes)
-            else { return bytes }
-            return integers.encode(integer) ?? bytes
+            else { return (bytes, hidesNil) }
+            return (integers.encode(integer) ?? bytes, hidesNil)
         }
     }
 
@@ -53,11 +62,14 @@ public struct PythonCacheCodec<Value: Codable & Sendable>: CacheCodec {
     /// - Returns: The value.
     /// - Throws: `DecodingError`.
     public func decode(_ bytes: ArraySlice<UInt8>) throws -> Value {
-        let decoder = PickleDecoder()
+        let decoder = self.rule.decoder.fitted(toSize: bytes.count)
         if let integer = self.integers?.integer(in: bytes) { return try decoder.decode(Value.self, from: integer) }
         switch self.rule.format {
-        case .json: return try Self.decode(json: bytes)
-        case .messagePack: return try MessagePackDecoder().decode(Value.self, from: bytes)
+        case .json: return try decoder.decode(Value.self, fromJSON: PythonJSON.read(Array(bytes)))
+        case .messagePack:
+            var decoder = MessagePackDecoder()
+            decoder.isForPython = true
+            return try decoder.decode(Value.self, from: bytes)
         case .pickle: break
         }
         let (pickleMark, bytesMark) = (self.rule.pickleMark.utf8, self.rule.bytesMark.utf8)
@@ -70,8 +82,8 @@ public struct PythonCacheCodec<Value: Codable & Sendable>: CacheCodec {
 
     // MARK: - Integers
 
-    /// How integers are stored as decimal text; JSON always does, without a limit for their size.
-    private var integers: PythonIntegerText? { self.rule.integers ?? (self.rule.format == .json ? .django : nil) }
+    /// How integers are stored as decimal text, which JSON does by itself.
+    private var integers: PythonIntegerText? { self.rule.format == .json ? nil : self.rule.integers }
 
     /// The length of the longest integer in MessagePack.
     private static var longestInteger: Int { 9 }
@@ -89,32 +101,6 @@ public struct PythonCacheCodec<Value: Codable & Sendable>: CacheCodec {
         case .unsigned(let value)?: PythonValue(value)
         default: nil
         }
-    }
-
-    // MARK: - JSON
-
-    private static func json(of value: Value) throws -> [UInt8] {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        encoder.dateEncodingStrategy = .custom { date, encoder in
-            var container = encoder.singleValueContainer()
-            try container.encode(date.formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true)))
-        }
-        return Array(try encoder.encode(value))
-    }
-
-    private static func decode(json bytes: ArraySlice<UInt8>) throws -> Value {
-        let decoder = JSONDecoder()
-        decoder.dateDecodingStrategy = .custom { decoder in
-            let container = try decoder.singleValueContainer()
-            let text = try container.decode(String.self)
-            for hasFraction in [true, false] {
-                let style = Date.ISO8601FormatStyle(includingFractionalSeconds: hasFraction)
-                if let date = try? style.parse(text) { return date }
-            }
-            throw DecodingError.dataCorruptedError(in: container, debugDescription: "no date of ISO 8601: \(text)")
-        }
-        return try decoder.decode(Value.self, from: Data(bytes))
     }
 }
 

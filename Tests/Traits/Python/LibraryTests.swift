@@ -14,7 +14,7 @@ import Testing
 @Suite("Python's cache libraries", .enabled(if: Python.isInstalled, "run Tests/Traits/Python/Partners/install"))
 struct LibraryTests {
     /// A library, as the script calls it, and how it stores values.
-    private struct Library: Sendable, CustomStringConvertible {
+    struct Library: Sendable, CustomStringConvertible {
         let name: String
         let partner: PythonPartner
         /// The kinds that one of both cannot store, or reads as another type.
@@ -28,7 +28,7 @@ struct LibraryTests {
         "bytes", "datetime", "date", "timedelta", "decimal", "uuid", "tuple",
     ]
 
-    private static let libraries: [Library] = {
+    static let libraries: [Library] = {
         func changed(_ partner: PythonPartner, change: (inout PythonValueRule) -> Void) -> PythonPartner {
             var partner = partner
             change(&partner.values)
@@ -46,11 +46,10 @@ struct LibraryTests {
                 partner: changed(django) { $0.format = .json },
                 differences: Self.untyped
             ),
-            // PythonValue cannot read binary data of MessagePack; Data can.
             Library(
                 name: "django-redis, MessagePack",
                 partner: changed(django) { $0.format = .messagePack },
-                differences: Self.untyped
+                differences: Self.untyped.subtracting(["bytes"])
             ),
             Library(name: "cachelib", partner: .cachelib(prefix: "lib_")),
             Library(name: "Flask-Caching", partner: .flaskCaching()),
@@ -114,7 +113,11 @@ struct LibraryTests {
         }
         for library in Self.libraries {
             let cache = try self.cache(ours, of: library, on: redis)
-            for (kind, value) in Self.values { try await cache.set(value, for: kind) }
+            for (kind, value) in Self.values {
+                do { try await cache.set(value, for: kind) } catch is EncodingError
+                    where library.differences.contains(kind)
+                {}
+            }
             let key = library.partner.keys.start(of: cache.name) + "nested"
             let life = Int(try server.execute("PTTL", key)) ?? 0
             #expect((1...100_000).contains(life), "\(key) lives for \(life) ms")
@@ -128,11 +131,12 @@ struct LibraryTests {
     }
 
     /// The cache that the script uses with a library.
-    private func cache(
+    func cache<Value: Codable & Sendable>(
         _ name: String,
         of library: Library,
-        on redis: RedisCacheConnection
-    ) throws -> SharedCache<String, PythonValue> {
+        on redis: RedisCacheConnection,
+        holding type: Value.Type = PythonValue.self
+    ) throws -> SharedCache<String, Value> {
         let caches = try CacheService(tier: PythonCacheTier(redis, partner: library.partner))
         let name = "\(name)-\(library.name.replacing(", ", with: "-"))"
         return try caches.sharedCache(name, codec: library.partner.codec()) { $0.options.timeToLive = .seconds(100) }
@@ -156,7 +160,7 @@ enum Python {
         let (output, errors) = (Pipe(), Pipe())
         process.executableURL = URL(filePath: Self.interpreter)
         let script = Self.folder.appending(path: "Partners/CachePartner.py").path
-        process.arguments = [script, command, "\(port)", cache]
+        process.arguments = ["-B", script, command, "\(port)", cache]
         process.standardOutput = output
         process.standardError = errors
         try await withCheckedThrowingContinuation { (ended: CheckedContinuation<Void, any Error>) in

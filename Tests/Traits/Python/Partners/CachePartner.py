@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Shares caches with Swift through each library: write|check PORT CACHE.
+"""Shares caches with Swift through each library: write|check|write-random|check-random PORT CACHE.
 
 `write` stores a value of each kind at the key CACHE-LIBRARY:KIND for 100 seconds. `check` reads these keys. Both print what is not as expected: LIBRARY<tab>KIND<tab>VALUE.
 """
@@ -8,6 +8,8 @@ import datetime
 import decimal
 import sys
 import uuid
+
+import RandomValues
 
 HOST = "127.0.0.1"
 MISSING = "missing"
@@ -135,6 +137,9 @@ LIBRARIES = {
 
 def use(command, library, port, name):
     write, read = LIBRARIES[library](port)
+    if command.endswith("-random"):
+        RandomValues.use(command, library, name, write, read)
+        return
     for kind, value in VALUES.items():
         key = f"{name}:{kind}"
         try:

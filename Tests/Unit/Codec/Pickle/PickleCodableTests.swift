@@ -38,7 +38,7 @@ struct PickleCodableTests {
     func counterparts() throws {
         let item = Item(name: "x")
         let value = try PickleEncoder().pythonValue(of: item)
-        #expect(value["parent"] == nil)
+        #expect(value["parent"]?.isNone == true)
         #expect(value["kind"] == "small")
         #expect(value["count"]?.description == "18446744073709551615")
         #expect(value["made"]?.description == #"datetime("2024-02-29T12:30:45.125000+00:00")"#)
