@@ -36,6 +36,12 @@ public protocol CacheCodec<Value>: Sendable {
     func decode(_ bytes: ArraySlice<UInt8>) throws -> Value
 }
 
+/// A codec whose entries belong to a program in another language too.
+///
+/// An entry that it cannot read may be a valid value of that program, which a value of another shape would break. Loads and
+/// updates do not replace such an entry.
+package protocol PartnerCodec {}
+
 /// A codec that stores values as JSON.
 public struct JSONCacheCodec<Value: Codable & Sendable>: CacheCodec {
     /// How a `Date` is written.

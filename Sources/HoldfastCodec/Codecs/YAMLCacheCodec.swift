@@ -40,6 +40,8 @@ public struct YAMLCacheCodec<Value: Codable & Sendable>: CacheCodec {
         case let number as Double where number.isFinite: return Self.node(ofNumber: number.description)
         case let number as Float where number.isFinite: return Self.node(ofNumber: number.description)
         case let date as Date: if let text = date.exactISO8601 { return Node(text, Tag(.timestamp)) }
+        // Without quotes, no bytes and the bytes whose Base64 is `null` are read as `nil`.
+        case let data as Data where data.count < 4: return Node(data.base64EncodedString(), Tag(.binary), .singleQuoted)
         case let other as any YAMLEncodable: return other.box()
         default: break
         }
@@ -62,7 +64,6 @@ public struct YAMLCacheCodec<Value: Codable & Sendable>: CacheCodec {
                 }
         case let text as String: text.unicodeScalars.contains { $0 == "\0" || $0 == "\u{FEFF}" }
         case let number as Decimal: number.isNaN
-        case let data as Data: data.count < 4
         case is URL: true
         default: false
         }

@@ -235,7 +235,10 @@ extension MessagePackDocument {
         let header = self.header(at: position)
         switch header.kind {
         case .ext:
-            if let timestamp = self.timestamp(at: position, header: header) { return timestamp.date }
+            if let timestamp = self.timestamp(at: position, header: header) {
+                if !self.options.isForPython || timestamp.fitsDate { return timestamp.date }
+                throw self.damage(at: Int(position.offset), "The timestamp has more digits than a date")
+            }
         case .integer, .float:
             let seconds = try self.double(at: position)
             guard seconds.isFinite else { throw self.damage(at: Int(position.offset), "The number is no time") }

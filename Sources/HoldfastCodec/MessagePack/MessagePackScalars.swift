@@ -117,7 +117,7 @@ extension MessagePackOutput {
         let seconds = date.timeIntervalSince1970
         switch self.options.dateEncoding {
         case .timestamp:
-            if let timestamp = MessagePackTimestamp(date), timestamp.date == date { return self.bytes.write(timestamp) }
+            if let timestamp = MessagePackTimestamp(exactly: date) { return self.bytes.write(timestamp) }
         case .secondsSince1970:
             if seconds.isFinite { return self.write(double: seconds) }
         case .iso8601:

@@ -26,16 +26,32 @@ struct MessagePackTimestamp: Equatable {
 
     /// Converts a date, which keeps its value unless it is closer to the year 2001 than some weeks.
     ///
-    /// - Parameter date: The date; `nil` is returned if it is infinite or too far away.
-    init?(_ date: Date) {
+    /// - Parameters:
+    ///   - date: The date; `nil` is returned if it is infinite or too far away.
+    ///   - unit: The nanoseconds to a multiple of which it is rounded.
+    init?(_ date: Date, unit: Double = 1) {
         let whole = date.timeIntervalSinceReferenceDate.rounded(.down)
-        let rest = ((date.timeIntervalSinceReferenceDate - whole) * 1e9).rounded()
+        let rest = ((date.timeIntervalSinceReferenceDate - whole) * 1e9 / unit).rounded() * unit
         guard let seconds = Int64(exactly: whole) else { return nil }
         let carry: Int64 = rest >= 1e9 ? 1 : 0
         let (sum, overflow) = seconds.addingReportingOverflow(Self.reference + carry)
         guard !overflow else { return nil }
         self.init(seconds: sum, nanoseconds: carry == 1 ? 0 : UInt32(rest))
     }
+
+    /// Converts a date with as few digits as keep it the same, so that whole microseconds stay whole for other readers.
+    init?(exactly date: Date) {
+        for unit in [1e6, 1e3, 1] {
+            if let timestamp = Self(date, unit: unit), timestamp.date == date {
+                self = timestamp
+                return
+            }
+        }
+        return nil
+    }
+
+    /// Whether the date has all digits of the timestamp.
+    var fitsDate: Bool { Self(self.date) == self || Self(exactly: self.date) == self }
 
     /// The date.
     var date: Date {

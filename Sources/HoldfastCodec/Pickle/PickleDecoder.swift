@@ -100,6 +100,10 @@ private struct PickleValueDecoder: Decoder {
 
     /// Decodes the value itself.
     func decode<T: Decodable>(_ type: T.Type) throws -> T {
+        // The usual types need no search for their conversion.
+        if type == String.self, let text = sameValue(try self.convert(String.self), as: type) { return text }
+        if type == Int.self, let integer = sameValue(try self.convert(Int.self), as: type) { return integer }
+        if type == Double.self, let number = sameValue(try self.convert(Double.self), as: type) { return number }
         guard let convertible = type as? any PythonConvertible.Type else { return try self.decode(container: type) }
         let value = self.options.isJSON ? convertible.pythonValue(ofJSON: self.value) : self.value
         if let result = convertible.init(python: self.withOffset(value, for: type)) as? T { return result }

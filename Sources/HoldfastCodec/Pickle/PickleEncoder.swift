@@ -181,6 +181,10 @@ private struct PickleValueEncoder: Encoder {
             let printable: Any = (value as? Date)?.timeIntervalSince1970 ?? value
             return .invalidValue(printable, .init(codingPath: path.keys, debugDescription: problem))
         }
+        // The usual types need no search for their conversion.
+        if let text = sameValue(value, as: String.self) { return .text(text) }
+        if let integer = sameValue(value, as: Int.self) { return .int(integer) }
+        if let number = sameValue(value, as: Double.self) { return .float(number) }
         if let convertible = value as? any PythonConvertible {
             guard let python = context.target == .json ? convertible.jsonValue : convertible.pythonValue else {
                 throw failure("Python has no such \(T.self)")

@@ -158,7 +158,8 @@ extension PythonDecimal {
         let text = self.description
         guard let decimal = Decimal(string: text), decimal.isFinite,
             // Foundation drops the digits that do not fit, and makes zero of a tiny number.
-            (text.utf8.count <= 38 && !decimal.isZero) || haveSameDigits(text, as: decimal.description)
+            (text.utf8.count <= 38 && text.utf8.allSatisfy { $0 <= UInt8(ascii: "9") })
+                || haveSameDigits(text, as: decimal.description)
         else { return nil }
         return decimal
     }

@@ -107,6 +107,7 @@ struct RoundTripTests {
         self.check([["\u{E9}": 1], ["e\u{301}": 2], ["K": 3], ["\u{212A}": 4]], with: codec)
         self.check([Int.min, .max], with: codec, isOrdinary: true)
         self.check([1, nil], with: codec, isOrdinary: true)
+        self.check(Data([0x9E, 0xE9, 0x65]), with: codec, isOrdinary: true)  // `null` in Base64
         self.check(Int?.none, with: codec)
         self.check([Int??.some(nil)], with: codec)
         self.check(Int128.min, with: codec)

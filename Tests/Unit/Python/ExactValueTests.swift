@@ -39,6 +39,16 @@ struct ExactValueTests {
         #expect(self.read(PythonDate.self, json: #""2026-05-09""#) == PythonDate(year: 2026, month: 5, day: 9))
     }
 
+    @Test func `a timestamp of MessagePack keeps its microseconds`() throws {
+        func timestamp(nanoseconds: UInt64) -> [UInt8] {
+            [0xD7, 0xFF] + withUnsafeBytes(of: (nanoseconds << 34 | 1_770_000_000).bigEndian) { Array($0) }
+        }
+        let codec = PythonCacheCodec<Date>(PythonValueRule(.messagePack))
+        let bytes = timestamp(nanoseconds: 123_456_000)
+        #expect(try codec.encode(codec.decode(bytes[...])) == bytes)
+        #expect(throws: DecodingError.self) { try codec.decode(timestamp(nanoseconds: 123_456_789)[...]) }
+    }
+
     @Test func `a partner reads further types, and writes within its limits`() throws {
         var partner = PythonPartner.django()
         let pickle = Array("cshop\nSize\n(Vsmall\ntR.".utf8)[...]

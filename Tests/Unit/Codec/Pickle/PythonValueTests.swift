@@ -96,7 +96,7 @@ struct PythonValueTests {
     func foundationDecimals() throws {
         #expect(PythonDecimal("-12.50")?.decimal?.description == "-12.5")
         #expect(PythonDecimal("0.00")?.decimal == 0)
-        for text in ["NaN", "Infinity", "1e400", "1e-400", String(repeating: "1", count: 39)] {
+        for text in ["NaN", "Infinity", "1e400", "1e-400", String(repeating: "9", count: 39), "1.23456789e-125"] {
             #expect(try #require(PythonDecimal(text)).decimal == nil)
         }
     }
