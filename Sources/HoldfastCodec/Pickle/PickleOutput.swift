@@ -10,7 +10,8 @@ internal import Foundation
 struct PickleOutput {
     /// What a pickle says once and then refers to.
     private enum Remembered: Hashable {
-        case text(String)
+        /// A key in ASCII. The size tells it from strings that Swift finds equal.
+        case text(String, size: Int)
         case name(String, module: String)
     }
 
@@ -113,19 +114,24 @@ extension PickleOutput {
 
     private mutating func write(dictionary: PythonDictionary) throws(PickleError) {
         self.emit(.emptyDict)
-        try self.check(keys: dictionary.pairs.lazy.map(\.key))
+        var hasOtherKeys = false
         try self.write(dictionary, inBatchesEndingWith: .setItems) { output, pair throws(PickleError) in
-            // Rows of a table have the same keys. Beyond ASCII, equal strings can have different bytes, and a reader counts
-            // a long one as several values.
-            if output.depth > 1, case .text(let text) = pair.key, text.utf8.count < 128,
-                text.utf8.allSatisfy({ $0 < 0x80 })
-            {
-                output.write(remembered: .text(text)) { $0.write(text: text) }
+            if case .text(let text) = pair.key {
+                output.write(key: text)
             } else {
+                hasOtherKeys = true
                 try output.write(pair.key)
             }
             try output.write(pair.value)
         }
+        if hasOtherKeys { try self.check(keys: dictionary.pairs.lazy.map(\.key)) }
+    }
+
+    private mutating func write(key text: String) {
+        // Rows of a table have the same keys. A reader counts a long one as several values each time.
+        let size = text.utf8.count
+        guard self.depth > 1, size < 128 else { return self.write(text: text) }
+        self.write(remembered: .text(text, size: size), if: text.utf8.allSatisfy { $0 < 0x80 }) { $0.write(text: text) }
     }
 
     private mutating func write(_ set: PythonSet, asFrozen isFrozen: Bool) throws(PickleError) {
@@ -319,14 +325,18 @@ extension PickleOutput {
     }
 
     /// Writes something for the first time, and later refers to it.
-    private mutating func write(remembered key: Remembered, first: (inout Self) -> Void) {
+    private mutating func write(
+        remembered key: Remembered,
+        if isKept: @autoclosure () -> Bool = true,
+        first: (inout Self) -> Void
+    ) {
         if let index = self.memo[key] {
             self.emit(.binGet)
             self.bytes.append(index)
             return
         }
         first(&self)
-        guard let index = UInt8(exactly: self.memo.count) else { return }
+        guard let index = UInt8(exactly: self.memo.count), isKept() else { return }
         self.memo[key] = index
         if self.isOld {
             self.emit(.binPut)
