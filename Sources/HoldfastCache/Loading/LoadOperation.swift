@@ -600,7 +600,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         )
         // Version 0.1.0 cannot read entries with other tags.
         let areShareable = (try? CacheOptions.check(options.tags)) != nil
-        if areShareable,
+        if areShareable, tierClient.mayReplace(lookup),
             var write = try? tierClient.write(
                 content,
                 for: name,

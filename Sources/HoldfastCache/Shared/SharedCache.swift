@@ -315,6 +315,9 @@ extension SharedCache {
                 change.generation = self.memory.generations.current
                 let lookup = await self.tierClient.lookUp(change.name)
                 if case .unavailable(let error) = lookup { throw error }
+                guard self.tierClient.mayReplace(lookup) else {
+                    throw CacheError(.invalidArgument, "the entry is no \(Value.self); set or remove it to replace it")
+                }
                 var old: Value?
                 if case .found(let entry) = lookup, entry.freshness == .fresh, case .value(let value) = entry.content {
                     old = value

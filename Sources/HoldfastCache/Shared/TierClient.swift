@@ -52,6 +52,11 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
     }
 
+    /// Whether a load or an update may write over what it has read; see ``PartnerCodec``.
+    func mayReplace(_ lookup: Lookup) -> Bool {
+        if case .unreadable = lookup { !(self.codec is any PartnerCodec) } else { true }
+    }
+
     /// Calls the tier, and measures the duration.
     ///
     /// - Throws: As ``GuardedTier/ask(_:by:call:)``. Calls that the circuit breaker rejects are not measured.

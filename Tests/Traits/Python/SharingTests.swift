@@ -66,6 +66,19 @@ struct SharingTests {
         }
     }
 
+    @Test func `a value of the partner that Swift cannot read is replaced only on request`() async throws {
+        let bench = try await Bench()
+        try bench.partner("SET", 1, "other", "EX", "600")
+        try await bench.running {
+            #expect(try await bench.caches[0].value(for: 1) { 7 } == 7)
+            #expect(try await bench.caches[0].value(for: 1) { 8 } == 7)
+            await #expect(throws: CacheError.self) { try await bench.caches[1].update(1) { _ in 9 } }
+            #expect(try bench.partner("GET", 1) == "other")
+            try await bench.caches[1].set(10, for: 1)
+            #expect(try bench.partner("GET", 1) == "10")
+        }
+    }
+
     @Test func `the partner finds plain values, and its changes are found`() async throws {
         let bench = try await Bench()
         try await bench.caches[0].set(41, for: 1)
