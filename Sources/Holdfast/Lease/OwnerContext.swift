@@ -10,13 +10,13 @@ final class OwnerContext: Sendable {
 
     let owner: OwnerID
     private let core: LeaseCore
-    private let engine: ObjectIdentifier
+    private let engine: Engine
     private let outer: OwnerContext?
 
     init(core: LeaseCore, engine: Engine, outer: OwnerContext?) {
         self.owner = core.owner
         self.core = core
-        self.engine = ObjectIdentifier(engine)
+        self.engine = engine
         self.outer = outer
     }
 
@@ -26,12 +26,17 @@ final class OwnerContext: Sendable {
     func held(_ resource: Resource, of engine: Engine) -> LeaseCore? {
         var context: OwnerContext? = self
         while let next = context {
-            if next.engine == ObjectIdentifier(engine), next.core.key.resource == resource, next.core.isHeld {
+            if next.engine === engine, next.core.key.resource == resource, next.core.isHeld {
                 return next.core
             }
             context = next.outer
         }
         return nil
+    }
+
+    /// The resources that the current work holds, with their engines.
+    var locks: [(resource: Resource, engine: Engine)] {
+        sequence(first: self, next: \.outer).filter(\.core.isHeld).map { ($0.core.key.resource, $0.engine) }
     }
 
     /// The references of the grants that the current work holds in any store, the innermost first.

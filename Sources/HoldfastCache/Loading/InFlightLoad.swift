@@ -27,6 +27,8 @@ final class InFlightLoad<Value: Sendable>: Sendable {
         case overdue
         /// The caller's task was cancelled.
         case cancelled
+        /// The load waits for a lock that the caller holds.
+        case blocked
     }
 
     private struct State {
@@ -60,6 +62,8 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     let isAhead: Bool
     /// Woken when the load has ended, was abandoned, or must not be stored any more.
     let stop = OneShotEvent()
+    /// The locks for which the load has had to wait.
+    let lockWaits = LockWaits()
     private let state: Mutex<State>
 
     /// Creates a load that begins now.

@@ -114,7 +114,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
     }
 
-    private func request(_ load: Load, stale: Stale?, isBackground: Bool) -> LoadRequest<Key, Value> {
+    func request(_ load: Load, stale: Stale?, isBackground: Bool) -> LoadRequest<Key, Value> {
         LoadRequest(
             key: self.key,
             hash: self.hash,
@@ -272,6 +272,11 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                     let takesOffer = doubt != .lostMessages
                     let fallback = Fallback(stale: stale, takesOffer: takesOffer, soft: soft)
                     let end = try await self.wait(for: load, as: caller, fallback: fallback, until: limit)
+                    if case .blocked = end {
+                        self.cache.leave(load, of: self.key, hash: self.hash, abandonment: self.options.abandonment)
+                        step = await self.loadAsHolder(stale: stale)
+                        continue
+                    }
                     if case .outcome(let outcome) = end, doubt?.rejects(outcome, of: load) ?? false { break }
                     let offer = takesOffer ? self.cache.staleValue(offeredBy: load) : nil
                     var tags = (load.tags?.names ?? []) + (offer?.tags ?? [])
@@ -330,7 +335,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             alarms.append(alarm)
         }
         if let limit { alarms.append(service.timers.schedule(at: limit) { load.release(caller, with: .overdue) }) }
-        let end = await load.wait(caller)
+        let end = await self.end(of: load, for: caller)
         for alarm in alarms { service.timers.cancel(alarm) }
         return end
     }
@@ -353,7 +358,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         case .late(let stale):
             self.cache.countStale(.late, of: self.key)
             return stale.value
-        case .overdue:
+        case .overdue, .blocked:
             self.cache.leave(load, of: self.key, hash: self.hash, abandonment: self.options.abandonment)
             return try value(.late, otherwise: CacheError(.deadline, "the load exceeded its timeout"))
         case .cancelled:

@@ -88,8 +88,15 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     ///
     /// It runs until all keys are loaded or abandoned.
     func start() {
-        let path = LoadPath(self.id, within: LoadPath.current)
-        self.cache.service.launch {
+        let outer = LoadPath.current
+        self.cache.service.launch { await self.perform(within: outer) }
+    }
+
+    /// Runs the operation in the current task.
+    func perform(within outer: LoadPath?) async {
+        let path = LoadPath(self.id, within: outer)
+        let observer: @Sendable (LockWait) -> Void = { for request in self.requests { request.load.lockWaits.add($0) } }
+        await LockWait.$observer.withValue(observer) {
             await LoadPath.$current.withValue(path) {
                 await withTaskGroup(of: Void.self) { group in
                     group.addTask { await self.run() }
@@ -355,6 +362,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             return self.end(request, with: self.result(.failure(CancellationError()), from: .otherProcess))
         }
         guard let locks = self.cache.service.locks else { return await self.load([item]) }
+        request.load.lockWaits.add(.unknown)
         let outcome = await self.waitForLockOrValue(for: item, in: tierClient, with: locks)
         tierClient.meter.record(.lockWait, since: item.lockAskedAt)
         guard let ready = await self.take(outcome, for: item) else { return }

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+
+/// A lock for which work waits that runs in another task than its callers, such as the load of a cache.
+///
+/// Such work has an owner of its own, so a caller that holds the lock would wait for itself.
+package enum LockWait: Sendable, Hashable {
+    /// A resource in an engine.
+    case resource(Resource, engine: ObjectIdentifier)
+    /// Any lock, because the work runs in another process.
+    case unknown
+
+    /// Called when a request of the current task does not get its lock at once.
+    @TaskLocal package static var observer: (@Sendable (LockWait) -> Void)?
+}
+
+/// The locks that the current task can re-enter.
+package struct HeldLocks: Sendable {
+    private let context: OwnerContext
+
+    /// The locks of the current task, or `nil` outside of a scoped lock.
+    package static var current: HeldLocks? { OwnerContext.current.map { HeldLocks(context: $0) } }
+
+    /// Returns whether work waits for one of the locks.
+    package func block(_ wait: LockWait) -> Bool {
+        self.context.locks.contains { wait == .resource($0.resource, engine: ObjectIdentifier($0.engine)) }
+    }
+
+    /// Asks the stores whether a request waits for one of the locks.
+    package func haveWaiters() async -> Bool {
+        for (resource, engine) in self.context.locks {
+            if let status = try? await engine.store.status(of: resource), !status.waiters.isEmpty { return true }
+        }
+        return false
+    }
+}

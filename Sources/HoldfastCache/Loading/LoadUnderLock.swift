@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+import HoldfastCore
+import Synchronization
+
+// A caller that holds a lock, and a load that waits for this lock.
+//
+// A load never re-enters the lock of a caller: it belongs to all callers, and can outlive each of them. Instead the
+// holder leaves the load and runs one of its own in its own task, which has ended before the holder continues.
+extension KeyRead {
+    /// The interval at which a holder that waits for another process checks whether its locks have waiters.
+    private static var waiterPoll: Duration { .seconds(1) }
+
+    /// Waits until a load has a result, or waits for a lock that the caller holds.
+    func end(of load: Load, for caller: Int) async -> Load.WaitEnd {
+        let (held, outer) = (HeldLocks.current, LockWait.observer)
+        guard held != nil || outer != nil else { return await load.wait(caller) }
+        let isElsewhere = OneShotEvent()
+        load.lockWaits.observe(as: caller) { wait in
+            if held?.block(wait) ?? false { return load.release(caller, with: .blocked) }
+            if wait == .unknown { isElsewhere.wake(.signal) }
+            // If the caller is a loader, its own load waits for the lock too.
+            outer?(wait)
+        }
+        defer { load.lockWaits.removeObserver(caller) }
+        guard let held else { return await load.wait(caller) }
+        return await withTaskGroup(of: Void.self) { group in
+            group.addTask {
+                guard await isElsewhere.wait() == .signal else { return }
+                while (try? await self.cache.service.clock.sleeper.sleep(for: Self.waiterPoll)) != nil {
+                    if await held.haveWaiters() { return load.release(caller, with: .blocked) }
+                }
+            }
+            defer { group.cancelAll() }
+            return await load.wait(caller)
+        }
+    }
+
+    /// Loads the key in the task of the caller, in place of the load in progress.
+    ///
+    /// - Returns: The step that gives the caller the result.
+    func loadAsHolder(stale: Stale?) async -> Step {
+        let (cache, key, hash) = (self.cache, self.key, self.hash)
+        let load = Load(
+            id: cache.service.nextLoad(),
+            generation: cache.generations.current,
+            startedAt: cache.now,
+            isAhead: self.isAhead,
+            tags: cache.generations.tags(self.options.tags)
+        )
+        let caller = load.join()
+        cache.change(hash) { shard, removed in
+            shard.supersede(key, removed: &removed)
+            shard.begin(key, load: load)
+        }
+        // The load that waits for the caller may have the lock of the key.
+        var options = self.options
+        options.coordination = .process
+        let request = self.request(load, stale: stale, isBackground: false)
+        await LoadOperation(for: cache, id: load.id, requests: [request], options: options) { keys, context in
+            do {
+                return try await self.loader(keys, context)
+            } catch  where Task.isCancelled {
+                // The cancellation of the holder is no result for other callers, so they read again.
+                load.release(caller, with: .cancelled)
+                cache.change(hash) { shard, _ in _ = shard.abandon(key, load: load) }
+                load.settle(.overdue(CacheError(.deadline, "the caller that ran a load of \(cache.name) has left")))
+                throw error
+            }
+        }.perform(within: LoadPath.current)
+        return .wait(load, caller: caller, stale: stale)
+    }
+}
+
+/// The locks for which a load has had to wait, and the callers that are told of them.
+struct LockWaits: Sendable, ~Copyable {
+    struct State {
+        var waits: Set<LockWait> = []
+        var observers: [Int: @Sendable (LockWait) -> Void] = [:]
+    }
+
+    private let state = Mutex(State())
+
+    /// Records a wait, and tells the callers.
+    func add(_ wait: LockWait) {
+        let observers = self.state.withLock { $0.waits.insert(wait).inserted ? Array($0.observers.values) : [] }
+        for observer in observers { observer(wait) }
+    }
+
+    /// Tells a caller of all waits, including the earlier ones.
+    func observe(as caller: Int, _ observer: @escaping @Sendable (LockWait) -> Void) {
+        let waits = self.state.withLock { state in
+            state.observers[caller] = observer
+            return state.waits
+        }
+        for wait in waits { observer(wait) }
+    }
+
+    /// Stops telling a caller.
+    func removeObserver(_ caller: Int) { self.state.withLock { $0.observers[caller] = nil } }
+}
