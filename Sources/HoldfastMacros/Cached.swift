@@ -32,6 +32,9 @@
 /// func product(id: Int) async throws -> Product { … }
 /// ```
 ///
+/// A function never gets the result of another one. If two functions have the same key in one cache, the entry belongs
+/// to the one that came first, and the other one runs without the cache. To share entries, let one call the other.
+///
 /// For a function `product(id:)`, the macro adds two functions: `productKey(id:)` returns the key for `remove`,
 /// `expire`, `set` and `explain`, and the private function `productWithoutCache(id:)` runs the body.
 ///

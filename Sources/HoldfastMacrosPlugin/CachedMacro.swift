@@ -14,7 +14,8 @@ import SwiftSyntaxMacros
 /// becomes
 /// ```swift
 /// func product(id: Int) async throws -> Product {
-///     try await self.products.value(for: Self.productKey(id: id)) { try await self.productWithoutCache(id: id) }
+///     try await CachedFunction("Shop/Shop.swift Shop.product(id: Int)", of: Self.self)
+///         .value(for: Self.productKey(id: id), in: self.products) { try await self.productWithoutCache(id: id) }
 /// }
 ///
 /// private func productWithoutCache(id: Int) async throws -> Product { BODY }
@@ -33,13 +34,14 @@ enum CachedMacro: WrappingMacro {
         if let life = arguments.labelled("timeToLive") { settings.append("$0.timeToLive = \(life.trimmedDescription)") }
         if !tags.isEmpty { settings.append("$0.tags.formUnion([\(tags.map { $0.swift() }.joined(separator: ", "))])") }
         let moved = function.name(suffix: "WithoutCache")
-        let load = "try await \(function.call(moved))"
-        let loader = settings.isEmpty ? [load] : settings + ["return \(load)"]
+        let configure = settings.isEmpty ? "" : " configure: {\(settings.map { "\n    \($0)" }.joined())\n}"
+        let type = function.place == .file ? "" : ", of: Self.self"
         return Expansion(
             body: """
-                try await \(raw: cache).value(for: \(raw: key.call(in: function))) {
-                    \(raw: loader.joined(separator: "\n    "))
-                }
+                try await HoldfastMacros.CachedFunction(\(literal: function.identity)\(raw: type))
+                .value(for: \(raw: key.call(in: function)), in: \(raw: cache)) {
+                    try await \(raw: function.call(moved))
+                }\(raw: configure)
                 """,
             peers: [function.moved(to: moved), key.declaration(for: function)]
         )

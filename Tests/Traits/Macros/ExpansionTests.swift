@@ -65,10 +65,12 @@ struct ExpansionTests {
             expanded.text == #"""
                 struct Shop {
                     public func product(id: Int, in region: String, logger: Logger) async throws -> Product {
-                    try await self.products.value(for: Self.productKey(id: id, in: region)) {
+                    try await HoldfastMacros.CachedFunction("Shop/Shop.swift Shop.product(id: Int, in: String, logger: Logger)", of: Self.self)
+                    .value(for: Self.productKey(id: id, in: region), in: self.products) {
+                        try await self.productWithoutCache(id: id, in: region, logger: logger)
+                    } configure: {
                         $0.timeToLive = .seconds(60)
                         $0.tags.formUnion(["region/\(HoldfastMacros.KeyText.of(region))"])
-                        return try await self.productWithoutCache(id: id, in: region, logger: logger)
                     }
                     }
 
@@ -102,7 +104,8 @@ struct ExpansionTests {
             expanded.text == """
 
                 func product(id: Int) async throws -> Product {
-                try await products.value(for: productKey(id: id)) {
+                try await HoldfastMacros.CachedFunction("Shop/Shop.swift product(id: Int)")
+                .value(for: productKey(id: id), in: products) {
                     try await productWithoutCache(id: id)
                 }
                 }
