@@ -577,6 +577,7 @@ let package = Package(
             dependencies: [
                 "HoldfastCore",
                 "HoldfastCache",
+                "CHoldfastSQLite",
                 grdb,
                 product("ServiceLifecycle", of: "swift-service-lifecycle", for: "ServiceLifecycle"),
             ],

@@ -14,13 +14,13 @@ struct ForeignCommits: ChangeFeed {
 
     func changes() async throws -> Changes { Changes(feed: self, version: try await self.version()) }
 
-    private func version() async throws -> Int? {
-        try await self.database.writeWithoutTransaction { try Int.fetchOne($0, sql: "PRAGMA data_version") }
+    private func version() async throws -> [String: Int] {
+        try await self.database.writeWithoutTransaction { try $0.versions("data_version", includingTemporary: false) }
     }
 
     struct Changes: AsyncSequence, AsyncIteratorProtocol {
         fileprivate let feed: ForeignCommits
-        fileprivate var version: Int?
+        fileprivate var version: [String: Int]
 
         func makeAsyncIterator() -> Changes { self }
 

@@ -28,7 +28,7 @@ public import ServiceLifecycle
 ///
 /// The observation lasts until the database is closed, even if this object is released earlier.
 ///
-/// Create the object after the migrations, because it does not detect changes of the schema.
+/// A commit that changes the schema invalidates all entries that were loaded from tables.
 public final class ObservedDatabase: Sendable {
     private let database: any DatabaseWriter
     private let observer: CommitObserver
@@ -55,7 +55,8 @@ public final class ObservedDatabase: Sendable {
         let invalidator = TableInvalidator(caches, tags: settings.tags)
         self.observer = try await database.writeWithoutTransaction { db in
             let schema = try ObservedSchema(db, configuration: settings)
-            let observer = CommitObserver(of: schema) { invalidator.invalidate($0) }
+            try schema.validate(db)
+            let observer = CommitObserver(of: db, writer: database, schema: schema) { invalidator.invalidate($0) }
             db.add(transactionObserver: observer, extent: .databaseLifetime)
             return observer
         }
@@ -78,7 +79,7 @@ public final class ObservedDatabase: Sendable {
     ) async throws -> Result {
         let observer = self.observer
         let written = try await self.database.write { db in
-            Written(result: try updates(db), changes: observer.collected)
+            Written(result: try updates(db), changes: try observer.collected(in: db))
         }
         await self.invalidator.invalidateInTiers(written.changes)
         return written.result
@@ -112,7 +113,7 @@ public final class ObservedDatabase: Sendable {
 
     /// Invalidates all entries that were loaded from tables.
     ///
-    /// Call it after a migration, and after changes that GRDB does not report.
+    /// Call it after changes that bypass GRDB on the observed connection.
     public func invalidateAll() { self.invalidator.invalidate(.unknown) }
 
     /// Loads the value of a cache entry, and tags the entry with the tables that the closure reads.
@@ -127,10 +128,22 @@ public final class ObservedDatabase: Sendable {
                 "commits do not invalidate the cache \(cache.name); name it in ObservedDatabase(_:invalidating:)"
             )
         }
-        let (schema, tags) = (self.observer.schema, self.invalidator.tags)
-        return try await self.database.read { db in
-            // Tags are added before each request is executed, so that callers after a commit do not join this load.
-            try fetch(TaggingReader(db, schema: schema, tags: tags) { context.tags.formUnion($0) })
+        return try await self.read(fetch) { context.tags.formUnion($0) }
+    }
+
+    /// Reads in one transaction, and reports the tags of all that is read.
+    ///
+    /// - Parameters:
+    ///   - fetch: Reads the value.
+    ///   - onTags: Receives further tags, on the queue of the database and before the method returns or throws.
+    /// - Returns: The value.
+    /// - Throws: `CacheError` if a table is not observed, or the error of the closure or of the database.
+    func read<Value: Sendable>(
+        _ fetch: @escaping @Sendable (TaggingReader) throws -> Value,
+        onTags: @escaping @Sendable (Set<String>) -> Void
+    ) async throws -> Value {
+        try await self.database.read { db in
+            try ReadTracker(db, schema: self.observer.schema, tags: self.invalidator.tags, onTags: onTags).run(fetch)
         }
     }
 }
@@ -149,8 +162,9 @@ extension ObservedDatabase {
         /// table. A change of any other table invalidates all entries that were loaded from it. Rows are identified by
         /// their rowid, which is the `INTEGER PRIMARY KEY` if the table has one.
         ///
-        /// Do not list tables that are changed with `INSERT OR REPLACE`. This statement deletes rows that have the same
-        /// value in another unique column, and SQLite does not report these rows.
+        /// An entry depends on single rows only if its request selects them by integer keys and reads the table in no
+        /// other way. A statement that may `REPLACE` rows of a table with a unique index changes the whole table,
+        /// because SQLite does not report the rows that it deletes.
         public var tablesByRow: Set<String> = []
         /// The interval at which ``ObservedDatabase/run()`` checks for commits of other processes and connections.
         ///

@@ -27,4 +27,22 @@ enum RegionRows {
         }
         return [:]
     }
+
+    /// Returns whether the rowids in the region of a request are all that its filter can match.
+    ///
+    /// GRDB leaves out keys that SQLite converts from text, and elements of a list that are expressions. It also takes
+    /// a common table expression for the table of the same name.
+    ///
+    /// - Parameter sql: The SQL of the request with the values of its arguments.
+    /// - Returns: `false` if the SQL may contain any of these.
+    static func areComplete(for sql: String) -> Bool {
+        let hasNumericText = sql.split(separator: "'").contains { text in
+            let words = text.split(whereSeparator: \.isWhitespace)
+            return words.count == 1 && Double(words[0]) != nil
+        }
+        let hasOnlyIntegerLists = sql.split(separator: " IN (").dropFirst().allSatisfy { rest in
+            rest.prefix { $0 != ")" }.split(separator: ", ").allSatisfy { Int64($0) != nil }
+        }
+        return sql.hasPrefix("SELECT ") && !hasNumericText && hasOnlyIntegerLists
+    }
 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import GRDB
-import HoldfastCache
 
 /// A database reader that tags a cache entry with the tables from which the entry is loaded.
 ///
@@ -14,22 +13,7 @@ import HoldfastCache
 ///
 /// All requests in one closure read the same snapshot of the database.
 public struct TaggingReader {
-    /// The maximum number of rows of a table for which an entry has separate tags.
-    ///
-    /// An entry that reads more rows has the tag of the whole table.
-    private static let maximumRows = 8
-
-    private let db: Database
-    private let schema: ObservedSchema
-    private let tags: TableTags
-    private let onTags: (Set<String>) -> Void
-
-    init(_ db: Database, schema: ObservedSchema, tags: TableTags, onTags: @escaping (Set<String>) -> Void) {
-        self.db = db
-        self.schema = schema
-        self.tags = tags
-        self.onTags = onTags
-    }
+    let tracker: ReadTracker
 
     /// Reads the database with any function of GRDB.
     ///
@@ -38,8 +22,8 @@ public struct TaggingReader {
     /// ```
     ///
     /// - Parameters:
-    ///   - regions: Everything that the closure reads: requests, tables, or a `DatabaseRegion`. If there is none, the
-    ///     entry is tagged with all tables.
+    ///   - regions: Requests, tables, or a `DatabaseRegion`. The entry is tagged with their tables and with all
+    ///     tables that the closure reads. If there is none, it is tagged with all tables.
     ///   - body: Reads the database.
     /// - Returns: The result of the closure.
     /// - Throws: `CacheError` with code `invalidArgument` if a table is not observed, or the error of the closure.
@@ -48,26 +32,9 @@ public struct TaggingReader {
         body: (Database) throws -> Result
     ) throws -> Result {
         var region = regions.isEmpty ? DatabaseRegion.fullDatabase : DatabaseRegion()
-        for one in regions { region.formUnion(try one.databaseRegion(self.db)) }
-        self.onTags(try self.tags(of: region))
-        return try body(self.db)
-    }
-
-    private func tags(of region: DatabaseRegion) throws -> Set<String> {
-        let tables = try String.fetchAll(self.db, sql: "SELECT name FROM pragma_table_list WHERE type <> 'view'")
-        let rows = RegionRows.ids(in: region.description)
-        var tags: Set<String> = []
-        for table in tables where region.isModified(byEventsOfKind: .insert(tableName: table)) {
-            guard self.schema.observes(table) else {
-                throw CacheError(.invalidArgument, "a cached request reads the table \(table), which is not observed")
-            }
-            if self.schema.tellsRowsApart(of: table), let ids = rows[table], ids.count <= Self.maximumRows {
-                for id in ids { tags.formUnion(self.tags.row(id, of: table)) }
-            } else {
-                tags.formUnion(self.tags.table(table))
-            }
-        }
-        return tags
+        for one in regions { region.formUnion(try one.databaseRegion(self.tracker.db)) }
+        try self.tracker.report(region)
+        return try body(self.tracker.db)
     }
 }
 
@@ -81,7 +48,7 @@ extension TaggingReader {
     /// - Throws: The same errors as ``read(_:body:)``.
     public func fetchAll<Request: FetchRequest>(_ request: Request) throws -> [Request.RowDecoder]
     where Request.RowDecoder: FetchableRecord {
-        try self.read(request) { try request.fetchAll($0) }
+        try self.tracker.fetch(request) { try request.fetchAll($0) }
     }
 
     /// Fetches the first record of a request.
@@ -91,7 +58,7 @@ extension TaggingReader {
     /// - Throws: The same errors as ``read(_:body:)``.
     public func fetchOne<Request: FetchRequest>(_ request: Request) throws -> Request.RowDecoder?
     where Request.RowDecoder: FetchableRecord {
-        try self.read(request) { try request.fetchOne($0) }
+        try self.tracker.fetch(request) { try request.fetchOne($0) }
     }
 
     /// Fetches the first column of all rows of a request.
@@ -101,7 +68,7 @@ extension TaggingReader {
     /// - Throws: The same errors as ``read(_:body:)``.
     public func fetchAll<Request: FetchRequest>(_ request: Request) throws -> [Request.RowDecoder]
     where Request.RowDecoder: DatabaseValueConvertible {
-        try self.read(request) { try request.fetchAll($0) }
+        try self.tracker.fetch(request) { try request.fetchAll($0) }
     }
 
     /// Fetches the first column of the first row of a request.
@@ -111,7 +78,7 @@ extension TaggingReader {
     /// - Throws: The same errors as ``read(_:body:)``.
     public func fetchOne<Request: FetchRequest>(_ request: Request) throws -> Request.RowDecoder?
     where Request.RowDecoder: DatabaseValueConvertible {
-        try self.read(request) { try request.fetchOne($0) }
+        try self.tracker.fetch(request) { try request.fetchOne($0) }
     }
 
     /// Fetches the first column of all rows of a request.
@@ -121,7 +88,7 @@ extension TaggingReader {
     /// - Throws: The same errors as ``read(_:body:)``.
     public func fetchAll<Request: FetchRequest>(_ request: Request) throws -> [Request.RowDecoder]
     where Request.RowDecoder: DatabaseValueConvertible & StatementColumnConvertible {
-        try self.read(request) { try request.fetchAll($0) }
+        try self.tracker.fetch(request) { try request.fetchAll($0) }
     }
 
     /// Fetches the first column of the first row of a request.
@@ -131,7 +98,7 @@ extension TaggingReader {
     /// - Throws: The same errors as ``read(_:body:)``.
     public func fetchOne<Request: FetchRequest>(_ request: Request) throws -> Request.RowDecoder?
     where Request.RowDecoder: DatabaseValueConvertible & StatementColumnConvertible {
-        try self.read(request) { try request.fetchOne($0) }
+        try self.tracker.fetch(request) { try request.fetchOne($0) }
     }
 
     /// Returns the number of rows of a request.
@@ -140,6 +107,6 @@ extension TaggingReader {
     /// - Returns: The number of rows.
     /// - Throws: The same errors as ``read(_:body:)``.
     public func fetchCount(_ request: some FetchRequest) throws -> Int {
-        try self.read(request) { try request.fetchCount($0) }
+        try self.tracker.fetch(request) { try request.fetchCount($0) }
     }
 }

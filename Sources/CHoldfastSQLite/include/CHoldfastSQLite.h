@@ -33,3 +33,15 @@ int hf_sqlite_bind_text(sqlite3_stmt *statement, int index, const char *bytes, i
 
 /// Binds bytes, of which SQLite makes a copy. Any thread that may use the statement's connection.
 int hf_sqlite_bind_bytes(sqlite3_stmt *statement, int index, const void *bytes, int length);
+
+/// Reports the SQL of each statement that ends on a connection; a null `report` stops that. Any thread that may use the
+/// connection.
+///
+/// `sqlite3_profile` is deprecated, but unlike `sqlite3_trace_v2` it leaves the program's own tracing in place.
+static inline void hf_sqlite_report_statements(
+    sqlite3 *connection, void (*report)(void *context, const char *sql, sqlite3_uint64 nanoseconds), void *context) {
+#pragma clang diagnostic push
+#pragma clang diagnostic ignored "-Wdeprecated-declarations"
+    sqlite3_profile(connection, report, context);
+#pragma clang diagnostic pop
+}

@@ -63,7 +63,7 @@ public struct TableTags: Sendable, Hashable {
     }
 
     /// The tag of all entries that are made from tables.
-    var anyChange: String { Self.fit(self.prefix + "*") }
+    package var anyChange: String { Self.fit(self.prefix + "*") }
 
     private func tag(of table: String, row: String? = nil) -> String {
         let tag = self.prefix + table.lowercased()

@@ -31,6 +31,23 @@ struct OtherConnectionTests {
         }
     }
 
+    @Test("a commit of another connection to an attached database invalidates entries at the next check")
+    func attached() async throws {
+        try await self.withWatch { stage, clock in
+            let other = try DatabaseQueue(path: stage.file + "2")
+            try await stage.pool.writeWithoutTransaction {
+                try $0.execute(sql: "ATTACH ? AS other", arguments: [other.path])
+            }
+            for name in ["a", "b"] {
+                try await stage.read(Self.query)
+                try await other.write { try $0.execute(sql: "CREATE TABLE \(name) (id)") }
+                clock.advance(by: .seconds(1))
+                await clock.nextTimerScheduled()
+                #expect(stage.cache.cached(Self.query) == nil)
+            }
+        }
+    }
+
     @Test("a commit of another connection invalidates the entries of all tables at the next check")
     func otherConnection() async throws {
         try await self.withWatch(interval: .seconds(5)) { stage, clock in
