@@ -65,6 +65,22 @@ public final class ObservedDatabase: Sendable {
         self.configuration = settings
     }
 
+    /// Reads in one transaction, and makes the cache entry that is being loaded depend on the tables that are read.
+    ///
+    /// Use it instead of `read` of the connection in any loader, in a function with `@Cached`, and in the handler of a
+    /// cached page. Elsewhere it only reads.
+    ///
+    /// - Parameter fetch: Reads the value.
+    /// - Returns: The value.
+    /// - Throws: `CacheError` with code `invalidArgument` if the closure reads a table that is not observed, or the
+    ///   error of the closure or of the database.
+    public func read<Value: Sendable>(
+        _ fetch: @escaping @Sendable (TaggingReader) throws -> Value
+    ) async throws -> Value {
+        let loader = RunningLoader.reading(self.invalidator.dependents)
+        return try await self.read(fetch) { loader?.inherit($0) }
+    }
+
     /// Writes in one transaction, and waits until shared caches have invalidated the changed entries.
     ///
     /// Use it instead of `write` of the observed connection if the next read of a `SharedCache` must return the new
@@ -138,7 +154,7 @@ public final class ObservedDatabase: Sendable {
     ///   - onTags: Receives further tags, on the queue of the database and before the method returns or throws.
     /// - Returns: The value.
     /// - Throws: `CacheError` if a table is not observed, or the error of the closure or of the database.
-    func read<Value: Sendable>(
+    private func read<Value: Sendable>(
         _ fetch: @escaping @Sendable (TaggingReader) throws -> Value,
         onTags: @escaping @Sendable (Set<String>) -> Void
     ) async throws -> Value {

@@ -14,7 +14,7 @@ import SwiftSyntaxMacros
 /// becomes
 /// ```swift
 /// func product(id: Int) async throws -> Product {
-///     try await CachedFunction("Shop/Shop.swift Shop.product(id: Int)", of: Self.self)
+///     try await CachedFunction("Shop.product(id: Int)", of: Self.self)
 ///         .value(for: Self.productKey(id: id), in: self.products) { try await self.productWithoutCache(id: id) }
 /// }
 ///
@@ -30,18 +30,16 @@ enum CachedMacro: WrappingMacro {
             .compactMap { TemplateLiteral($0, for: function, problems: &problems) }
         guard let key = CachedKey(of: function, problems: &problems) else { return .unusable }
 
-        var settings: [String] = []
-        if let life = arguments.labelled("timeToLive") { settings.append("$0.timeToLive = \(life.trimmedDescription)") }
-        if !tags.isEmpty { settings.append("$0.tags.formUnion([\(tags.map { $0.swift() }.joined(separator: ", "))])") }
         let moved = function.name(suffix: "WithoutCache")
-        let configure = settings.isEmpty ? "" : " configure: {\(settings.map { "\n    \($0)" }.joined())\n}"
+        let life = arguments.labelled("timeToLive").map { " configure: { $0.timeToLive = \($0.trimmedDescription) }" }
         let type = function.place == .file ? "" : ", of: Self.self"
+        let tagList = tags.isEmpty ? "" : ", tags: [\(tags.map { $0.swift() }.joined(separator: ", "))]"
         return Expansion(
             body: """
-                try await HoldfastMacros.CachedFunction(\(literal: function.identity)\(raw: type))
+                try await HoldfastMacros.CachedFunction(\(literal: function.identity)\(raw: type + tagList))
                 .value(for: \(raw: key.call(in: function)), in: \(raw: cache)) {
                     try await \(raw: function.call(moved))
-                }\(raw: configure)
+                }\(raw: life ?? "")
                 """,
             peers: [function.moved(to: moved), key.declaration(for: function)]
         )

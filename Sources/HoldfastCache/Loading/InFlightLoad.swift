@@ -29,6 +29,10 @@ final class InFlightLoad<Value: Sendable>: Sendable {
         case cancelled
         /// The load waits for a lock that the caller holds.
         case blocked
+
+        /// The stale value that the caller returns.
+        var stale: LoadContext<Value>.Stale? { if case .late(let stale) = self { stale } else { nil } }
+
     }
 
     private struct State {
@@ -41,7 +45,9 @@ final class InFlightLoad<Value: Sendable>: Sendable {
         /// Results for callers that have joined and do not wait yet.
         var early: [Int: WaitEnd] = [:]
         var tags: TagSet?
+        var entityTag: String?
         var supersessions = 0
+
         var isDetached = false
         var hasEnded = false
         /// Whether it counts among the abandoned loaders that still run.
@@ -119,6 +125,12 @@ final class InFlightLoad<Value: Sendable>: Sendable {
 
     /// Replaces the known tags of the value.
     func carry(_ tags: TagSet?) { self.state.withLock { $0.tags = tags } }
+
+    /// The ``FunctionMark`` of the caller that began the load, and from its end the entity tag of the value.
+    var entityTag: String? {
+        get { self.state.withLock { $0.entityTag } }
+        set { self.state.withLock { $0.entityTag = newValue } }
+    }
 
     /// Whether the load continues without callers.
     var isDetached: Bool { self.state.withLock { $0.isDetached } }

@@ -57,6 +57,8 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let loader: LoadOperation<Key, Value>.Loader
     /// Whether the key is read before anybody has asked for it.
     var isAhead = false
+    /// The function with `@Cached` that reads, and must get nothing of another one.
+    var function: FunctionMark?
 
     /// Returns the value of the key.
     func value() async throws -> Value {
@@ -155,6 +157,8 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             let tags = cache.generations.tags(self.options.tags)
             let load = Load(id: id, generation: generation, startedAt: now, isAhead: self.isAhead, tags: tags)
             if isDetached { load.detach() }
+            if let function = self.function { load.entityTag = function.entityTag }
+
             shard.begin(self.key, load: load)
             return load
         }
@@ -167,7 +171,9 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 revalidateBelow: revalidateBelow,
                 removed: &removed
             ) {
+                if let conflict = self.function?.conflict(with: found.record.entityTag) { return .fail(conflict) }
                 outer?.inherit(found.record.tags?.names, from: cache)
+
                 switch found.freshness {
                 case .fresh where found.generation < threshold: return .step(.serve(found.content), .tierOutage)
                 case .fresh:
@@ -190,10 +196,12 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             if counts { shard.counts.misses &+= 1 }
             if let failure = shard.failures[self.key], failure.applies(at: now) {
                 outer?.inherit(failure.tags?.names, from: cache)
-                return .fail(failure.error)
+                return .fail(self.function?.conflict(with: failure.entityTag) ?? failure.error)
             }
 
             if let load = self.loadToJoin(&shard) {
+                if let conflict = self.function?.conflict(with: load.entityTag) { return .fail(conflict) }
+
                 if counts { shard.counts.joins &+= 1 }
                 let doubt: Doubt? =
                     load.generation < revalidateBelow
@@ -279,11 +287,9 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                     }
                     if case .outcome(let outcome) = end, doubt?.rejects(outcome, of: load) ?? false { break }
                     let offer = takesOffer ? self.cache.staleValue(offeredBy: load) : nil
-                    var tags = (load.tags?.names ?? []) + (offer?.tags ?? [])
-                    if case .late(let late) = end { tags += late.tags }
-                    RunningLoader.current?.inherit(tags, from: self.cache)
-                    return try self.result(of: load, after: end, stale: stale ?? offer)
-
+                    let result = Result { try self.result(of: load, after: end, stale: stale ?? offer) }
+                    try self.noteOrigin(load, offer: end.stale ?? offer)
+                    return try result.get()
                 } catch let overdue as Overdue {
                     // Callers that came almost together with the first one do not begin another load for the little
                     // time they have left.
@@ -297,6 +303,16 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             if let request { self.start(request, as: id) }
             step = next
         }
+    }
+
+    /// Gives the loader that reads the tags of what it gets, and keeps a function from getting the value of another one.
+    private func noteOrigin(_ load: Load, offer: Stale?) throws(FunctionMark.Conflict) {
+        if let function = self.function, !Task.isCancelled,
+            let conflict = function.conflict(with: load.entityTag) ?? function.conflict(with: offer?.entityTag)
+        {
+            throw conflict
+        }
+        RunningLoader.current?.inherit((load.tags?.names ?? []) + (offer?.tags ?? []), from: self.cache)
     }
 
     /// What a caller returns when a load takes too long.

@@ -55,7 +55,9 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
                 group.loadTimes.record(duration)
             }
         }
+        self.load.entityTag = self.result.settings.entityTag
         self.load.settle(.content(content))
+
         if let change = self.result.change { self.cache.tierClient?.publish(change) }
         guard isLoaded else { return }
         self.cache.service.observe(
@@ -179,7 +181,9 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
                 let failure = Cache<Key, Value>.Shard.Failure(
                     error: error,
                     until: until,
+                    entityTag: self.load.entityTag,
                     tags: self.load.tags,
+
                     generation: self.load.generation
                 )
                 shard.fail(self.key, with: failure, removed: &removed)

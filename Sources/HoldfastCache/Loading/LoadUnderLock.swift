@@ -49,7 +49,9 @@ extension KeyRead {
             isAhead: self.isAhead,
             tags: cache.generations.tags(self.options.tags)
         )
+        load.entityTag = self.function?.entityTag
         let caller = load.join()
+
         cache.change(hash) { shard, removed in
             shard.supersede(key, removed: &removed)
             shard.begin(key, load: load)

@@ -70,7 +70,9 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
     struct Failure: Sendable {
         let error: any Error
         let until: Int64
-        /// The tags and the invalidation generation of the load.
+        /// The entity tag, the tags and the invalidation generation of the load.
+        let entityTag: String?
+
         let tags: TagSet?
         let generation: UInt64
 

@@ -116,7 +116,7 @@ public protocol CacheObserver: Sendable {
     func observe(_ change: CacheHealthChange)
 }
 
-/// A value in a shared tier that this process does not use.
+/// An entry that this process does not use: one of a shared tier, or the result of another function with `@Cached`.
 public struct RejectedValue: Sendable, Hashable {
     /// The name of the cache.
     public let cache: String

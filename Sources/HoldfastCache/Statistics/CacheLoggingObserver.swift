@@ -65,6 +65,13 @@ public struct CacheLoggingObserver: CacheObserver {
         self.log("part does not work; it is tried again", at: .warning, fields: .part(change.part), .error(error))
     }
 
+    /// Logs why an entry is not used.
+    ///
+    /// - Parameter rejected: The entry.
+    public func observe(_ rejected: RejectedValue) {
+        self.log("entry rejected", at: .info, fields: .cache(rejected.cache), .reason(rejected.detail))
+    }
+
     private func observeTier(_ event: CacheEvent) {
         switch event {
         case .tierFailed(let cache, let error):

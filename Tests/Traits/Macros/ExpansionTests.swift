@@ -65,12 +65,12 @@ struct ExpansionTests {
             expanded.text == #"""
                 struct Shop {
                     public func product(id: Int, in region: String, logger: Logger) async throws -> Product {
-                    try await HoldfastMacros.CachedFunction("Shop/Shop.swift Shop.product(id: Int, in: String, logger: Logger)", of: Self.self)
+                    try await HoldfastMacros.CachedFunction("Shop.product(id: Int, in: String, logger: Logger)", of: Self.self, tags: ["region/\(HoldfastMacros.KeyText.of(region))"])
                     .value(for: Self.productKey(id: id, in: region), in: self.products) {
                         try await self.productWithoutCache(id: id, in: region, logger: logger)
                     } configure: {
                         $0.timeToLive = .seconds(60)
-                        $0.tags.formUnion(["region/\(HoldfastMacros.KeyText.of(region))"])
+
                     }
                     }
 
@@ -104,7 +104,7 @@ struct ExpansionTests {
             expanded.text == """
 
                 func product(id: Int) async throws -> Product {
-                try await HoldfastMacros.CachedFunction("Shop/Shop.swift product(id: Int)")
+                try await HoldfastMacros.CachedFunction("product(id: Int)")
                 .value(for: productKey(id: id), in: products) {
                     try await productWithoutCache(id: id)
                 }

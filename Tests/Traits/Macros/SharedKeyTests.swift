@@ -13,10 +13,6 @@ private struct Users {
     let byText: SharedCache<String, String>
     let clock: ManualClock
 
-    init(_ caches: CacheService, clock: ManualClock) throws {
-        (self.byID, self.byText, self.clock) = (try caches.cache("ids"), try caches.sharedCache("texts"), clock)
-    }
-
     @Cached(in: \Users.byID)
     func name(id: Int) async throws -> String {
         try await self.clock.sleep(for: .seconds(1))
@@ -38,6 +34,12 @@ private struct Users {
 
     @Cached("user/{id}/posts", in: \Users.byText)
     func posts(id: Int) async throws -> String { "posts" }
+}
+
+extension Users {
+    init(_ caches: CacheService, clock: ManualClock) throws {
+        self.init(byID: try caches.cache("ids"), byText: try caches.sharedCache("texts"), clock: clock)
+    }
 }
 
 private protocol Catalog: Sendable {
@@ -118,6 +120,21 @@ struct SharedKeyTests {
             #expect(try await second.city(id: 1) == "city")
             #expect(second.byText.statistics().loads == 0)
             #expect(try await second.street(id: 2) == "street")
+        }
+    }
+
+    @Test("A function does not get another one's value from the tier when memory does not keep it")
+    func notInMemory() throws {
+        try simulate { clock in
+            try await withCacheService(CacheService(tier: MemoryCacheTier(clock: clock), clock: clock)) { caches in
+                let texts = try caches.sharedCache("heavy", of: String.self, keyedBy: String.self) {
+                    $0.capacity = .weight(1)
+                    $0.weigher = { _, _ in 2 }
+                }
+                let users = Users(byID: try caches.cache("ids"), byText: texts, clock: clock)
+                let results = try await [users.city(id: 1), users.street(id: 1)]
+                #expect(results == ["city", "street"])
+            }
         }
     }
 

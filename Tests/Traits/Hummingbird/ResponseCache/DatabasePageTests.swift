@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#if Hummingbird && Macros
+import GRDB
+import HoldfastGRDB
+import HoldfastHummingbird
+import HoldfastMacros
+import HoldfastTesting
+import Hummingbird
+import HummingbirdTesting
+import Testing
+
+/// A cached function on top of a cached query.
+private struct Catalog {
+    let database: ObservedDatabase
+    let titles: Cache<Int, String>
+    let headings: SharedCache<String, String>
+
+    @Cached("heading/{id}", in: \Catalog.headings)
+    func heading(id: Int) async throws -> String {
+        try await self.titles.value(for: id, from: self.database) { try $0.fetchOne(Self.title) ?? "" }.uppercased()
+    }
+
+    static var title: SQLRequest<String> { "SELECT title FROM article" }
+}
+
+@Suite("Pages that are made of a database")
+struct DatabasePageTests {
+    @Test(
+        "One commit invalidates the query, the function's result and the page, and no other page",
+        arguments: [false, true],
+        [false, true]
+    )
+    func commit(isShared: Bool, namesAllCaches: Bool) async throws {
+        let queue = try DatabaseQueue()
+        try await queue.write {
+            try $0.execute(
+                sql: "CREATE TABLE article (title); CREATE TABLE visit (n); INSERT INTO article VALUES ('a')"
+            )
+        }
+        try await withCacheService(CacheService(tier: MemoryCacheTier())) { caches in
+            let titles = try caches.cache("titles", of: String.self, keyedBy: Int.self)
+            let headings = try caches.sharedCache("headings", of: String.self, keyedBy: String.self)
+            let (own, shared) = (try caches.responses("own"), try caches.sharedResponses("shared"))
+            let named: [any TaggedCache] = namesAllCaches ? [shared, own, headings, titles] : [titles]
+            let database = try await ObservedDatabase(queue, invalidating: named)
+            let catalog = Catalog(database: database, titles: titles, headings: headings)
+            let handler = PageHandler { request, number in
+                let text =
+                    switch request.uri.path {
+                    case "/function": try await catalog.heading(id: 1)
+                    case "/direct": try await database.read { try $0.fetchOne(Catalog.title) ?? "" }
+                    default: "call \(number)"
+                    }
+                return Response(status: .ok, body: .init(text: text))
+            }
+            let cache: ResponseCache<BasicRequestContext> = isShared ? ResponseCache(shared) : ResponseCache(own)
+            try await PageServer.application(cache, handler).test(.router) { client in
+                func pages() async throws -> [String] {
+                    try await [client.get("/other").text, client.get("/function").text, client.get("/direct").text]
+                }
+                var seen = [try await pages()]
+                try await queue.write { try $0.execute(sql: "INSERT INTO visit VALUES (1)") }
+                seen.append(try await pages())
+                #expect(handler.calls == 3)
+                try await queue.write { try $0.execute(sql: "UPDATE article SET title = 'b'") }
+                seen.append(try await pages())
+                #expect(seen == [["call 1", "A", "a"], ["call 1", "A", "a"], ["call 1", "B", "b"]])
+            }
+        }
+    }
+}
+#endif
