@@ -68,10 +68,8 @@ struct ExpansionTests {
                     try await HoldfastMacros.CachedFunction("Shop.product(id: Int, in: String, logger: Logger)", of: Self.self, tags: ["region/\(HoldfastMacros.KeyText.of(region))"])
                     .value(for: Self.productKey(id: id, in: region), in: self.products) {
                         try await self.productWithoutCache(id: id, in: region, logger: logger)
-                    } configure: {
-                        $0.timeToLive = .seconds(60)
+                    } configure: { $0.timeToLive = .seconds(60) }
 
-                    }
                     }
 
                     private func productWithoutCache(id: Int, in region: String, logger: Logger) async throws -> Product {
