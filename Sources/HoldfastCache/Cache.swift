@@ -134,6 +134,11 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
     }
 
+    /// Returns whether a loader of this process is running for a key.
+    package func isCallingLoader(for key: Key) -> Bool {
+        self.locked(Self.hash(key)) { $0.loadsInFlight[key]?.isCallingLoader.load(ordering: .relaxed) ?? false }
+    }
+
     /// Whether the reads of the cache are being observed.
     package var isObserved: Bool { self.access.isActive.load(ordering: .relaxed) }
 
@@ -430,9 +435,13 @@ extension Cache {
     public func set(_ value: Value, for key: Key, options: CacheOptions? = nil) throws(CacheError) {
         if let options {
             try options.validate()
+            self.passUpwards(options.tags)
+
             self.put(value, for: key, rule: LifetimeRule(options), tags: self.generations.tags(options.tags))
         } else {
+            if self.isTagged { self.passUpwards(self.options.tags) }
             self.put(
+
                 value,
                 for: key,
                 rule: self.rule,
@@ -545,8 +554,10 @@ extension Cache {
     ) throws -> Value? {
         let options = options ?? self.options
         try options.validate()
+        self.passUpwards(options.tags)
         let rule = LifetimeRule(options)
         let hash = Self.hash(key)
+
         for _ in 0..<CacheLimits.maximumSwaps {
             let generation = self.generations.current
             let (old, version) = self.present(key, hash: hash)
@@ -584,8 +595,11 @@ extension Cache {
     /// The fresh value of a key, and the version of its entry.
     private func present(_ key: Key, hash: UInt64) -> (Value?, UInt64) {
         let now = self.service.clock.now
+        let outer = RunningLoader.reading(self.dependents)
         return self.locked(hash) { shard in
             guard let present = shard.peek(key, hash: hash) else { return (nil, 0) }
+            outer?.inherit(present.1.tags?.names, from: self)
+
             guard Self.isFresh(present, at: now), case .value(let value) = present.0.content else {
                 return (nil, present.1.version)
             }

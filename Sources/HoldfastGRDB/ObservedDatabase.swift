@@ -68,7 +68,7 @@ public final class ObservedDatabase: Sendable {
     /// Reads in one transaction, and makes the cache entry that is being loaded depend on the tables that are read.
     ///
     /// Use it instead of `read` of the connection in any loader, in a function with `@Cached`, and in the handler of a
-    /// cached page. Elsewhere it only reads.
+    /// cached page. Elsewhere it returns and throws the same, so that code behaves alike with and without a cache.
     ///
     /// - Parameter fetch: Reads the value.
     /// - Returns: The value.

@@ -66,39 +66,25 @@ package enum ResponseStore: Sendable {
     /// A cache that all processes share.
     case shared(SharedCache<String, CachedResponse>)
 
-    /// The default options of entries.
-    package var options: CacheOptions {
+    /// The memory of this process, which also runs the loads.
+    package var memory: Cache<String, CachedResponse> {
         switch self {
-        case .local(let cache): cache.options
-        case .shared(let cache): cache.options
+        case .local(let cache): cache
+        case .shared(let cache): cache.memory
         }
     }
 
+    /// The default options of entries.
+    package var options: CacheOptions { self.memory.options }
+
     /// Returns a fresh entry from memory.
-    package func cached(_ key: String) -> CachedResponse? {
-        switch self {
-        case .local(let cache): cache.cached(key)
-        case .shared(let cache): cache.cached(key)
-        }
-    }
+    package func cached(_ key: String) -> CachedResponse? { self.memory.cached(key) }
 
     /// Returns a fresh entry from memory or from the shared tier.
     package func get(_ key: String) async throws -> CachedResponse? {
         switch self {
         case .local(let cache): cache.cached(key)
         case .shared(let cache): try await cache.get(key)
-        }
-    }
-
-    /// Returns an entry, and loads it if it is missing.
-    package func value(
-        for key: String,
-        options: CacheOptions,
-        loader: @escaping Cache<String, CachedResponse>.Loader
-    ) async throws -> CachedResponse {
-        switch self {
-        case .local(let cache): try await cache.value(for: key, options: options, loader: loader)
-        case .shared(let cache): try await cache.value(for: key, options: options, loader: loader)
         }
     }
 
@@ -109,7 +95,7 @@ package enum ResponseStore: Sendable {
         loader: @escaping Cache<String, CachedResponse>.Loader
     ) async -> Result<CachedResponse, any Error> {
         do {
-            return .success(try await self.value(for: key, options: options, loader: loader))
+            return .success(try await self.memory.value(for: key, options: options, loader: loader))
         } catch {
             return .failure(error)
         }

@@ -15,8 +15,7 @@ import Foundation
 
 /// A request whose response can come from the cache, and the rules for which stored responses it may get.
 struct CacheableClientRequest: Sendable {
-    /// The request headers that name a site behind a gateway.
-    private static let siteHeaders = ["Host", "X-Forwarded-Host"]
+
     /// The request headers that only the server can answer.
     private static let serverHeaders = ["If-Match", "If-Unmodified-Since", "If-Range", "Upgrade"]
 
@@ -32,8 +31,8 @@ struct CacheableClientRequest: Sendable {
     ///
     /// Versions that stored responses by other rules have no `#` in their keys, so their entries are never read.
     let key: String
-    /// The tag of all responses for the same URL.
-    let tag: String
+    /// The tags of all responses for the same URL.
+    let tags: Set<String>
 
     /// Determines the key of a request, or returns `nil` if the response must not come from the cache.
     ///
@@ -44,7 +43,9 @@ struct CacheableClientRequest: Sendable {
     init?(_ request: HTTPClientRequest, audience: CacheAudience, credentials: [HTTPField.Name]) {
         let head = request.head
         let directives = CacheDirectives(in: head.headerFields)
-        let present = credentials.filter { head.headerFields.contains($0) }
+        let present = (credentials.filter { $0 != .authorization } + [.authorization]).filter {
+            head.headerFields.contains($0)
+        }
         // A TLS configuration can hold an identity, and has no form that could be part of a key.
         guard request.method == .GET, request.body == nil, request.tlsConfiguration == nil, !directives.noStore,
             !Self.serverHeaders.contains(where: { request.headers.contains(name: $0) }),
@@ -54,22 +55,15 @@ struct CacheableClientRequest: Sendable {
             return nil
         }
         // In a shared cache, `mayShare` decides what a request with `Authorization` gets.
-        let names = Self.siteHeaders + (audience == .one ? present.map(\.canonicalName) : [])
-        let values = names.flatMap { name in request.headers[name].map { "\(name):\($0)" } }
+        let values = Site.parts(of: head.headerFields, and: audience == .one ? present : [], includingHost: true)
         let digest = Credentials.digest(of: [address, request.localAddress ?? ""] + values)
         let path = address.utf8.prefix { $0 != UInt8(ascii: "?") }.prefix(CacheLimits.maximumKey / 2)
         self.key = "\(String(decoding: path, as: UTF8.self))#\(digest)"
-        self.tag = Self.tag(of: address)
-        (self.original, self.head, self.directives, self.audience) = (request, head, directives, audience)
-    }
+        // Earlier versions invalidate the address itself.
+        let isPlain = audience == .many && path.count == address.utf8.count && path.count <= CacheLimits.maximumTag
+        self.tags = Set([Site.tag(of: [address])] + (isPlain ? [address] : []))
 
-    /// Returns the tag of a URL, which is a hash if the URL has a query or is too long for a tag.
-    ///
-    /// The tags of URLs without a query are the same in all versions, which invalidate each other's responses.
-    static func tag(of address: String) -> String {
-        guard !address.utf8.contains(UInt8(ascii: "?")) else { return "url \(Credentials.digest(of: [address]))" }
-        guard address.utf8.count > CacheLimits.maximumTag else { return address }
-        return "url \(Validators.entityTag(of: address.utf8))"
+        (self.original, self.head, self.directives, self.audience) = (request, head, directives, audience)
     }
 
     /// Whether the request has a condition or a range of its own, so that its response is of no use to others.

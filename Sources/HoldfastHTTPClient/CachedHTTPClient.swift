@@ -85,7 +85,8 @@ public struct CachedHTTPClient: Sendable {
     ///
     /// - Parameters:
     ///   - request: The request.
-    ///   - timeout: The time limit for the head of the response.
+    ///   - timeout: The time limit for the head of the response. It begins again if the caller has waited for the shared
+    ///     tier, or for a response that it must not use.
     /// - Returns: The response.
     /// - Throws: The error of the client, or `CacheError` with code `notRunning` if the cache service is not running.
     public func execute(_ request: HTTPClientRequest, timeout: TimeAmount) async throws -> HTTPClientResponse {
@@ -101,7 +102,8 @@ public struct CachedHTTPClient: Sendable {
             configuration: self.configuration,
             deadline: deadline
         )
-        let (response, status) = try await ClientLookup(fetch: fetch, store: self.store).answer()
+        var lookup = ClientLookup(fetch: fetch, store: self.store, timeout: timeout)
+        let (response, status) = try await lookup.answer()
         return self.note(status, on: response)
     }
 
@@ -120,7 +122,7 @@ public struct CachedHTTPClient: Sendable {
     private func invalidate(_ addresses: [String]) async {
         for address in Set(addresses) {
             // After an error or a cancellation, the cache repeats the invalidation until the tier has it.
-            try? await self.store.invalidate(tag: CacheableClientRequest.tag(of: address))
+            try? await self.store.invalidate(tag: Site.tag(of: [address]))
         }
     }
 

@@ -23,8 +23,10 @@ struct ClientFetch: Sendable {
         case renew(StoredResponse)
         /// Let requests bypass the cache for some time.
         case bypass
-        /// Keep the present entry, because the request has failed.
+        /// Keep the present entry, because the server has responded with an error.
         case keep
+        /// Keep the present entry, because no response has arrived.
+        case unanswered
         /// Return the present entry for a moment, because the request has failed and the entry may replace errors.
         case serveStale(StoredResponse)
     }
@@ -36,7 +38,7 @@ struct ClientFetch: Sendable {
     let client: HTTPClient
     let configuration: CachedHTTPClientConfiguration
     /// When the head of the response must have arrived.
-    let deadline: NIODeadline
+    var deadline: NIODeadline
 
     /// Sends the request, and returns as soon as the head of the response has arrived.
     ///
@@ -53,7 +55,7 @@ struct ClientFetch: Sendable {
             guard .now() < self.deadline else { throw HTTPClientError.deadlineExceeded }
             response = try await self.client.execute(request, deadline: self.deadline)
         } catch {
-            return self.fallback(to: present) ?? (.failure(error), .keep)
+            return self.fallback(to: present) ?? (.failure(error), .unanswered)
         }
         if response.status == .notModified, let present, !conditions.isEmpty {
             // The connection can be reused once the empty body has been read.
@@ -97,6 +99,9 @@ struct ClientFetch: Sendable {
             heads.allSatisfy({ StorageRefusal.check($0, to: self.request.head, for: audience) == nil }),
             head.headerFields[.contentLength].flatMap({ Int($0) }) ?? 0 <= self.configuration.maximumBody,
             !head.headerFields.contains(.trailer),
+            // The history would show the query in the tier.
+            audience == .one || !response.history.dropFirst().contains(where: { $0.request.url.contains("?") }),
+
             !Self.streamTypes.contains(where: (head.headerFields[.contentType] ?? "").lowercased().hasPrefix)
         else {
             return nil

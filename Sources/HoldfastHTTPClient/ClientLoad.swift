@@ -37,7 +37,10 @@ struct ClientLoad: Sendable {
     }
 
     /// The reason for a load without a response; the error of a request is for its own caller only.
-    struct NoResponse: Error {}
+    struct NoResponse: Error {
+        /// Whether the server has not responded, so that the waiting callers would have waited for it too.
+        var isServerSilent = false
+    }
 
     /// Finishes the stream of contexts when the cache releases the loader, which is after the entry was stored.
     private final class Ticket: Sendable {
@@ -67,7 +70,7 @@ struct ClientLoad: Sendable {
             // Just before its deadline, a caller takes the stale response, which may be allowed to replace the error.
             options.softTimeout = max(time - .milliseconds(50), time * 0.9)
             options.abandonment = .finish
-            options.tags.insert(self.fetch.request.tag)
+            options.tags.formUnion(self.fetch.request.tags)
         }
         let turn = await Self.race { () -> Turn? in
             try? await Task.sleep(for: time)
@@ -127,13 +130,14 @@ struct ClientLoad: Sendable {
     ) async throws -> CachedResponse {
         switch decision {
         case .keep: return self.skip(context, because: NoResponse())
+        case .unanswered: return self.skip(context, because: NoResponse(isServerSilent: true))
         // After an error, the cache gives its stale entry to the waiting callers.
         case .serveStale: throw NoResponse()
         case .bypass: return self.bypass(context)
         case .renew(let response): return self.store(response, in: context)
         case .record(var response):
             let targets = response.history.compactMap { CacheURL.address($0.url) }
-            context.tags.formUnion(targets.map { CacheableClientRequest.tag(of: $0) })
+            context.tags.formUnion(targets.map { Site.tag(of: [$0]) })
             let report = await self.withinBodyTime {
                 let report = await body()
                 guard case .unread(let body)? = report else { return report ?? .incomplete }
@@ -158,6 +162,8 @@ struct ClientLoad: Sendable {
     }
 
     private func bypass(_ context: Context) -> CachedResponse {
+        context.endStaleValue()
+
         context.options = context.options.with { options in
             options.timeToLive = max(self.configuration.uncacheableTime, .milliseconds(1))
             (options.staleWhileRevalidate, options.staleIfError) = (.zero, .zero)

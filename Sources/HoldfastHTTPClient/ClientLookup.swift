@@ -21,22 +21,36 @@ struct ClientLookup {
     /// How often a request reads the cache: again for its variant, for a younger response, and after a cancelled load.
     private static let attempts = 4
 
-    let fetch: ClientFetch
+    var fetch: ClientFetch
     let store: ResponseStore
+    /// The caller's time limit for a request.
+    let timeout: TimeAmount
 
     private var request: CacheableClientRequest { self.fetch.request }
     private var fields: HTTPFields { self.request.head.headerFields }
     private var now: Date { self.fetch.configuration.now() }
 
     /// Returns the response.
-    func answer() async throws -> Answer {
+    mutating func answer() async throws -> Answer {
         try Task.checkCancellation()
         let neverLoads = self.request.isConditional || self.request.directives.onlyIfCached
-        if let response = await self.fresh(readsTier: neverLoads), let answer = self.hit(response) { return answer }
+        let stored = await self.stored(readsTier: neverLoads)
+        if let response = stored?.response, self.request.accepts(response, at: self.now),
+            let answer = self.hit(response)
+        {
+            return answer
+        }
         if self.request.directives.onlyIfCached {
             return (HTTPClientResponse(status: .gatewayTimeout), .forwarded(.miss))
         }
-        guard !neverLoads else { return try await self.sendAlone(validating: nil) }
+        if neverLoads {
+            // The caller may get a newer response, after which the stored one must not return.
+            if let stored, self.request.limitsAge, self.request.mayShare(stored.response) {
+                try? await self.store.remove(stored.key)
+            }
+            self.restartTimeout()
+            return try await self.sendAlone(validating: nil)
+        }
 
         let start = self.now
         var key = self.request.key
@@ -44,7 +58,10 @@ struct ClientLookup {
         for _ in 0..<Self.attempts {
             let load = ClientLoad(for: self.fetch)
             let entry: CachedResponse
-            switch await load.read(key, in: self.store) {
+            let turn = await load.read(key, in: self.store)
+            if !self.hasWaitedForServer(until: turn, key: key) { self.restartTimeout() }
+            switch turn {
+
             case .send(let context):
                 return try await self.send(for: load, validating: context.stale?.value.response ?? present)
             case .entry(.success(let found)): entry = found
@@ -70,22 +87,34 @@ struct ClientLookup {
             guard isReplaced else { break }
             // The memory of this process is cleared even if the tier cannot be reached.
             try? await self.store.remove(key)
+            self.restartTimeout()
+
         }
         return try await self.sendAlone(validating: present)
     }
 
+    /// Gives the caller's own request the whole timeout, as it has without the cache.
+    private mutating func restartTimeout() { self.fetch.deadline = .now() + self.timeout }
+
+    /// Returns whether the caller has waited for another caller's request, to which the server has not responded.
+    private func hasWaitedForServer(until turn: ClientLoad.Turn, key: String) -> Bool {
+        guard case .entry(let entry) = turn else { return false }
+        if case .failed(let reason as ClientLoad.NoResponse)? = try? entry.get().content {
+            return reason.isServerSilent
+        }
+        let isSpent = (self.fetch.deadline - .now()).nanoseconds <= self.timeout.nanoseconds / 10
+        return isSpent && self.store.memory.isCallingLoader(for: key)
+    }
+
     // MARK: - From the cache
 
-    /// Returns a fresh response that the request accepts.
-    private func fresh(readsTier: Bool) async -> StoredResponse? {
-        func read(_ key: String) async -> StoredResponse? {
-            readsTier ? try? await self.store.get(key)?.response : self.store.cached(key)?.response
+    /// Returns the fresh response for the request's variant.
+    private func stored(readsTier: Bool) async -> (response: StoredResponse, key: String)? {
+        func read(_ key: String) async -> (response: StoredResponse, key: String)? {
+            (readsTier ? try? await self.store.get(key) : self.store.cached(key))?.response.map { ($0, key) }
         }
-        var response = await read(self.request.key)
-        if let first = response, !first.fits(self.fields) {
-            response = await read(first.key(of: self.fields, at: self.request.key))
-        }
-        return response.flatMap { self.request.accepts($0, at: self.now) ? $0 : nil }
+        guard let first = await read(self.request.key) else { return nil }
+        return first.response.fits(self.fields) ? first : await read(first.response.key(of: self.fields, at: first.key))
     }
 
     /// Applies the conditions and the range of the request to a stored response; `nil` if only the server can.

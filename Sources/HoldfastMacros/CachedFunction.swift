@@ -62,7 +62,7 @@ public struct CachedFunction: Sendable {
         configure: @escaping @Sendable (LoadContext<Value>) -> Void = { _ in }
     ) async throws -> Value {
         // The service repeats a removal that fails.
-        try await self.read(key, in: cache.local, body: body, configure: configure) { try? await cache.remove(key) }
+        try await self.read(key, in: cache.memory, body: body, configure: configure) { try? await cache.remove(key) }
     }
 
     private func read<Key, Value>(

@@ -45,15 +45,10 @@ extension Cache {
 
     /// Reports that a function runs without the cache, and gives its tags to the loader that has called it.
     package func noteBypass(of key: Key, tags: Set<String>) {
-        RunningLoader.reading(self.dependents)?.inherit(Array(tags.union(self.options.tags)), from: self)
+        self.passUpwards(tags.union(self.options.tags))
         let detail = "it is the result of another function with @Cached and the same key"
         self.service.observer?.observe(
             RejectedValue(cache: self.name, group: self.tierClient?.group?(key), reason: .invalid, detail: detail)
         )
     }
-}
-
-extension SharedCache {
-    /// The memory of this process, which also runs the loads.
-    package var local: Cache<Key, Value> { self.memory }
 }

@@ -68,6 +68,8 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     let isAhead: Bool
     /// Woken when the load has ended, was abandoned, or must not be stored any more.
     let stop = OneShotEvent()
+    /// Whether the loader was called, so that the load no longer waits for the tier or another process.
+    let isCallingLoader = Atomic(false)
     /// The locks for which the load has had to wait.
     let lockWaits = LockWaits()
     private let state: Mutex<State>

@@ -262,7 +262,10 @@ struct LoadResult<Value: Sendable>: Sendable {
         switch reply {
         case .written(let version)?:
             self.version = version
-            self.change = .refreshed(key: name, version: version)
+            // Other processes keep their stale values after a refresh, and drop them after a change.
+            self.change =
+                self.settings.endsStaleValue
+                ? .changed(key: name, version: version) : .refreshed(key: name, version: version)
         case .refused?: self.isOutdated = true
         case nil: break
         }

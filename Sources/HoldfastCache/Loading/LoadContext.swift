@@ -57,6 +57,7 @@ public final class LoadContext<Value: Sendable>: Sendable {
         /// The tags of what the loader has read.
         var inherited: Set<String> = []
         var isSkipped = false
+        var endsStaleValue = false
 
         var isOver = false
         /// Which settings the loader has made, so that ``keep(_:)`` does not replace them.
@@ -138,6 +139,7 @@ public final class LoadContext<Value: Sendable>: Sendable {
     public let deadline: ContinuousClock.Instant
     private let settings: Mutex<Settings>
     private let owner: Owner
+    private let path = LoadPath.current
 
     init(
         _ options: CacheOptions,
@@ -167,10 +169,18 @@ public final class LoadContext<Value: Sendable>: Sendable {
         }
     }
 
-    /// The value of ``RunningLoader/current`` for code that makes the value of this load.
-    package var loader: RunningLoader {
-        RunningLoader(of: self.owner.cache) { tags in self.say { $0.inherit(tags) } }
+    /// Runs code that makes the value of this load, in any task.
+    ///
+    /// The entry inherits the tags of what the code reads, and a read of its own key is an error instead of a wait.
+    package func run<Result>(_ body: () async throws -> Result) async rethrows -> Result {
+        let loader = RunningLoader(of: self.owner.cache) { tags in self.say { $0.inherit(tags) } }
+        return try await LoadPath.$current.withValue(self.path) {
+            try await RunningLoader.$current.withValue(loader) { try await body() }
+        }
     }
+
+    /// Makes all processes drop the stale value, so that it replaces no error after the new entry has expired.
+    package func endStaleValue() { self.say { $0.endsStaleValue = self.stale != nil } }
 
     /// The options of the entry: those of the call, which the loader may change.
     public var options: CacheOptions {

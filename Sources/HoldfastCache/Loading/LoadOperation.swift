@@ -292,10 +292,12 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             }
         )
         let generation = cache.generations.current
+        for load in loads { load.isCallingLoader.store(true, ordering: .relaxed) }
+
         let start = cache.now
         let contents: [Result<Content<Value>, any Error>]
         do {
-            contents = try await RunningLoader.$current.withValue(context.loader) {
+            contents = try await context.run {
                 try await self.loader(items.map(\.request.key), context).map { .success($0) }
             }
 
@@ -313,6 +315,9 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         var results = zip(items, contents).map { item, content in
             var result = LoadResult(content, settings: settings)
             result.isOutdated = isOutdated
+            if (try? content.get())?.isNegative == true, self.stale(item) != nil {
+                result.settings.endsStaleValue = true
+            }
 
             (result.owner, result.token) = (item.lease?.owner, item.lease?.fencingToken)
             return result

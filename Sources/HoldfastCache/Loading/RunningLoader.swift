@@ -35,3 +35,11 @@ package final class RunningLoader: Sendable {
         self.inherit(Set(tags + (mayMissMessages ? [CacheLimits.sharedSourceTag] : [])))
     }
 }
+
+extension Cache {
+    /// Gives the tags of a value to the loader that is about to store it, or to make it without this cache.
+    @usableFromInline
+    func passUpwards(_ tags: Set<String>) {
+        if !tags.isEmpty { RunningLoader.reading(self.dependents)?.inherit(Array(tags), from: self) }
+    }
+}

@@ -27,7 +27,9 @@ import HoldfastCore
 /// messages may have been lost, entries in memory are checked against the tier before they are served. While the tier,
 /// the lock service or the bus is down, caches work without it; statistics and events report that.
 public final class SharedCache<Key: CacheKey, Value: Sendable>: Sendable {
-    let memory: Cache<Key, Value>
+    /// The memory of this process, which also runs the loads.
+    package let memory: Cache<Key, Value>
+
     let tierClient: TierClient<Key, Value>
 
     init(_ memory: Cache<Key, Value>, tierClient: TierClient<Key, Value>) {
@@ -309,6 +311,8 @@ extension SharedCache {
     ) async throws -> Value? {
         try await self.withChange(of: key, options: options) { initial in
             var change = initial
+            let outer = RunningLoader.reading(self.memory.dependents)
+
             var pauses = CacheLimits.pausesBetweenAttempts
             var generator = SystemRandomNumberGenerator()
             for _ in 0..<CacheLimits.maximumAttempts {
@@ -321,6 +325,8 @@ extension SharedCache {
                 var old: Value?
                 if case .found(let entry) = lookup, entry.freshness == .fresh, case .value(let value) = entry.content {
                     old = value
+                    outer?.inherit(entry.metadata.tags, from: self.memory)
+
                 }
                 let new = try makeValue(old)
                 let isDone = try await self.forgetOnFailure(change, removesKey: false) {
@@ -363,7 +369,9 @@ extension SharedCache {
     ) async throws -> Result {
         let options = options ?? self.options
         try options.validate()
+        self.memory.passUpwards(options.tags)
         let name = self.tierClient.keyName(key)
+
         let watch = self.tierClient.watches.begin(name)
         defer { self.tierClient.watches.end(watch, of: name) }
         let (generation, pending) = (self.memory.generations.current, self.tierClient.recovery.pending.last)

@@ -107,7 +107,11 @@ extension Cache {
             tierClient.watches.notify(text, version: version, isChange: false)
         case .invalidated(.tag(let tag), _): self.invalidate(tag: tag, from: .message)
         case .invalidated(.prefix(let prefix), _): self.invalidate(prefix: prefix, text: tierClient.keyName)
-        case .invalidated(.all, _): self.invalidateAll()
+        case .invalidated(.all, _):
+            self.invalidateAll()
+            // The sender may have replaced too many tags by this message.
+            self.dependents.invalidate(tag: CacheLimits.sharedSourceTag, from: .message)
+
         case .unknown: break
         }
     }

@@ -22,8 +22,11 @@ public struct PickleCacheCodec<Value: Codable & Sendable>: CacheCodec {
     /// - Returns: The pickle.
     /// - Throws: `EncodingError`.
     public func encode(_ value: Value) throws -> [UInt8] {
-        let (python, hidesNil) = try self.encoder.convert(value, for: .pickle)
-        let bytes = try self.decoder.readablePickle(of: python, version: self.encoder.version)
+        let (bytes, hidesNil) = try self.withNilProperties {
+            let (python, hidesNil) = try self.encoder.convert(value, for: .pickle)
+            return (try self.decoder.readablePickle(of: python, version: self.encoder.version), hidesNil)
+        }
+
         if hidesNil { try self.verify(bytes, isEncodingOf: value) }
         return bytes
     }

@@ -34,7 +34,7 @@ public struct PropertyListCacheCodec<Value: Codable & Sendable>: CacheCodec {
     ///
     /// The string `$null` stands for `nil`, and values that are equal in Swift are stored once: both zeros, and the normal
     /// forms of a string.
-    private static func mayChange(_ value: EncodedValue) -> Bool {
+    package static func mayChange(_ value: EncodedValue) -> Bool {
         var texts: Set<String> = []
         func mayChange(_ text: String) -> Bool {
             if text.utf8.allSatisfy({ $0 < 0x80 }) { return text == "$null" }

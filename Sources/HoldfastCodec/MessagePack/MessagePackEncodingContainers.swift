@@ -117,7 +117,8 @@ struct MessagePackKeyedEncodingContainer<Key: CodingKey>: NilWritingContainer {
         if let value {
             try self.level.add(value, key: key)
             self.level.output.notePresentValue()
-        } else if self.level.output.options.isForPython, !(Value.self is any AnyOptional.Type) {
+        } else if self.level.output.options.isForPython, !(Value.self is any AnyOptional.Type), NilProperties.writeOne()
+        {
             try self.encodeNil(forKey: key)
         }
     }

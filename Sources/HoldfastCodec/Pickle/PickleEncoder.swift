@@ -267,7 +267,7 @@ extension PickleValueEncoder {
         mutating func encode<Value: Encodable>(optional value: Value?, forKey key: Key) throws {
             guard let value else {
                 // In an optional of an optional, `None` is the inner `nil`.
-                if !(Value.self is any AnyOptional.Type) { try self.encodeNil(forKey: key) }
+                if !(Value.self is any AnyOptional.Type), NilProperties.writeOne() { try self.encodeNil(forKey: key) }
                 return
             }
             let content = try self.encoder.encode(value, at: self.encoder.path.appending(key))

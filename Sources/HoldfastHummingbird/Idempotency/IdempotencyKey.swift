@@ -187,17 +187,26 @@ public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
         let body = try await BodyCollector.collect(&response, upTo: self.options.maximumResponse)
         let record = (self.options.usesPlainNames ? call.plain : nil) ?? call.hashed
         let kept = KeptResponse(fingerprint: record.fingerprint, head: response.head, body: body)
-        do {
-            try await self.store.create(key: record.name, value: kept, expires: self.options.keptFor)
-        } catch let error as PersistError where error == .duplicate {
-            // This process lost the lock, and another one handled the request. All clients get the response of that
-            // one.
-            return try await self.keptResponse(to: call) ?? response
-        } catch {
-            // The handler has finished its work. An error would make the client repeat the request.
-            call.context.logger.error("response to an Idempotency-Key not stored", metadata: ["error": "\(error)"])
+        let end = ContinuousClock.now + min(self.options.storeRetryTime, .seconds(3600))
+        while true {
+            do {
+                try await self.store.create(key: record.name, value: kept, expires: self.options.keptFor)
+                return response
+            } catch let error as PersistError where error == .duplicate {
+                // The reply to an earlier attempt was lost, or this process lost the lock and another one handled the
+                // request. All clients get the stored response.
+                return (try? await self.keptResponse(to: call)) ?? response
+            } catch {
+                if ContinuousClock.now < end, (error as? CacheError)?.code != .invalidArgument,
+                    (try? await Task.sleep(for: .milliseconds(200))) != nil
+                {
+                    continue
+                }
+                // The handler has finished its work. An error would make the client repeat the request.
+                call.context.logger.error("response to an Idempotency-Key not stored", metadata: ["error": "\(error)"])
+                return response
+            }
         }
-        return response
     }
 }
 #endif

@@ -24,6 +24,10 @@ public struct IdempotencyOptions: Sendable {
     ///
     /// If a process crashes while it handles a request, repeated requests get status 409 until the lease expires.
     public var lease: Duration?
+    /// How long a response is held back while the store fails to keep it.
+    ///
+    /// The request keeps its lock meanwhile. If the response is not stored by then, a repeated request is handled again.
+    public var storeRetryTime: Duration = .seconds(10)
     /// Whether the names of locks and records contain the client's ID and its key as text instead of a hash.
     ///
     /// Set it while programs with an earlier version of Holdfast handle the same requests, because they know only these

@@ -10,13 +10,11 @@ import NIOCore
 struct CacheableRequest: Sendable {
     /// The headers that only the handler can answer.
     private static let bypassing: [HTTPField.Name] = [.authorization, .range, .ifMatch, .ifUnmodifiedSince, .upgrade]
-    /// The headers that are part of every key, because responses often depend on them without naming them in `Vary`.
-    ///
-    /// A CORS middleware, for example, adds no `Vary` to its response to a request without `Origin`.
-    private static let addressing =
-        [.origin] + ["X-Forwarded-Proto", "X-Forwarded-Prefix"].map { HTTPField.Name(valid: $0) }
-    /// The headers that name the host.
-    private static let hosts = [.forwardedHost] + ["X-Forwarded-Port", "Host"].map { HTTPField.Name(valid: $0) }
+    /// The headers that identify a connection, a browser or a trace, and never a tenant.
+    private static let incidental: Set<String> = [
+        "b3", "cf-connecting-ip", "cf-ray", "connection", "forwarded", "referer", "traceparent", "tracestate",
+        "user-agent", "via", "x-amzn-trace-id", "x-correlation-id", "x-forwarded-for", "x-real-ip", "x-request-id",
+    ]
 
     /// The key of the response: the host, the path, and a hash of the query items and headers that it depends on.
     let key: String
@@ -49,7 +47,11 @@ struct CacheableRequest: Sendable {
         // Clients can ask for a new response, as browsers do on reload. They must not be able to bypass the cache.
         head.headerFields[.cacheControl] = nil
         for name in Validators.conditions { head.headerFields[name] = nil }
-        let variant = Self.variant(of: head.headerFields, configuration: configuration)
+        let variant = Site.parts(
+            of: head.headerFields,
+            and: configuration.headers,
+            includingHost: configuration.separatesHosts
+        )
         let host = configuration.separatesHosts ? CacheURL.escape((head.authority ?? "").lowercased()) : ""
         let hash = query.isEmpty && variant.isEmpty ? "" : "?\(Credentials.digest(of: [query] + variant))"
         self.key = "\(host)\(path)\(hash)"
@@ -66,14 +68,10 @@ struct CacheableRequest: Sendable {
         return Request(head: head, body: RequestBody(buffer: ByteBuffer()))
     }
 
-    /// Returns the headers that belong to the key.
-    private static func variant(of fields: HTTPFields, configuration: ResponseCacheConfiguration) -> [String] {
-        let names = configuration.headers + Self.addressing + (configuration.separatesHosts ? Self.hosts : [])
-        let values = names.flatMap { name in fields[values: name].map { "\(name.canonicalName):\($0)" } }
-        // The other parameters of `Forwarded` are the addresses of the client and the proxy.
-        let parameters = fields[values: .forwarded].flatMap { $0.lowercased().split { ",; ".contains($0) } }
-        let kept = parameters.filter { $0.hasPrefix("proto=") || configuration.separatesHosts && $0.hasPrefix("host=") }
-        return values + kept.map { String($0) }
+    /// The headers in which two requests must agree to share an error, because errors rarely have a `Vary`.
+    var errorVariant: [String] {
+        self.head.headerFields.filter { !Self.incidental.contains($0.name.canonicalName) }
+            .map { "\($0.name.canonicalName):\($0.value)" }.sorted()
     }
 
     /// Returns whether a request has cookies that identify a user.
@@ -89,12 +87,5 @@ struct CacheableRequest: Sendable {
 struct NotCacheable: Error {
     /// The reason for the `Cache-Status` header.
     let reason: CacheStatus.Forward
-}
-
-extension HTTPField.Name {
-    /// The header in which a proxy names the host that the client asked for.
-    static let forwardedHost = HTTPField.Name(valid: "X-Forwarded-Host")
-    /// The `Forwarded` header (RFC 7239).
-    fileprivate static let forwarded = HTTPField.Name(valid: "Forwarded")
 }
 #endif

@@ -6,9 +6,7 @@ import HoldfastHTTP
 import Hummingbird
 
 /// The tag that all responses for one path have, whatever their query and their variant are.
-///
-/// A tier remembers each invalidated tag for a month. Paths therefore share 65,536 tags, so that requests for any number
-/// of paths need a limited amount of storage.
+
 struct PageTag {
     private let request: Request
     private let host: String
@@ -42,7 +40,7 @@ struct PageTag {
         for segment in path.split(separator: "/").map({ QueryItems.decode($0).lowercased() }) where segment != "." {
             if segment == ".." { _ = segments.popLast() } else { segments.append(segment) }
         }
-        return "holdfast:page:\(Credentials.digest(of: [self.separatesHosts ? self.host : ""] + segments).prefix(4))"
+        return Site.tag(of: [self.separatesHosts ? self.host : ""] + segments)
     }
 
     /// Returns the path of a URL that may be relative to the request, or `nil` if it belongs to another host.

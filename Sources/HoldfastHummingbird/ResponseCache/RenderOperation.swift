@@ -32,7 +32,7 @@ struct RenderOperation<Context: RequestContext>: Sendable {
         let known = stale.flatMap { $0.fits(self.request.head.headerFields) ? $0 : nil }
         let conditions = known?.conditions ?? [:]
         // The handler usually runs in the task of the request, not in that of the load.
-        let rendering = await RunningLoader.$current.withValue(load.loader) {
+        let rendering = await load.run {
             await self.call(next, if: conditions) { response in
                 var response = response
                 if response.status == .notModified, !conditions.isEmpty, let known {
@@ -46,6 +46,8 @@ struct RenderOperation<Context: RequestContext>: Sendable {
         switch rendering {
         case .storable(_, let options): load.options = options
         case .personal, .refusal:
+            load.endStaleValue()
+
             load.options = load.options.with { options in
                 options.timeToLive = max(self.configuration.uncacheableTime, .milliseconds(1))
                 (options.staleWhileRevalidate, options.staleIfError) = (.zero, .zero)
@@ -112,9 +114,11 @@ struct RenderOperation<Context: RequestContext>: Sendable {
         try await response.body.write(collector)
         var whole = response
         whole.body = ResponseBody(kept: collector.body, trailers: collector.trailers)
-        guard collector.trailers == nil else {
-            return isFailure ? .failure(whole, shared: nil) : .personal(whole, detail: "trailers")
+        guard collector.trailers == nil, collector.body.readableBytes == response.body.contentLength else {
+            let detail = collector.trailers == nil ? "length" : "trailers"
+            return isFailure ? .failure(whole, shared: nil) : .personal(whole, detail: detail)
         }
+
         var stored = self.copy(of: response.head, body: collector.body, at: now)
         guard !isFailure else { return .failure(whole, shared: stored) }
         stored.live(by: freshness, options: options)

@@ -34,13 +34,15 @@ enum Rendering: Sendable {
         self = response.status.code < 500 ? .refusal(error) : .error(error, isShared: isShared)
     }
 
-    /// The result for the cache and for the requests that wait for this one.
-    var answer: RenderExchange.Answer {
+    /// Returns the result for the cache and for the requests that wait for this one.
+    func answer(to request: CacheableRequest) -> RenderExchange.Answer {
         switch self {
         case .storable(let response, _): .success(CachedResponse(.response(response)))
         case .personal, .refusal: .success(CachedResponse(.uncacheable))
-        case .failure(_, let shared): .failure(HandlerFailure(response: shared))
-        case .error(let error, let isShared): .failure(isShared ? error : HandlerFailure(response: nil))
+        case .failure(_, let shared): .failure(HandlerFailure(response: shared, variant: request.errorVariant))
+        case .error(let error, _) where error is CancellationError: .failure(error)
+        case .error(let error, let isShared):
+            .failure(HandlerFailure(error: error, variant: isShared ? request.errorVariant : nil))
         }
     }
 
@@ -55,10 +57,16 @@ enum Rendering: Sendable {
 
 /// The error of a load whose handler failed.
 struct HandlerFailure: Error, CustomStringConvertible {
-    /// The response of the handler, or `nil` if each request needs its own.
-    let response: StoredResponse?
+    /// The response of the handler, or `nil` if it threw an error or each request needs its own.
+    var response: StoredResponse?
+    /// The error that the handler threw.
+    var error: (any Error)?
+    /// The ``CacheableRequest/errorVariant`` of the requests that may get the response or the error.
+    let variant: [String]?
 
-    var description: String { "the handler failed\(self.response.map { " with status \($0.status)" } ?? "")" }
+    var description: String {
+        self.error.map { "\($0)" } ?? "the handler failed\(self.response.map { " with status \($0.status)" } ?? "")"
+    }
 }
 
 extension HTTPFields {

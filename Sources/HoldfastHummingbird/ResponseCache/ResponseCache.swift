@@ -108,7 +108,10 @@ public struct ResponseCache<Context: RequestContext>: RouterMiddleware {
             let exchange = RenderExchange(
                 background: background.map { responder in
                     { @Sendable load in
-                        own.keep(await operation.render(for: load) { try await responder.respond(to: $0, context: $1) })
+                        let rendering = await operation.render(for: load) {
+                            try await responder.respond(to: $0, context: $1)
+                        }
+                        return own.keep(rendering, for: request)
                     }
                 }
             )
@@ -120,7 +123,7 @@ public struct ResponseCache<Context: RequestContext>: RouterMiddleware {
                     question.answer(.failure(CancellationError()))
                     continue
                 }
-                question.answer(own.keep(await operation.render(for: question.load, by: next)))
+                question.answer(own.keep(await operation.render(for: question.load, by: next), for: request))
             }
             let result = await entry
             return LoadedResponse(own: own.value, entry: result)

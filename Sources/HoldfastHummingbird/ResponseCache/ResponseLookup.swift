@@ -130,6 +130,9 @@ struct ResponseLookup: Sendable {
                 if let own = loaded.own { return .own(own) }
                 try Task.checkCancellation()
                 if let failure = error as? HandlerFailure {
+                    guard failure.variant == self.cacheable?.errorVariant else { return .nothing() }
+                    if let error = failure.error { throw error }
+
                     return failure.response.map { .stored($0, .forwarded(.miss, isCollapsed: true)) } ?? .nothing()
                 }
                 // If the cache fails, the request still gets a response from the handler.

@@ -284,7 +284,8 @@ public struct HoldfastPersistDriver: PersistDriver {
 
     /// Returns the time for which the tier remembers the removal of a value.
     private static func removalLife(of present: StoredValue?) -> Duration {
-        min(max(present?.timeToLive ?? .zero, Self.tombstoneLife), CacheLimits.longestLife)
+        let left = present?.value == nil ? .zero : present?.timeToLive ?? CacheLimits.longestLife
+        return min(max(left, Self.tombstoneLife), CacheLimits.longestLife)
     }
 
     /// Returns the remaining time to live of a value, less the time since it was read.

@@ -23,7 +23,8 @@ public struct PythonCacheCodec<Value: Codable & Sendable>: CacheCodec {
     /// - Returns: The bytes.
     /// - Throws: `EncodingError`, also for a value that the format would change.
     public func encode(_ value: Value) throws -> [UInt8] {
-        let (bytes, hidesNil) = try self.convert(value)
+        let (bytes, hidesNil) = try self.withNilProperties { try self.convert(value) }
+
         if hidesNil { try self.verify(bytes, isEncodingOf: value) }
         return bytes
     }

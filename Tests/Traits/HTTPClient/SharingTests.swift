@@ -81,14 +81,17 @@ struct SharingTests {
         try await bench.run { request in
             Origin.Answer(headers: Self.fresh, body: "\(request.number)")
         } body: { origin, url async throws in
-            let sites: [HTTPHeaders] = [[:], ["Host": "a"], ["Host": "b"], ["X-Forwarded-Host": "a"]]
+            let sites: [HTTPHeaders] = [
+                [:], ["Host": "a"], ["Host": "b"], ["X-Forwarded-Host": "a"], ["Forwarded": "host=a"],
+                ["X-Forwarded-Prefix": "/a"],
+            ]
             for (index, headers) in (sites + sites).enumerated() {
-                #expect(try await bench.send(url, headers: headers).text == "\(index % 4 + 1)")
+                #expect(try await bench.send(url, headers: headers).text == "\(index % 6 + 1)")
             }
             var request = HTTPClientRequest(url: url)
             request.tlsConfiguration = .makeClientConfiguration()
             _ = try await bench.client.execute(request, timeout: .seconds(120))
-            #expect(origin.count == 5)
+            #expect(origin.count == 7)
         }
     }
 

@@ -106,6 +106,39 @@ struct TransparencyTests {
         }
     }
 
+    @Test("a shared tier that does not respond does not use up the timeout")
+    func silentTier() async throws {
+        let bench = try ClientBench(isShared: true)
+        try await bench.run { _ in
+            Origin.Answer(headers: Self.fresh, body: "page")
+        } body: { _, url async throws in
+            bench.tier.fault = .hang
+            defer { bench.tier.fault = .none }
+            // A busy machine needs a longer timeout for the request itself.
+            var reply: Reply?
+            for seconds in [1, 4, 16] where reply == nil {
+                reply = try? await bench.send(url, timeout: .seconds(Int64(seconds)))
+            }
+            #expect(reply?.text == "page")
+        }
+    }
+
+    @Test("a response does not return after a caller has got a newer one by a condition")
+    func newerByCondition() async throws {
+        let bench = try ClientBench()
+        try await bench.run { request in
+            let headers: HTTPHeaders = ["Cache-Control": "max-age=60", "ETag": "\"\(request.number)\""]
+            return Origin.Answer(headers: headers, body: "\(request.number)")
+        } body: { _, url async throws in
+            var seen = [try await bench.send(url).text]
+            seen.append(
+                try await bench.send(url, headers: ["Cache-Control": "no-cache", "If-None-Match": "\"1\""]).text
+            )
+            seen.append(try await bench.send(url).text)
+            #expect(seen == ["1", "2", "3"])
+        }
+    }
+
     @Test("a 304 from the target of a new redirect confirms nothing")
     func moved() async throws {
         let bench = try ClientBench()

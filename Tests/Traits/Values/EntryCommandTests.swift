@@ -187,7 +187,10 @@ struct EntryCommandTests {
     @Test("a value that a codec would change is not stored")
     func changed() async throws {
         let stage = try await CacheStage()
-        for (codec, value) in [("messagepack", "18446744073709551616"), ("plist", "1"), ("yaml", "\"a\u{85}b\"")] {
+        for (codec, value) in [
+            ("messagepack", "18446744073709551616"), ("plist", "1"), ("plist", "[0.0,-0.0]"), ("plist", #"["$null"]"#),
+            ("yaml", "\"a\u{85}b\""),
+        ] {
             let result = try await stage.run("set", stage.cache, "a", value, "--codec", codec)
             #expect(result.status == 65 && result.errors.contains("cannot hold the value"), "\(result.errors)")
         }

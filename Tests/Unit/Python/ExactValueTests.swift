@@ -30,6 +30,23 @@ struct ExactValueTests {
         #expect(try read(#require(decimal), as: Decimal.self) == nil)
     }
 
+    @Test(arguments: [PythonValueRule.Format.pickle(.four), .json, .messagePack])
+    func `a type that asks which keys are present reads what it has written`(_ format: PythonValueRule.Format) throws {
+        struct Payment: Codable, Equatable {
+            var card: String?
+
+            init() {}
+
+            init(from decoder: any Decoder) throws {
+                let container = try decoder.container(keyedBy: CodingKeys.self)
+                if container.contains(.card) { self.card = try container.decode(String.self, forKey: .card) }
+            }
+        }
+        let (partner, pickle) = (PythonCacheCodec<Payment>(PythonValueRule(format)), PickleCacheCodec<Payment>())
+        #expect(try partner.decode(partner.encode(Payment())[...]) == Payment())
+        #expect(try pickle.decode(pickle.encode(Payment())[...]) == Payment())
+    }
+
     @Test func `times in JSON keep their fraction and offset`() {
         let date = Date(timeIntervalSinceReferenceDate: 800_000_000.123456)
         #expect(self.read(Date.self, json: #""2026-05-09T03:43:20.123456-02:30""#) == date)

@@ -285,11 +285,32 @@ struct IdempotencyKeyTests {
             tier.fault = .none
             #expect(try await client.pay("10 EUR", key: "a").status == .created)
         }
-        try await self.withPayments { _, _ in
+        var options = IdempotencyOptions()
+        options.storeRetryTime = .zero
+        try await self.withPayments(options: options) { _, _ in
             tier.fault = .fail
             return Response(status: .created)
         } _: { client, _ async throws in
             #expect(try await client.pay("10 EUR", key: "b").status == .created)
+        }
+    }
+
+    @Test("A payment is made once if the store is down for a moment after it")
+    func shortOutage() async throws {
+        let (tier, payments) = (self.tier, self.payments)
+        var options = IdempotencyOptions()
+        options.storeRetryTime = .seconds(600)
+        try await self.withPayments(options: options) { _, _ in
+            if payments.add("paid") == 1 { tier.fault = .fail }
+            return Response(status: .created)
+        } _: { client, _ async throws in
+            async let first = client.pay("10 EUR", key: "a")
+            while payments.all.isEmpty || tier.fault == .none { try await Task.sleep(for: .milliseconds(5)) }
+            try await Task.sleep(for: .milliseconds(50))
+            tier.fault = .none
+            let statuses = try await [first.status, client.pay("10 EUR", key: "a").status]
+            #expect(statuses == [.created, .created])
+            #expect(payments.all.count == 1)
         }
     }
 

@@ -26,6 +26,43 @@ struct TransparencyTests {
         }
     }
 
+    @Test("an error is not given to a request with another tenant's header", arguments: [false, true])
+    func tenantsError(isThrown: Bool) async throws {
+        let name = try #require(HTTPField.Name("X-Tenant"))
+        let handler = PageHandler { request, _ in
+            guard request.headers[name] == "a" else { return Response(status: .ok, headers: [.vary: "X-Tenant"]) }
+            if isThrown { throw HTTPError(.serviceUnavailable) }
+            return Response(status: .serviceUnavailable)
+        }
+        let server = try PageServer()
+        try await server.run(handler) { _ in
+        } test: { client async throws in
+            handler.close()
+            async let first = client.get("/a", headers: [name: "a"])
+            try await eventually { handler.calls == 1 }
+            async let second = client.get("/a", headers: [name: "b"])
+            try await eventually { server.pages.statistics().joins == 1 }
+            handler.open()
+            let statuses = try await [first.status, second.status]
+            #expect(statuses == [.serviceUnavailable, .ok])
+        }
+    }
+
+    @Test("two middlewares with one cache on one route do not wait for each other")
+    func nested() async throws {
+        let (server, handler, router) = (try PageServer(), PageHandler.numbers(), Router())
+        router.add(middleware: ResponseCache(server.pages))
+        router.group("a").add(middleware: ResponseCache(server.pages)).get { request, _ in
+            try await handler.respond(to: request)
+        }
+        try await withCacheService(server.caches) { _ in
+            try await Application(router: router).test(.router) { client in
+                let texts = try await [client.get("/a").text, client.get("/a").text]
+                #expect(texts == ["1", "1"])
+            }
+        }
+    }
+
     @Test(
         "listed query items reach the handler in every spelling",
         arguments: [

@@ -47,7 +47,7 @@ private func withShop(_ body: (Shop, CacheService) async throws -> Void) async t
 @Suite("Tags pass upwards", .timeLimit(.minutes(15)))
 struct InheritedTagTests {
     enum Reading: CaseIterable {
-        case miss, hit, cached, batch, childTask, ownTagsAfterwards
+        case miss, hit, cached, batch, childTask, ownTagsAfterwards, update, set
     }
 
     @Test("an entry is invalid with a value that its loader has read, and only then", arguments: Reading.allCases)
@@ -59,6 +59,11 @@ struct InheritedTagTests {
                 case .miss, .hit: return "\(try await shop.price(1))"
                 case .cached: return "\(shop.prices.cached(1) ?? 11)"
                 case .batch: return "\(try await shop.prices.values(for: [1]) { _ in [1: 11] }[1] ?? 0)"
+                case .update: return "\(try shop.prices.update(1) { $0 } ?? 11)"
+                case .set:
+                    let price = shop.renderings.value == 1 ? 10 : 11
+                    try shop.prices.set(price, for: 1, options: CacheOptions().with { $0.tags = ["price/1"] })
+                    return "\(price)"
                 case .childTask:
                     async let price = shop.price(1)
                     return "\(try await price)"
@@ -261,6 +266,21 @@ struct SharedInheritedTagTests {
                 let pages = try await process.both()
                 #expect(pages == ["1", "1"])
             }
+        }
+    }
+
+    @Test("pages follow when too many invalidations have become one of everything")
+    func burst() throws {
+        try Self.simulate { shared, processes in
+            _ = try await processes[0].both()
+            processes[2].source.next()
+            for number in 0...CacheLimits.maximumPendingScopes {
+                _ = try processes[2].node.cache.beginInvalidation(of: "tag/\(number)")
+            }
+            _ = try processes[2].node.cache.beginInvalidation(of: "price")
+            try await shared.clock.sleep(for: .seconds(3))
+            let pages = try await processes[0].both()
+            #expect(pages == ["1", "1"])
         }
     }
 

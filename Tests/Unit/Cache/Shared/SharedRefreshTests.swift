@@ -93,4 +93,16 @@ struct SharedRefreshTests {
             #expect(runs.value == 2)
         }
     }
+
+    @Test("a value that one process has found to be gone replaces no error in another one")
+    func gone() throws {
+        let options = tenSeconds.with { ($0.staleIfError, $0.negativeTimeToLive) = (.seconds(3600), .seconds(1)) }
+        try simulateNodes(2, options: options) { shared, nodes in
+            for node in nodes { _ = try await node.value("k", "old") }
+            try await shared.clock.sleep(for: .seconds(11))
+            _ = try? await nodes[0].cache.value(for: "k") { throw NotFound() }
+            try await shared.clock.sleep(for: .seconds(11))
+            await #expect(throws: Failure.self) { try await nodes[1].cache.value(for: "k") { throw Failure() } }
+        }
+    }
 }
