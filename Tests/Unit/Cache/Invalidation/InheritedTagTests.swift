@@ -59,7 +59,14 @@ struct InheritedTagTests {
                 case .miss, .hit: return "\(try await shop.price(1))"
                 case .cached: return "\(shop.prices.cached(1) ?? 11)"
                 case .batch: return "\(try await shop.prices.values(for: [1]) { _ in [1: 11] }[1] ?? 0)"
-                case .update: return "\(try shop.prices.update(1) { $0 } ?? 11)"
+                case .update:
+                    var price = 11
+                    try shop.prices.update(1) { old in
+                        price = old ?? price
+                        return nil
+                    }
+                    return "\(price)"
+
                 case .set:
                     let price = shop.renderings.value == 1 ? 10 : 11
                     try shop.prices.set(price, for: 1, options: CacheOptions().with { $0.tags = ["price/1"] })
