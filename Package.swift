@@ -158,7 +158,6 @@ let testTargets: [Target] = [
             "CommandTestSupport", "HoldfastAccess", "HoldfastAudit", "HoldfastConsole", "HoldfastHummingbird",
             "HoldfastHTTP", "HoldfastCache", "HoldfastPrometheus", "HoldfastRedisCache", "HoldfastServer",
             "HoldfastGRDB", "HoldfastMacros", grdb,
-
         ] + [
             product("AsyncHTTPClient", of: "async-http-client", for: "Hummingbird"),
             product("Metrics", of: "swift-metrics", for: "Metrics"),

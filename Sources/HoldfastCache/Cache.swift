@@ -39,7 +39,6 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// The caches whose loaders read this one.
     let dependents = DependentCaches()
     let counts = Mutex(Counts())
-
     /// Scheduled invalidations.
     let plans = InvalidationPlans<Key>()
     @usableFromInline
@@ -395,7 +394,6 @@ extension Cache {
             }
             shard.counts.countHit(isNegative: shard.mayBeNothing && found.content.isNegative)
             outer?.inherit(found.record.tags?.names, from: self)
-
             return value
         }
         self.groups?.count(key) { if value == nil { $0.misses &+= 1 } else { $0.hits &+= 1 } }
@@ -436,12 +434,10 @@ extension Cache {
         if let options {
             try options.validate()
             self.passUpwards(options.tags)
-
             self.put(value, for: key, rule: LifetimeRule(options), tags: self.generations.tags(options.tags))
         } else {
             if self.isTagged { self.passUpwards(self.options.tags) }
             self.put(
-
                 value,
                 for: key,
                 rule: self.rule,
@@ -557,7 +553,6 @@ extension Cache {
         self.passUpwards(options.tags)
         let rule = LifetimeRule(options)
         let hash = Self.hash(key)
-
         for _ in 0..<CacheLimits.maximumSwaps {
             let generation = self.generations.current
             let (old, version) = self.present(key, hash: hash)
@@ -599,7 +594,6 @@ extension Cache {
         return self.locked(hash) { shard in
             guard let present = shard.peek(key, hash: hash) else { return (nil, 0) }
             outer?.inherit(present.1.tags?.names, from: self)
-
             guard Self.isFresh(present, at: now), case .value(let value) = present.0.content else {
                 return (nil, present.1.version)
             }

@@ -315,7 +315,6 @@ protocol ServedCache: AnyObject, Sendable {
     func requireRevalidation()
     /// Does the same, and invalidates what other caches have made of the entries.
     func messagesWereLost()
-
     /// Treats every entry of the tier as newer than memory, because the tier switched to another store.
     func forgetVersions()
     /// Applies changes of other processes.

@@ -15,7 +15,6 @@ import Foundation
 
 /// A request whose response can come from the cache, and the rules for which stored responses it may get.
 struct CacheableClientRequest: Sendable {
-
     /// The request headers that only the server can answer.
     private static let serverHeaders = ["If-Match", "If-Unmodified-Since", "If-Range", "Upgrade"]
 
@@ -59,11 +58,14 @@ struct CacheableClientRequest: Sendable {
         let digest = Credentials.digest(of: [address, request.localAddress ?? ""] + values)
         let path = address.utf8.prefix { $0 != UInt8(ascii: "?") }.prefix(CacheLimits.maximumKey / 2)
         self.key = "\(String(decoding: path, as: UTF8.self))#\(digest)"
-        // Earlier versions invalidate the address itself.
-        let isPlain = audience == .many && path.count == address.utf8.count && path.count <= CacheLimits.maximumTag
-        self.tags = Set([Site.tag(of: [address])] + (isPlain ? [address] : []))
-
+        let isPlain = audience == .many && !address.utf8.contains(UInt8(ascii: "?"))
+        self.tags = Set([Site.tag(of: [address])] + (isPlain ? [Self.formerTag(of: address)] : []))
         (self.original, self.head, self.directives, self.audience) = (request, head, directives, audience)
+    }
+
+    /// Returns the tag by which earlier versions invalidate a URL, which is the URL itself unless that is too long.
+    static func formerTag(of address: String) -> String {
+        address.utf8.count > CacheLimits.maximumTag ? "url \(Validators.entityTag(of: address.utf8))" : address
     }
 
     /// Whether the request has a condition or a range of its own, so that its response is of no use to others.

@@ -122,7 +122,11 @@ public struct CachedHTTPClient: Sendable {
     private func invalidate(_ addresses: [String]) async {
         for address in Set(addresses) {
             // After an error or a cancellation, the cache repeats the invalidation until the tier has it.
-            try? await self.store.invalidate(tag: Site.tag(of: [address]))
+            guard (try? await self.store.invalidate(tag: Site.tag(of: [address]))) != nil else { continue }
+            // Earlier versions use the URL as the key. Its tag may show a secret, so it is written only beside such a key.
+            if self.audience == .many, (try? await self.store.get(address)) != nil {
+                try? await self.store.invalidate(tag: CacheableClientRequest.formerTag(of: address))
+            }
         }
     }
 

@@ -101,7 +101,6 @@ struct ClientFetch: Sendable {
             !head.headerFields.contains(.trailer),
             // The history would show the query in the tier.
             audience == .one || !response.history.dropFirst().contains(where: { $0.request.url.contains("?") }),
-
             !Self.streamTypes.contains(where: (head.headerFields[.contentType] ?? "").lowercased().hasPrefix)
         else {
             return nil

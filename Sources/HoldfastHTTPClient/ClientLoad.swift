@@ -163,7 +163,6 @@ struct ClientLoad: Sendable {
 
     private func bypass(_ context: Context) -> CachedResponse {
         context.endStaleValue()
-
         context.options = context.options.with { options in
             options.timeToLive = max(self.configuration.uncacheableTime, .milliseconds(1))
             (options.staleWhileRevalidate, options.staleIfError) = (.zero, .zero)

@@ -61,7 +61,6 @@ struct ClientLookup {
             let turn = await load.read(key, in: self.store)
             if !self.hasWaitedForServer(until: turn, key: key) { self.restartTimeout() }
             switch turn {
-
             case .send(let context):
                 return try await self.send(for: load, validating: context.stale?.value.response ?? present)
             case .entry(.success(let found)): entry = found
@@ -88,7 +87,6 @@ struct ClientLookup {
             // The memory of this process is cleared even if the tier cannot be reached.
             try? await self.store.remove(key)
             self.restartTimeout()
-
         }
         return try await self.sendAlone(validating: present)
     }

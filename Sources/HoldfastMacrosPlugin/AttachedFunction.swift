@@ -65,7 +65,6 @@ struct AttachedFunction {
         }
         self.attribute = attribute
         self.parameters = function.signature.parameterClause.parameters.map(Parameter.init)
-
         let types = context.lexicalContext.reversed().compactMap {
             $0.asProtocol((any NamedDeclSyntax).self)?.name.text
                 ?? $0.as(ExtensionDeclSyntax.self)?.extendedType.trimmedDescription

@@ -8,7 +8,6 @@ package enum MetricDescription {
     /// The descriptions by name.
     package static let texts: [String: String] = [
         "holdfast_build_info": "Always 1, with the version of Holdfast.",
-
         "holdfast_lock_wait_seconds": "Time from the call to the grant of a lock or its failure.",
         "holdfast_lock_held_seconds": "Time from the grant of a lock to its release.",
         "holdfast_lock_acquisitions_total": "Calls that request a lock, by outcome.",
@@ -36,7 +35,6 @@ package enum MetricDescription {
         "holdfast_redis_command_seconds": "Time from sending a Redis command to its reply.",
         "holdfast_redis_sent_bytes_total": "Bytes of Redis commands, by command.",
         "holdfast_redis_received_bytes_total": "Bytes of Redis replies, by command.",
-
         "holdfast_cache_requests_total": "Reads of a cache, by result.",
         "holdfast_cache_joins_total": "Reads that missed and joined a load in progress.",
         "holdfast_cache_stale_serves_total": "Stale values that were served, by reason.",

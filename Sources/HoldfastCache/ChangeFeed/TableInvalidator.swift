@@ -29,7 +29,6 @@ package final class TableInvalidator: Sendable {
         let tags = self.tags.invalidated(by: changes)
         for target in self.targets { target.invalidate(tags, orAll: self.tags.anyChange) }
         for tag in tags { self.dependents.invalidate(tag: tag, from: .thisProcess) }
-
     }
 
     /// Waits until shared tiers have invalidated what was made from changed tables.

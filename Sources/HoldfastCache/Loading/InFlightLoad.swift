@@ -32,7 +32,6 @@ final class InFlightLoad<Value: Sendable>: Sendable {
 
         /// The stale value that the caller returns.
         var stale: LoadContext<Value>.Stale? { if case .late(let stale) = self { stale } else { nil } }
-
     }
 
     private struct State {
@@ -47,7 +46,6 @@ final class InFlightLoad<Value: Sendable>: Sendable {
         var tags: TagSet?
         var entityTag: String?
         var supersessions = 0
-
         var isDetached = false
         var hasEnded = false
         /// Whether it counts among the abandoned loaders that still run.

@@ -32,7 +32,6 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             if self == .invalidation, !load.isCurrent { return true }
             guard case .content(let content) = outcome else { return load.isAhead }
             return self == .lostMessages || load.isAhead && content.isNegative
-
         }
     }
 
@@ -158,7 +157,6 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             let load = Load(id: id, generation: generation, startedAt: now, isAhead: self.isAhead, tags: tags)
             if isDetached { load.detach() }
             if let function = self.function { load.entityTag = function.entityTag }
-
             shard.begin(self.key, load: load)
             return load
         }
@@ -173,7 +171,6 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             ) {
                 if let conflict = self.function?.conflict(with: found.record.entityTag) { return .fail(conflict) }
                 outer?.inherit(found.record.tags?.names, from: cache)
-
                 switch found.freshness {
                 case .fresh where found.generation < threshold: return .step(.serve(found.content), .tierOutage)
                 case .fresh:
@@ -198,10 +195,8 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 outer?.inherit(failure.tags?.names, from: cache)
                 return .fail(self.function?.conflict(with: failure.entityTag) ?? failure.error)
             }
-
             if let load = self.loadToJoin(&shard) {
                 if let conflict = self.function?.conflict(with: load.entityTag) { return .fail(conflict) }
-
                 if counts { shard.counts.joins &+= 1 }
                 let doubt: Doubt? =
                     load.generation < revalidateBelow

@@ -57,7 +57,6 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
         }
         self.load.entityTag = self.result.settings.entityTag
         self.load.settle(.content(content))
-
         if let change = self.result.change { self.cache.tierClient?.publish(change) }
         guard isLoaded else { return }
         self.cache.service.observe(
@@ -183,7 +182,6 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
                     until: until,
                     entityTag: self.load.entityTag,
                     tags: self.load.tags,
-
                     generation: self.load.generation
                 )
                 shard.fail(self.key, with: failure, removed: &removed)

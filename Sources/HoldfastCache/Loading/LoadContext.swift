@@ -50,7 +50,6 @@ public final class LoadContext<Value: Sendable>: Sendable {
     }
 
     /// The settings of a loader.
-
     struct Settings: Sendable {
         var options: CacheOptions
         var entityTag: String?
@@ -58,7 +57,6 @@ public final class LoadContext<Value: Sendable>: Sendable {
         var inherited: Set<String> = []
         var isSkipped = false
         var endsStaleValue = false
-
         var isOver = false
         /// Which settings the loader has made, so that ``keep(_:)`` does not replace them.
         var saysLife = false
@@ -254,7 +252,6 @@ public final class LoadContext<Value: Sendable>: Sendable {
         self.settings.withLock { settings in
             settings.isOver = true
             settings.options.tags = settings.allTags
-
             // The lifetime of the present entry includes its jitter.
             if settings.keepsLife { settings.options.jitter = 0 }
             settings.isAdjusted = settings.options.adjustLife()

@@ -293,14 +293,12 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         )
         let generation = cache.generations.current
         for load in loads { load.isCallingLoader.store(true, ordering: .relaxed) }
-
         let start = cache.now
         let contents: [Result<Content<Value>, any Error>]
         do {
             contents = try await context.run {
                 try await self.loader(items.map(\.request.key), context).map { .success($0) }
             }
-
         } catch is NotFound {
             contents = items.map { _ in .success(.notFound) }
         } catch {
@@ -318,7 +316,6 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             if (try? content.get())?.isNegative == true, self.stale(item) != nil {
                 result.settings.endsStaleValue = true
             }
-
             (result.owner, result.token) = (item.lease?.owner, item.lease?.fencingToken)
             return result
         }

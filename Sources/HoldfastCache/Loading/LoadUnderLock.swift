@@ -51,7 +51,6 @@ extension KeyRead {
         )
         load.entityTag = self.function?.entityTag
         let caller = load.join()
-
         cache.change(hash) { shard, removed in
             shard.supersede(key, removed: &removed)
             shard.begin(key, load: load)

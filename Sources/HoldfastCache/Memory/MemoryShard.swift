@@ -72,13 +72,11 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         let until: Int64
         /// The entity tag, the tags and the invalidation generation of the load.
         let entityTag: String?
-
         let tags: TagSet?
         let generation: UInt64
 
         /// Whether callers get the error: not after an invalidation, which may have removed its cause.
         func applies(at now: Int64) -> Bool { now < self.until && self.tags?.admits(self.generation) ?? true }
-
     }
 
     /// Creates a shard.
@@ -155,7 +153,6 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         if entry.isTagged, !self.table.admits(slot, generation: entry.generation) || RunningLoader.exists {
             return (.slowPath, slot)
         }
-
         guard case .value(let value) = entry.content else { return (.slowPath, slot) }
         return (.hit(value), slot)
     }

@@ -29,7 +29,6 @@ import HoldfastCore
 public final class SharedCache<Key: CacheKey, Value: Sendable>: Sendable {
     /// The memory of this process, which also runs the loads.
     package let memory: Cache<Key, Value>
-
     let tierClient: TierClient<Key, Value>
 
     init(_ memory: Cache<Key, Value>, tierClient: TierClient<Key, Value>) {
@@ -227,7 +226,6 @@ extension SharedCache {
         let generation = self.memory.generations.current
         let outer = RunningLoader.reading(self.memory.dependents)
         let lookup = await self.tierClient.lookUp(name)
-
         self.memory.count(lookup)
         self.memory.dropUnconfirmed(key, by: lookup, since: generation)
         switch lookup {
@@ -241,7 +239,6 @@ extension SharedCache {
         case .found(let found):
             let metadata = found.metadata
             outer?.inherit(metadata.tags, from: self.memory)
-
             let update = Cache<Key, Value>.TierUpdate(
                 content: found.content,
                 version: found.place.version,
@@ -312,7 +309,6 @@ extension SharedCache {
         try await self.withChange(of: key, options: options) { initial in
             var change = initial
             let outer = RunningLoader.reading(self.memory.dependents)
-
             var pauses = CacheLimits.pausesBetweenAttempts
             var generator = SystemRandomNumberGenerator()
             for _ in 0..<CacheLimits.maximumAttempts {
@@ -326,7 +322,6 @@ extension SharedCache {
                 if case .found(let entry) = lookup, entry.freshness == .fresh, case .value(let value) = entry.content {
                     old = value
                     outer?.inherit(entry.metadata.tags, from: self.memory)
-
                 }
                 let new = try makeValue(old)
                 let isDone = try await self.forgetOnFailure(change, removesKey: false) {
@@ -371,7 +366,6 @@ extension SharedCache {
         try options.validate()
         self.memory.passUpwards(options.tags)
         let name = self.tierClient.keyName(key)
-
         let watch = self.tierClient.watches.begin(name)
         defer { self.tierClient.watches.end(watch, of: name) }
         let (generation, pending) = (self.memory.generations.current, self.tierClient.recovery.pending.last)

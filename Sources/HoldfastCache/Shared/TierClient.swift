@@ -124,7 +124,6 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             if case .unreadable(let rejection) = pair.1 { return reject(rejection) }
             guard case .envelope(let envelope) = pair.1 else { return .nothing(place) }
             guard reading.marks.admits(envelope, for: name), !pending.covers(name, tags: envelope.tags),
-
                 envelope.tags.allSatisfy({ tagMarks[$0] ?? 0 <= envelope.generation })
             else { return .nothing(place) }
             let content: Content<Value>

@@ -111,7 +111,6 @@ extension Cache {
             self.invalidateAll()
             // The sender may have replaced too many tags by this message.
             self.dependents.invalidate(tag: CacheLimits.sharedSourceTag, from: .message)
-
         case .unknown: break
         }
     }

@@ -26,7 +26,6 @@ public struct PickleCacheCodec<Value: Codable & Sendable>: CacheCodec {
             let (python, hidesNil) = try self.encoder.convert(value, for: .pickle)
             return (try self.decoder.readablePickle(of: python, version: self.encoder.version), hidesNil)
         }
-
         if hidesNil { try self.verify(bytes, isEncodingOf: value) }
         return bytes
     }

@@ -53,7 +53,6 @@ enum ValueCodec: UInt8, CaseIterable, ExpressibleByArgument {
                     return Array(try encoder.encode(value))
                 }
                 reason = "a property list may change -0.0, the string $null, or strings that are equal only in Unicode"
-
             case .yaml:
                 #if YAML
                 // JSON is YAML, except for escapes of surrogates, and for characters at which only YAML ends a line.

@@ -6,7 +6,6 @@ import HoldfastHTTP
 import Hummingbird
 
 /// The tag that all responses for one path have, whatever their query and their variant are.
-
 struct PageTag {
     private let request: Request
     private let host: String

@@ -47,7 +47,6 @@ struct RenderOperation<Context: RequestContext>: Sendable {
         case .storable(_, let options): load.options = options
         case .personal, .refusal:
             load.endStaleValue()
-
             load.options = load.options.with { options in
                 options.timeToLive = max(self.configuration.uncacheableTime, .milliseconds(1))
                 (options.staleWhileRevalidate, options.staleIfError) = (.zero, .zero)
@@ -118,7 +117,6 @@ struct RenderOperation<Context: RequestContext>: Sendable {
             let detail = collector.trailers == nil ? "length" : "trailers"
             return isFailure ? .failure(whole, shared: nil) : .personal(whole, detail: detail)
         }
-
         var stored = self.copy(of: response.head, body: collector.body, at: now)
         guard !isFailure else { return .failure(whole, shared: stored) }
         stored.live(by: freshness, options: options)

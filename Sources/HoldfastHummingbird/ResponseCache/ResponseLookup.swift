@@ -132,7 +132,6 @@ struct ResponseLookup: Sendable {
                 if let failure = error as? HandlerFailure {
                     guard failure.variant == self.cacheable?.errorVariant else { return .nothing() }
                     if let error = failure.error { throw error }
-
                     return failure.response.map { .stored($0, .forwarded(.miss, isCollapsed: true)) } ?? .nothing()
                 }
                 // If the cache fails, the request still gets a response from the handler.

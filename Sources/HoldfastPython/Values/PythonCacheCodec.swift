@@ -24,7 +24,6 @@ public struct PythonCacheCodec<Value: Codable & Sendable>: CacheCodec {
     /// - Throws: `EncodingError`, also for a value that the format would change.
     public func encode(_ value: Value) throws -> [UInt8] {
         let (bytes, hidesNil) = try self.withNilProperties { try self.convert(value) }
-
         if hidesNil { try self.verify(bytes, isEncodingOf: value) }
         return bytes
     }

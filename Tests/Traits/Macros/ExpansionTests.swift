@@ -69,7 +69,6 @@ struct ExpansionTests {
                     .value(for: Self.productKey(id: id, in: region), in: self.products) {
                         try await self.productWithoutCache(id: id, in: region, logger: logger)
                     } configure: { $0.timeToLive = .seconds(60) }
-
                     }
 
                     private func productWithoutCache(id: Int, in region: String, logger: Logger) async throws -> Product {

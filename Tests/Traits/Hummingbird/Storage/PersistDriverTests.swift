@@ -77,7 +77,6 @@ struct PersistDriverTests {
     func setAfterRemoval(way: Int, expires: Duration?) async throws {
         var driver = try self.driver()
         if expires != nil { driver.sessionPrefix = "sess" }
-
         try await driver.create(key: "session", value: "ada", expires: .seconds(3600))
         switch way {
         case 0: try await driver.remove(key: "session")

@@ -66,7 +66,6 @@ struct InheritedTagTests {
                         return nil
                     }
                     return "\(price)"
-
                 case .set:
                     let price = shop.renderings.value == 1 ? 10 : 11
                     try shop.prices.set(price, for: 1, options: CacheOptions().with { $0.tags = ["price/1"] })
