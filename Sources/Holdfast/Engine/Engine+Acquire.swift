@@ -83,7 +83,7 @@ extension Engine {
         after answer: StoreAnswer,
         until deadline: Instant?
     ) async throws -> AcquireResult {
-        LockWait.observer?(.resource(request.resource, engine: ObjectIdentifier(self)))
+        LockWait.observer?.notify(.resource(request.resource, engine: ObjectIdentifier(self)))
         do {
             var wait = StoreWait(for: request, until: deadline, in: self)
             let result = try await wait.run(after: answer)

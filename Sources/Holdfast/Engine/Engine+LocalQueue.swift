@@ -51,7 +51,7 @@ extension Engine {
         after entrance: Entrance,
         until deadline: Instant?
     ) async throws -> LockEvent.Acquisition.Path? {
-        LockWait.observer?(.resource(request.resource, engine: ObjectIdentifier(self)))
+        LockWait.observer?.notify(.resource(request.resource, engine: ObjectIdentifier(self)))
         var entrance = entrance
         if case .notRunning = entrance {
             try await self.ensureRunning(for: request.id, until: deadline)

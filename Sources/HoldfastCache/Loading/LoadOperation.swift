@@ -95,7 +95,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Runs the operation in the current task.
     func perform(within outer: LoadPath?) async {
         let path = LoadPath(self.id, within: outer)
-        let observer: @Sendable (LockWait) -> Void = { for request in self.requests { request.load.lockWaits.add($0) } }
+        let observer = LockWait.Observer { for request in self.requests { request.load.lockWaits.add($0) } }
         await LockWait.$observer.withValue(observer) {
             await LoadPath.$current.withValue(path) {
                 await withTaskGroup(of: Void.self) { group in

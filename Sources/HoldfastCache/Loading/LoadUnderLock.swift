@@ -21,7 +21,7 @@ extension KeyRead {
             if held?.block(wait) ?? false { return load.release(caller, with: .blocked) }
             if wait == .unknown { isElsewhere.wake(.signal) }
             // If the caller is a loader, its own load waits for the lock too.
-            outer?(wait)
+            outer?.notify(wait)
         }
         defer { load.lockWaits.removeObserver(caller) }
         guard let held else { return await load.wait(caller) }
