@@ -42,15 +42,6 @@ struct ClientLoad: Sendable {
         var isServerSilent = false
     }
 
-    /// Finishes the stream of contexts when the cache releases the loader, which is after the entry was stored.
-    private final class Ticket: Sendable {
-        let contexts: AsyncStream<Context>.Continuation
-
-        init(_ contexts: AsyncStream<Context>.Continuation) { self.contexts = contexts }
-
-        deinit { self.contexts.finish() }
-    }
-
     private let fetch: ClientFetch
     private let contexts = AsyncStream<Context>.makeStream()
     private let reports = AsyncStream<Report>.makeStream()
@@ -79,8 +70,8 @@ struct ClientLoad: Sendable {
             await Self.race {
                 await self.contexts.stream.first { _ in true }.map { Turn.send($0) }
             } against: {
-                let ticket = Ticket(self.contexts.continuation)
-                return .entry(await store.entry(of: key, options: options) { try await self.run($0, with: ticket) })
+                let contexts = LoaderStream(self.contexts.continuation)
+                return .entry(await store.entry(of: key, options: options) { try await self.run($0, with: contexts) })
             }
         }
         if case .send(let context)? = turn { return .send(context) }
@@ -102,9 +93,9 @@ struct ClientLoad: Sendable {
 
     // MARK: - The loader
 
-    private func run(_ context: Context, with ticket: Ticket) async throws -> CachedResponse {
+    private func run(_ context: Context, with contexts: LoaderStream<Context>) async throws -> CachedResponse {
         guard context.isBackground else {
-            ticket.contexts.yield(context)
+            contexts.continuation.yield(context)
             guard case .decision(let decision)? = await self.nextReport() else {
                 return self.skip(context, because: CancellationError())
             }
@@ -162,12 +153,7 @@ struct ClientLoad: Sendable {
     }
 
     private func bypass(_ context: Context) -> CachedResponse {
-        context.endStaleValue()
-        context.options = context.options.with { options in
-            options.timeToLive = max(self.configuration.uncacheableTime, .milliseconds(1))
-            (options.staleWhileRevalidate, options.staleIfError) = (.zero, .zero)
-            options.refreshAhead = .never
-        }
+        context.markUncacheable(for: self.configuration.uncacheableTime)
         return CachedResponse(.uncacheable)
     }
 

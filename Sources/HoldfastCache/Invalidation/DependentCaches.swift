@@ -45,6 +45,8 @@ package final class DependentCaches: Sendable {
 
     /// Invalidates a tag in all dependent caches, after it was invalidated in the source.
     func invalidate(tag: String, from origin: Origin) {
+        // A loader that registers after this check reads the source after its invalidation.
+        if self.direct.withLock({ $0.isEmpty }) { return }
         _ = Self.lock.withLock { _ in
             var found: [any DependentCache] = []
             var (next, isCycle) = (0, false)

@@ -115,6 +115,14 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
     }
 
+    /// Creates a load that this caller begins.
+    func makeLoad(_ id: LoadID, generation: UInt64, at now: Int64) -> Load {
+        let tags = self.cache.generations.tags(self.options.tags)
+        let load = Load(id: id, generation: generation, startedAt: now, isAhead: self.isAhead, tags: tags)
+        if let function = self.function { load.entityTag = function.entityTag }
+        return load
+    }
+
     func request(_ load: Load, stale: Stale?, isBackground: Bool) -> LoadRequest<Key, Value> {
         LoadRequest(
             key: self.key,
@@ -153,10 +161,8 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         let outer = RunningLoader.reading(cache.dependents)
 
         func begin(isDetached: Bool, in shard: inout Cache<Key, Value>.Shard) -> Load {
-            let tags = cache.generations.tags(self.options.tags)
-            let load = Load(id: id, generation: generation, startedAt: now, isAhead: self.isAhead, tags: tags)
+            let load = self.makeLoad(id, generation: generation, at: now)
             if isDetached { load.detach() }
-            if let function = self.function { load.entityTag = function.entityTag }
             shard.begin(self.key, load: load)
             return load
         }

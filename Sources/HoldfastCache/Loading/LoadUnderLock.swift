@@ -42,14 +42,7 @@ extension KeyRead {
     /// - Returns: The step that gives the caller the result.
     func loadAsHolder(stale: Stale?) async -> Step {
         let (cache, key, hash) = (self.cache, self.key, self.hash)
-        let load = Load(
-            id: cache.service.nextLoad(),
-            generation: cache.generations.current,
-            startedAt: cache.now,
-            isAhead: self.isAhead,
-            tags: cache.generations.tags(self.options.tags)
-        )
-        load.entityTag = self.function?.entityTag
+        let load = self.makeLoad(cache.service.nextLoad(), generation: cache.generations.current, at: cache.now)
         let caller = load.join()
         cache.change(hash) { shard, removed in
             shard.supersede(key, removed: &removed)

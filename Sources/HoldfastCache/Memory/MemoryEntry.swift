@@ -12,13 +12,13 @@ enum Content<Value: Sendable>: Sendable {
     @usableFromInline
     var isNegative: Bool {
         switch self {
-        case .value(let value): (Value.self as? any Absence.Type)?.isAbsent(value) ?? false
+        case .value(let value): (Value.self as? any AnyOptional.Type)?.isPresent(value) == false
         case .notFound: true
         }
     }
 
     /// Whether values of this type can be absent.
-    static var mayBeNothing: Bool { Value.self is any Absence.Type }
+    static var mayBeNothing: Bool { Value.self is any AnyOptional.Type }
 
     /// Returns the value, or throws ``NotFound``.
     func get() throws -> Value {
@@ -26,18 +26,6 @@ enum Content<Value: Sendable>: Sendable {
         case .value(let value): value
         case .notFound: throw NotFound()
         }
-    }
-}
-
-/// A type with a value that stands for an absent one.
-private protocol Absence {
-    static func isAbsent(_ value: Any) -> Bool
-}
-
-extension Optional: Absence {
-    fileprivate static func isAbsent(_ value: Any) -> Bool {
-        guard let optional = value as? Self else { return false }
-        return optional == nil
     }
 }
 

@@ -30,15 +30,6 @@ struct RenderExchange: Sendable {
         func answer(_ answer: Answer) { self.reply.yield(answer) }
     }
 
-    /// An object that the loader holds, so that ``questions`` ends when the cache releases the loader.
-    private final class Ticket: Sendable {
-        let asking: AsyncStream<Question>.Continuation
-
-        init(_ asking: AsyncStream<Question>.Continuation) { self.asking = asking }
-
-        deinit { self.asking.finish() }
-    }
-
     /// The loads that need a response from this request; empty if the cache gets the response elsewhere.
     let questions: AsyncStream<Question>
     private let asking: AsyncStream<Question>.Continuation
@@ -63,12 +54,12 @@ struct RenderExchange: Sendable {
     func read(_ key: String, in store: ResponseStore, options: CacheOptions) async -> Answer {
         defer { if self.background != nil { self.asking.finish() } }
         // A local variable, because the child task keeps everything that it captured until the request ends.
-        let ticket = Ticket(self.asking)
+        let asking = LoaderStream(self.asking)
         return await store.entry(of: key, options: options) { [background = self.background] load in
             let canOutlast = load.isBackground || options.softTimeout != nil && load.stale != nil
             let (answers, reply) = AsyncStream<Answer>.makeStream()
             if background == nil || !canOutlast,
-                case .enqueued = ticket.asking.yield(Question(load: load, reply: reply))
+                case .enqueued = asking.continuation.yield(Question(load: load, reply: reply))
             {
                 for await answer in answers { return try answer.get() }
             } else if let background {

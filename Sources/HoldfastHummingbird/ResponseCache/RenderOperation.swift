@@ -45,13 +45,7 @@ struct RenderOperation<Context: RequestContext>: Sendable {
         }
         switch rendering {
         case .storable(_, let options): load.options = options
-        case .personal, .refusal:
-            load.endStaleValue()
-            load.options = load.options.with { options in
-                options.timeToLive = max(self.configuration.uncacheableTime, .milliseconds(1))
-                (options.staleWhileRevalidate, options.staleIfError) = (.zero, .zero)
-                options.refreshAhead = .never
-            }
+        case .personal, .refusal: load.markUncacheable(for: self.configuration.uncacheableTime)
         // A response without a lifetime must not be used for later requests.
         case .failure where !canReplaceFailure: load.options.errorBackoff = .zero
         case .failure, .error: break
