@@ -86,7 +86,7 @@ traits: ## Test what needs further packages: macros, Hummingbird, encryption, â€
 	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) redis-server nats-server openssl libfaketime prometheus python3-venv curl nginx-light \
 		libzookeeper-java libslf4j-java openjdk-17-jre-headless
 	@.ci/say "$(TRAITS_BUILD)" "compiling with swift-syntax, hummingbird, swift-crypto and others" "15 minutes"
-	@Tests/Traits/Python/Partners/install
+	@Tests/Traits/Values/Python/Partners/install
 	@HOLDFAST_TESTS=trait,$(ALSO) $(COMPILE) .ci/quietly $(SWIFT) build $(EXTRAS) --build-tests
 	@[ -n "$(ONLY)" ] || Tests/Documentation/check.py "$(TRAITS_BUILD)/debug/Modules" Docs/HTTP.md Docs/Python.md Docs/Services.md Docs/Values.md
 	@HOLDFAST_TESTS=trait,$(ALSO) .ci/quietly $(SWIFT) test $(EXTRAS) --skip-build --disable-xctest --filter 'TraitTests\.' \
@@ -96,13 +96,13 @@ traits: ## Test what needs further packages: macros, Hummingbird, encryption, â€
 conformance: ## Test the page in Chromium, and the server against openapi.yaml, after `make traits`
 	@.ci/bootstrap chromium nginx-light python3-venv
 	@HOLDFAST_TESTS=trait $(COMPILE) .ci/quietly $(SWIFT) test $(EXTRAS) --disable-xctest --filter BrowserTests
-	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Tests/Traits/Hummingbird/Conformance/run
+	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Tests/Traits/Integrations/Hummingbird/Conformance/run
 
 server-faults: ## Test the HTTP clients with each store, two servers behind nginx, and alerts in Prometheus, after `make traits` (needs Node 22.18)
 	@.ci/bootstrap golang-go iproute2 nftables prometheus-alertmanager
 	@HOLDFAST_TESTS=trait $(COMPILE) .ci/quietly $(SWIFT) test $(EXTRAS) --disable-xctest --filter ClientTableTests
-	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" python3 -B Tests/Traits/Hummingbird/Clients/proxy.py
-	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Tests/Traits/Hummingbird/Outage/run
+	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" python3 -B Tests/Traits/Integrations/Hummingbird/Clients/proxy.py
+	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Tests/Traits/Integrations/Hummingbird/Outage/run
 
 faults: ## Kill, stop and cut off servers, and measure (ONLY=redis,zookeeper,â€¦; WRITE=yes updates Docs/Faults.md)
 	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) $(SERVERS) $(FAULTS)

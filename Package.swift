@@ -2,300 +2,20 @@
 import CompilerPluginSupport
 import PackageDescription
 
-let strict: [SwiftSetting] = [
-    .enableUpcomingFeature("ExistentialAny"),  // SE-0335
-    .enableUpcomingFeature("MemberImportVisibility"),  // SE-0444
-    .enableUpcomingFeature("InternalImportsByDefault"),  // SE-0409
-    .enableUpcomingFeature("NonisolatedNonsendingByDefault"),  // SE-0461
-    .enableUpcomingFeature("InferIsolatedConformances"),  // SE-0470
-    .enableUpcomingFeature("ImmutableWeakCaptures"),  // SE-0481
-    .treatAllWarnings(as: .error),  // SE-0480; dependencies are not ours and keep their own rules
+let libraries = [
+    "HoldfastCore", "Holdfast", "HoldfastSQLite", "HoldfastSQLiteLocks", "HoldfastRedis", "HoldfastZooKeeper",
+    "HoldfastCache", "HoldfastFileCache", "HoldfastMemcached", "HoldfastNATS", "HoldfastHazelcast",
+    "HoldfastCodec", "HoldfastCompression", "HoldfastEncryption", "HoldfastPython",
+    "HoldfastHummingbird", "HoldfastHTTPClient", "HoldfastGRDB", "HoldfastMacros", "HoldfastPrometheus",
+    "HoldfastAlerts", "HoldfastServer", "HoldfastAccess", "HoldfastAudit", "HoldfastCommands", "HoldfastTesting",
 ]
-// Modules that touch C memory: every pointer use must say `unsafe` (SE-0458).
-let bridge = strict + [.strictMemorySafety()]
-
-/// The words of an environment variable, such as `redis,zookeeper`, in small letters.
-func words(_ variable: String, otherwise: String = "") -> [String] {
-    let text = Context.environment[variable].flatMap { $0.isEmpty ? nil : $0 } ?? otherwise
-    return text.lowercased().split { ", ".contains($0) }.map(String.init)
-}
-
-/// Which tests are compiled: of these kinds, and of these subjects if any are named.
-let (kinds, subjects) = (words("HOLDFAST_TESTS", otherwise: "unit,integration"), words("HOLDFAST_ONLY"))
-
-func isChosen(_ target: Target) -> Bool {
-    let name = target.name.lowercased()
-    return kinds.contains { name.contains($0) } && (subjects.isEmpty || subjects.contains { name.contains($0) })
-}
-
-/// A product of a package that is fetched and compiled only for those who enable a trait.
-func product(_ name: String, of package: String, for traits: String...) -> Target.Dependency {
-    .product(name: name, package: package, condition: .when(traits: Set(traits)))
-}
-
-/// What tests of the traits need.
-let observability: [Target.Dependency] = [
-    product("Logging", of: "swift-log", for: "Logging"),
-    product("InMemoryLogging", of: "swift-log", for: "Logging"),
-    product("Metrics", of: "swift-metrics", for: "Metrics"),
-    product("MetricsTestKit", of: "swift-metrics", for: "Metrics"),
-    product("Tracing", of: "swift-distributed-tracing", for: "Tracing"),
-    product("InMemoryTracing", of: "swift-distributed-tracing", for: "Tracing"),
-    product("ServiceLifecycle", of: "swift-service-lifecycle", for: "ServiceLifecycle"),
-]
-let redis: [Target.Dependency] = [
-    "HoldfastRedis",
-    .product(name: "NIOCore", package: "swift-nio"),
-    .product(name: "NIOPosix", package: "swift-nio"),
-    .product(name: "NIOEmbedded", package: "swift-nio"),
-]
-let memcached: [Target.Dependency] = [
-    "HoldfastMemcached", "HoldfastMemcachedClient", "HoldfastCache", .product(name: "NIOCore", package: "swift-nio"),
-]
-let nats: [Target.Dependency] = [
-    "HoldfastNATS", "HoldfastCache", .product(name: "NIOCore", package: "swift-nio"),
-]
-let hazelcast: [Target.Dependency] = [
-    "HoldfastHazelcast", "HoldfastKeyValue", "HoldfastCache", .product(name: "NIOCore", package: "swift-nio"),
-]
-let tiers: [Target.Dependency] = hazelcast + ["HoldfastFileCache", "HoldfastMemcached", "HoldfastNATS"]
-let python: [Target.Dependency] = [
-    "HoldfastPython", "HoldfastCache", "HoldfastCodec", "HoldfastCompression", "HoldfastRedisCache",
-]
-let cache: [Target.Dependency] = ["HoldfastCache", "HoldfastRedisCache"]
-let commands: [Target.Dependency] = [
-    "CommandTestSupport", "HoldfastCommands", "HoldfastConsole", "HoldfastDemo", "HoldfastPrometheus", "HoldfastTool",
-    "HoldfastViews",
-]
-let grdb = Target.Dependency.product(name: "GRDB", package: "GRDB.swift")
-
-/// Tests of one subject and one kind; the folders are Tests/KIND/SUBJECT.
-func tests(_ subject: String, _ kind: String, _ dependencies: [Target.Dependency] = [], exclude: [String] = [])
-    -> Target
-{
-    .testTarget(
-        name: "\(subject)\(kind)Tests",
-        dependencies: ["HoldfastCore", "Holdfast", "HoldfastTesting", "HoldfastTestSupport"] + dependencies,
-        path: "Tests/\(["Fault", "Trait"].contains(kind) ? "\(kind)s" : kind)/\(subject)",
-        exclude: exclude,
-        swiftSettings: strict
-    )
-}
-
-/// What tests of one subject share.
-func support(_ name: String, at folder: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
-    .target(
-        name: name,
-        dependencies: ["HoldfastCore", "Holdfast", "HoldfastTesting"] + dependencies,
-        path: "Tests/Support/\(folder)",
-        exclude: exclude,
-        swiftSettings: strict
-    )
-}
-
-let testTargets: [Target] = [
-    // Pure machines, engine and cache in virtual time: no sockets, no processes.
-    tests("Core", "Unit"),
-    tests("Engine", "Unit", observability),
-    tests("Cache", "Unit", ["HoldfastCache", "CacheTestSupport"] + observability),
-    tests("Access", "Unit", ["HoldfastAccess"]),
-    tests("Alerts", "Unit", ["HoldfastAlerts"]),
-    tests("Audit", "Unit", ["HoldfastAudit"]),
-    tests("Server", "Unit", ["HoldfastAccess", "HoldfastConsole", "HoldfastServer"]),
-    tests("Codec", "Unit", ["HoldfastCodec", "HoldfastCache"]),
-    tests("Memcached", "Unit", memcached),
-    tests("NATS", "Unit", nats),
-    tests("Tiers", "Unit", hazelcast + ["HoldfastNATS"]),
-    tests("Python", "Unit", python),
-    tests("Prometheus", "Unit", ["HoldfastPrometheus", "HoldfastCache"] + observability),
-    tests("Redis", "Unit", redis),
-    tests("ZooKeeper", "Unit", ["HoldfastZooKeeper", "ZooKeeperTestSupport"] + observability),
-    tests("Commands", "Unit", commands + cache),
-    // The contracts, clients and the program with one Redis and one ZooKeeper.
-    tests("Stores", "Integration", ["HoldfastSQLite", "HoldfastRedis", "HoldfastViews", "HoldfastZooKeeper"]),
-    tests("SQLite", "Integration", ["HoldfastSQLite", grdb]),
-    tests("GRDB", "Integration", ["HoldfastGRDB", "HoldfastCache", grdb]),
-    tests("Redis", "Integration", redis + ["RedisTestSupport"]),
-    tests("RedisCache", "Integration", redis + cache + ["RedisTestSupport"]),
-    tests("ZooKeeper", "Integration", ["HoldfastZooKeeper", "ZooKeeperTestSupport"] + observability),
-    tests("Commands", "Integration", commands + cache + ["HoldfastRedis", "RedisTestSupport"]),
-    tests("Alerts", "Integration", ["HoldfastAlerts"]),
-    tests("Memcached", "Integration", memcached, exclude: ["Partners"]),
-    tests("NATS", "Integration", nats),
-    tests("Tiers", "Integration", tiers + commands + ["TierTestSupport"]),
-    tests("FileCache", "Integration", ["HoldfastFileCache", "HoldfastCache", "HoldfastSQLiteLocks"]),
-    tests("Codec", "Integration", ["HoldfastCodec", "HoldfastCache"], exclude: ["Pickle/Partners"]),
-    // Servers that are killed, stopped, cut off or restarted; several servers; times.
-    tests("Stores", "Fault", redis + cache + ["HoldfastSQLite", "HoldfastZooKeeper", "RedisTestSupport", grdb]),
-    tests("Redis", "Fault", redis + ["RedisTestSupport"], exclude: ["Partners"]),
-    tests("RedisCache", "Fault", redis + cache + ["RedisTestSupport"]),
-    tests("ZooKeeper", "Fault", ["HoldfastZooKeeper", "ZooKeeperTestSupport"] + observability, exclude: ["Partners"]),
-    tests("SQLite", "Fault", commands + ["HoldfastSQLite"]),
-    tests(
-        "Tiers",
-        "Fault",
-        tiers + commands + ["TierTestSupport", "CacheTestSupport", "CacheWorker"],
-        exclude: ["Partners"]
-    ),
-    tests("Cache", "Fault", ["HoldfastCache", "CacheTestSupport"]),
-    tests("Commands", "Fault", commands + cache + ["HoldfastRedis", "RedisTestSupport"]),
-    // What traits add, with the packages that only they need: `make traits`.
-    tests(
-        "Macros",
-        "Trait",
-        ["HoldfastMacros", "HoldfastMacrosPlugin", "HoldfastCache"] + [
-            product("SwiftSyntax", of: "swift-syntax", for: "Macros"),
-            product("SwiftParser", of: "swift-syntax", for: "Macros"),
-            product("SwiftDiagnostics", of: "swift-syntax", for: "Macros"),
-            product("SwiftSyntaxMacros", of: "swift-syntax", for: "Macros"),
-            product("SwiftSyntaxMacroExpansion", of: "swift-syntax", for: "Macros"),
-        ]
-    ),
-    tests(
-        "Hummingbird",
-        "Trait",
-        [
-            "CommandTestSupport", "HoldfastAccess", "HoldfastAudit", "HoldfastConsole", "HoldfastHummingbird",
-            "HoldfastHTTP", "HoldfastCache", "HoldfastPrometheus", "HoldfastRedisCache", "HoldfastServer",
-            "HoldfastGRDB", "HoldfastMacros", grdb,
-        ] + [
-            product("AsyncHTTPClient", of: "async-http-client", for: "Hummingbird"),
-            product("Metrics", of: "swift-metrics", for: "Metrics"),
-            product("Hummingbird", of: "hummingbird", for: "Hummingbird"),
-            product("HummingbirdTesting", of: "hummingbird", for: "Hummingbird"),
-            product("NIOCore", of: "swift-nio", for: "Hummingbird"),
-            product("NIOHTTP1", of: "swift-nio", for: "Hummingbird"),
-        ],
-        exclude: ["Clients", "Conformance", "Load", "Outage"]
-    ),
-    tests("NATS", "Trait", nats + [product("NIOSSL", of: "swift-nio-ssl", for: "HTTPClient")]),
-    // The cache libraries of Python, which `make traits` installs.
-    tests(
-        "Python",
-        "Trait",
-        python + [product("SwiftProtobuf", of: "swift-protobuf", for: "Protobuf")],
-        exclude: ["Partners"]
-    ),
-    // Values in caches: compressed, encrypted, and in formats with libraries of their own.
-    tests(
-        "Values",
-        "Trait",
-        [
-            "HoldfastCache", "HoldfastCodec", "HoldfastCommands", "HoldfastCompression", "HoldfastConsole",
-            "HoldfastEncryption", "HoldfastRedisCache", "CommandTestSupport", "HoldfastTool",
-        ] + [
-            product("Crypto", of: "swift-crypto", for: "Encryption"),
-            product("SwiftProtobuf", of: "swift-protobuf", for: "Protobuf"),
-        ]
-    ),
-    tests(
-        "HTTPClient",
-        "Trait",
-        ["HoldfastHTTPClient", "HoldfastHTTP", "HoldfastCache"] + [
-            product("AsyncHTTPClient", of: "async-http-client", for: "HTTPClient"),
-            product("HTTPTypes", of: "swift-http-types", for: "HTTPClient"),
-            product("NIOCore", of: "swift-nio", for: "HTTPClient"),
-            product("NIOHTTP1", of: "swift-nio", for: "HTTPClient"),
-            product("NIOPosix", of: "swift-nio", for: "HTTPClient"),
-            product("NIOSSL", of: "swift-nio-ssl", for: "HTTPClient"),
-        ]
-    ),
-]
-
-/// A program of `Examples` that needs no further packages, compiled with the modules of the tests: `make check-examples`.
-func example(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
-    .executableTarget(
-        name: name,
-        dependencies: ["Holdfast"] + dependencies,
-        path: "Examples/Sources/\(name)",
-        exclude: ["README.md"] + exclude
-    )
-}
-
-let examples: [Target] = [
-    example("FencedStorage", ["HoldfastSQLite"]),
-    example("MixedLanguages", ["HoldfastRedis"], exclude: ["demo.sh", "letters.py"]),
-    example("QueueConsumer", redis),
-    example("QuickStart", ["HoldfastSQLite"]),
-    example("SharedCache", ["HoldfastRedis"] + cache),
-    example("WorkerService", ["HoldfastSQLite"] + observability),
-]
-
-/// The example that needs a web server: `make traits`.
-let cacheGuard = example(
-    "CacheGuard",
-    ["HoldfastCache", product("Hummingbird", of: "hummingbird", for: "Hummingbird")]
-)
-
-/// The fuzzers: a program for `make fuzz`, where libFuzzer supplies `main`, and a library where they are only compiled.
-func fuzzers() -> [Target] {
-    let (name, path, exclude) = ("HoldfastFuzz", "Tests/Fuzz", ["run", "Values/pickles.py", "Values/pickle.dict"])
-    let modules: [Target.Dependency] = [
-        "HoldfastCore", "Holdfast", "HoldfastCache", "HoldfastCodec", "HoldfastCommands", "HoldfastCompression",
-        "HoldfastHazelcast", "HoldfastKeyValue", "HoldfastMemcached", "HoldfastMemcachedClient", "HoldfastNATS",
-        "HoldfastRedis", "HoldfastRedisCache", "HoldfastRedisClient", "HoldfastZooKeeper",
-        .product(name: "NIOCore", package: "swift-nio"),
-    ]
-    if kinds.contains("fuzzer") {
-        let settings = strict + [.unsafeFlags(["-parse-as-library"])]
-        return [
-            .executableTarget(name: name, dependencies: modules, path: path, exclude: exclude, swiftSettings: settings)
-        ]
-    }
-    guard kinds.contains("fuzz") else { return [] }
-    return [.target(name: name, dependencies: modules, path: path, exclude: exclude, swiftSettings: strict)]
-}
-
-/// A process whose use of a shared cache is checked under faults: `make faults`.
-let cacheWorker = Target.executableTarget(
-    name: "CacheWorker",
-    dependencies: tiers + ["CacheTestSupport", "HoldfastRedisCache", "HoldfastTesting"],
-    path: "Tests/Support/CacheWorker",
-    swiftSettings: strict
-)
-
-/// The driver and the workers of `make chaos`.
-let chaosRunner = Target.executableTarget(
-    name: "HoldfastChaos",
-    dependencies: cache + [
-        "HoldfastCore", "Holdfast", "HoldfastFileCache", "HoldfastRedis", "HoldfastSQLiteLocks", "HoldfastZooKeeper",
-        "HoldfastTesting", "CacheTestSupport",
-    ],
-    path: "Tests/Chaos/Runner",
-    swiftSettings: strict
-)
 
 let package = Package(
     name: "holdfast",
     platforms: [.macOS(.v15)],
-    products: [
-        .library(name: "HoldfastCore", targets: ["HoldfastCore"]),
-        .library(name: "Holdfast", targets: ["Holdfast"]),
-        .library(name: "HoldfastCache", targets: ["HoldfastCache"]),
-        .library(name: "HoldfastCodec", targets: ["HoldfastCodec"]),
-        .library(name: "HoldfastCompression", targets: ["HoldfastCompression"]),
-        .library(name: "HoldfastEncryption", targets: ["HoldfastEncryption"]),
-        .library(name: "HoldfastAccess", targets: ["HoldfastAccess"]),
-        .library(name: "HoldfastAlerts", targets: ["HoldfastAlerts"]),
-        .library(name: "HoldfastAudit", targets: ["HoldfastAudit"]),
-        .library(name: "HoldfastSQLite", targets: ["HoldfastSQLite"]),
-        .library(name: "HoldfastRedis", targets: ["HoldfastRedis"]),
-        // Programs that only cache import HoldfastRedis too: it had the configuration.
+    products: libraries.map { .library(name: $0, targets: [$0]) } + [
+        // Programs that only cache may import HoldfastRedis too, for RedisConfiguration.
         .library(name: "HoldfastRedisCache", targets: ["HoldfastRedisCache", "HoldfastRedis"]),
-        .library(name: "HoldfastMemcached", targets: ["HoldfastMemcached"]),
-        .library(name: "HoldfastNATS", targets: ["HoldfastNATS"]),
-        .library(name: "HoldfastHazelcast", targets: ["HoldfastHazelcast"]),
-        .library(name: "HoldfastFileCache", targets: ["HoldfastFileCache"]),
-        .library(name: "HoldfastPython", targets: ["HoldfastPython"]),
-        .library(name: "HoldfastZooKeeper", targets: ["HoldfastZooKeeper"]),
-        .library(name: "HoldfastGRDB", targets: ["HoldfastGRDB"]),
-        .library(name: "HoldfastMacros", targets: ["HoldfastMacros"]),
-        .library(name: "HoldfastHummingbird", targets: ["HoldfastHummingbird"]),
-        .library(name: "HoldfastServer", targets: ["HoldfastServer"]),
-        .library(name: "HoldfastHTTPClient", targets: ["HoldfastHTTPClient"]),
-        .library(name: "HoldfastPrometheus", targets: ["HoldfastPrometheus"]),
-        .library(name: "HoldfastTesting", targets: ["HoldfastTesting"]),
-        .library(name: "HoldfastCommands", targets: ["HoldfastCommands"]),
         .executable(name: "holdfast", targets: ["HoldfastTool"]),
         .executable(name: "holdfast-serve", targets: ["HoldfastServeTool"]),
         .executable(name: "holdfast-demo", targets: ["HoldfastDemoTool"]),
@@ -305,17 +25,10 @@ let package = Package(
         .trait(name: "Metrics", description: "MetricsObserver, CacheMetricsObserver: to swift-metrics."),
         .trait(name: "Tracing", description: "TracingObserver: lock events to swift-distributed-tracing."),
         .trait(name: "ServiceLifecycle", description: "LockService conforms to ServiceLifecycle.Service."),
-        .trait(
-            name: "RedisTLS",
-            description: "rediss://, with swift-nio-ssl, which compiles BoringSSL."
-        ),
+        .trait(name: "RedisTLS", description: "rediss://, with swift-nio-ssl, which compiles BoringSSL."),
         .trait(name: "ServerTLS", description: "TLS of holdfast-serve.", enabledTraits: ["Hummingbird", "RedisTLS"]),
         .trait(name: "Macros", description: "@Cached and @Locked of HoldfastMacros, with swift-syntax."),
-        .trait(
-            name: "Hummingbird",
-            description: "HoldfastHummingbird and HoldfastServer, with hummingbird.",
-            enabledTraits: ["ServiceLifecycle"]
-        ),
+        .trait(name: "Hummingbird", description: "Middleware and the server.", enabledTraits: ["ServiceLifecycle"]),
         .trait(name: "HTTPClient", description: "HoldfastHTTPClient, with async-http-client."),
         .trait(name: "LZ4", description: "The compression .lz4Frame of HoldfastCompression, with liblz4."),
         .trait(name: "Snappy", description: "The compressions .snappy and .snappyFramed, with libsnappy."),
@@ -345,418 +58,273 @@ let package = Package(
         .package(url: "https://github.com/hummingbird-project/hummingbird.git", from: "2.28.1", traits: []),
         .package(url: "https://github.com/swift-server/async-http-client.git", from: "1.37.0"),
     ],
-    targets: [
-        // Values and rules; no Foundation, no NIO, no C.
-        .target(
-            name: "HoldfastCore",
-            dependencies: [.product(name: "DequeModule", package: "swift-collections")],
-            swiftSettings: strict
-        ),
-        // The engine.
-        .target(
-            name: "Holdfast",
-            dependencies: [
-                "HoldfastCore",
-                .product(name: "DequeModule", package: "swift-collections"),
-                product("Logging", of: "swift-log", for: "Logging"),
-                product("Metrics", of: "swift-metrics", for: "Metrics"),
-                product("Tracing", of: "swift-distributed-tracing", for: "Tracing"),
-                product("ServiceLifecycle", of: "swift-service-lifecycle", for: "ServiceLifecycle"),
-            ],
-            swiftSettings: strict
-        ),
-        // The embedded store: one SQLite file for all processes of a machine.
-        .target(name: "CHoldfastSQLite", linkerSettings: [.linkedLibrary("sqlite3")]),
-        .target(name: "HoldfastSQLiteLocks", dependencies: ["HoldfastCore", "CHoldfastSQLite"], swiftSettings: strict),
-        // The same, and fenced values in the databases of programs that use GRDB.
-        .target(
-            name: "HoldfastSQLite",
-            dependencies: [
-                "HoldfastCore", "Holdfast", "HoldfastSQLiteLocks", .product(name: "GRDB", package: "GRDB.swift"),
-            ],
-            swiftSettings: strict
-        ),
-        // Redis: NIO carries bytes, hiredis parses replies.
-        .systemLibrary(
-            name: "CHiredis",
-            providers: [.apt(["libhiredis-dev"]), .brew(["hiredis"])]
-        ),
-        .target(
-            name: "CHiredisReader",
-            dependencies: ["CHiredis"],
-            linkerSettings: [.linkedLibrary("hiredis")]
-        ),
-        // Connections to Redis for locks and caches; knows neither.
-        .target(
-            name: "HoldfastRedisClient",
-            dependencies: [
-                "HoldfastCore",
-                "CHiredisReader",
-                .product(name: "DequeModule", package: "swift-collections"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                product("NIOSSL", of: "swift-nio-ssl", for: "RedisTLS"),
-                product("Metrics", of: "swift-metrics", for: "Metrics"),
-            ],
-            swiftSettings: bridge
-        ),
-        // Locks on Redis, by scripts that are embedded as text.
-        .target(
-            name: "HoldfastRedis",
-            dependencies: [
-                "HoldfastCore",
-                "HoldfastRedisClient",
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ],
-            resources: [.embedInCode("Scripts")],
-            swiftSettings: bridge
-        ),
-        // The ZooKeeper store. Debian ships no .pc file for the client library; default paths do.
-        .systemLibrary(name: "CZooKeeper", providers: [.apt(["libzookeeper-mt-dev"])]),
-        .target(
-            name: "HoldfastZooKeeper",
-            dependencies: [
-                "HoldfastCore",
-                "CZooKeeper",
-                product("Logging", of: "swift-log", for: "Logging"),
-            ],
-            swiftSettings: bridge
-        ),
-        // Which processor a thread runs on; in the C library.
-        .systemLibrary(name: "CProcessor"),
-        // The cache engine; values and rules of it, and the seams to shared tiers.
-        .target(
-            name: "HoldfastCache",
-            dependencies: [
-                "CProcessor",
-                "HoldfastCore",
-                "Holdfast",
-                .product(name: "HeapModule", package: "swift-collections"),
-                product("Logging", of: "swift-log", for: "Logging"),
-                product("Metrics", of: "swift-metrics", for: "Metrics"),
-                product("Tracing", of: "swift-distributed-tracing", for: "Tracing"),
-                product("ServiceLifecycle", of: "swift-service-lifecycle", for: "ServiceLifecycle"),
-            ],
-            swiftSettings: strict
-        ),
-        // The shared tier and the bus of caches on Redis, apart from the locks: who only locks compiles no cache.
-        .target(
-            name: "HoldfastRedisCache",
-            dependencies: [
-                "HoldfastCore",
-                "HoldfastCache",
-                "HoldfastRedisClient",
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ],
-            resources: [.embedInCode("Scripts")],
-            swiftSettings: strict
-        ),
-        // Connections to Memcached, which know no caches, and the shared tier on it.
-        .target(
-            name: "HoldfastMemcachedClient",
-            dependencies: [
-                "HoldfastCore",
-                .product(name: "DequeModule", package: "swift-collections"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ],
-            swiftSettings: strict
-        ),
-        // Entries in a directory, for all processes of a machine.
-        .target(
-            name: "HoldfastFileCache",
-            dependencies: ["HoldfastCore", "HoldfastCache", "HoldfastSQLiteLocks"],
-            swiftSettings: strict
-        ),
-        // What the tiers on NATS and Hazelcast share: the rules of a tier by compare and swap, and a connection.
-        .target(
-            name: "HoldfastKeyValue",
-            dependencies: [
-                "HoldfastCore",
-                "HoldfastCache",
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ],
-            swiftSettings: strict
-        ),
-        .target(
-            name: "HoldfastHazelcast",
-            dependencies: [
-                "HoldfastCore", "HoldfastCache", "HoldfastKeyValue", .product(name: "NIOCore", package: "swift-nio"),
-            ],
-            swiftSettings: strict
-        ),
-        // The shared tier and the bus of caches on NATS.
-        .target(
-            name: "HoldfastNATS",
-            dependencies: [
-                "HoldfastCore",
-                "HoldfastCache",
-                "HoldfastKeyValue",
-                .product(name: "DequeModule", package: "swift-collections"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ],
-            swiftSettings: strict
-        ),
-        .target(
-            name: "HoldfastMemcached",
-            dependencies: [
-                "HoldfastCore", "HoldfastCache", "HoldfastMemcachedClient",
-                .product(name: "NIOCore", package: "swift-nio"),
-            ],
-            swiftSettings: strict
-        ),
-        // Entries in Redis that cache libraries of Python read and write too.
-        .target(
-            name: "HoldfastPython",
-            dependencies: [
-                "HoldfastCore",
-                "HoldfastCache",
-                "HoldfastCodec",
-                "HoldfastCompression",
-                "HoldfastRedisClient",
-                "HoldfastRedisCache",
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ],
-            resources: [.embedInCode("Scripts")],
-            swiftSettings: strict
-        ),
-        // Encodings of values besides JSON: MessagePack, pickle and others.
-        .target(
-            name: "HoldfastCodec",
-            dependencies: [
-                "Holdfast",
-                "HoldfastCache",
-                product("SwiftProtobuf", of: "swift-protobuf", for: "Protobuf"),
-                product("Yams", of: "Yams", for: "YAML"),
-            ],
-            swiftSettings: strict
-        ),
-        // Compression of values. Debian's zlib is needed anyway; the others only with their traits.
-        .systemLibrary(name: "CLZ4", providers: [.apt(["liblz4-dev"])]),
-        .systemLibrary(name: "CSnappy", providers: [.apt(["libsnappy-dev"])]),
-        .systemLibrary(name: "CZstd", providers: [.apt(["libzstd-dev"])]),
-        .target(
-            name: "HoldfastCompression",
-            dependencies: [
-                "HoldfastCache",
-                "CZlib",
-                .target(name: "CLZ4", condition: .when(traits: ["LZ4"])),
-                .target(name: "CSnappy", condition: .when(traits: ["Snappy"])),
-                .target(name: "CZstd", condition: .when(traits: ["Zstd"])),
-            ],
-            swiftSettings: bridge
-        ),
-        // Encryption of values, and its keys.
-        .target(
-            name: "HoldfastEncryption",
-            dependencies: [
-                "HoldfastCache",
-                product("Crypto", of: "swift-crypto", for: "Encryption"),
-                product("CryptoExtras", of: "swift-crypto", for: "Encryption"),
-            ],
-            swiftSettings: strict
-        ),
-        // What clients of the server may do, and a log of what they did.
-        .target(name: "HoldfastAccess", dependencies: ["HoldfastCore"], swiftSettings: strict),
-        .target(name: "HoldfastAudit", dependencies: ["HoldfastCore"], swiftSettings: strict),
-        // Alerts for those without Prometheus.
-        .target(name: "HoldfastAlerts", swiftSettings: strict),
-        // Metrics of a process as text for Prometheus.
-        .target(
-            name: "HoldfastPrometheus",
-            dependencies: [product("Metrics", of: "swift-metrics", for: "Metrics", "Hummingbird")],
-            swiftSettings: strict
-        ),
-        // Invalidation of caches by the tables that a transaction changed.
-        .target(
-            name: "HoldfastGRDB",
-            dependencies: [
-                "HoldfastCore",
-                "HoldfastCache",
-                "CHoldfastSQLite",
-                grdb,
-                product("ServiceLifecycle", of: "swift-service-lifecycle", for: "ServiceLifecycle"),
-            ],
-            swiftSettings: strict
-        ),
-        // @Cached and @Locked. Without the trait both targets are empty.
-        .macro(
-            name: "HoldfastMacrosPlugin",
-            dependencies: [
-                product("SwiftSyntax", of: "swift-syntax", for: "Macros"),
-                product("SwiftParser", of: "swift-syntax", for: "Macros"),
-                product("SwiftDiagnostics", of: "swift-syntax", for: "Macros"),
-                product("SwiftSyntaxBuilder", of: "swift-syntax", for: "Macros"),
-                product("SwiftSyntaxMacros", of: "swift-syntax", for: "Macros"),
-                product("SwiftCompilerPlugin", of: "swift-syntax", for: "Macros"),
-            ],
-            swiftSettings: strict
-        ),
-        .target(
-            name: "HoldfastMacros",
-            dependencies: ["HoldfastMacrosPlugin", "HoldfastCore", "Holdfast", "HoldfastCache"],
-            swiftSettings: strict
-        ),
-        // The rules of HTTP caches (RFC 9111), for servers and clients.
-        .target(
-            name: "HoldfastHTTP",
-            dependencies: [
-                "HoldfastCore",
-                "HoldfastCache",
-                product("NIOCore", of: "swift-nio", for: "Hummingbird", "HTTPClient"),
-                product("HTTPTypes", of: "swift-http-types", for: "Hummingbird", "HTTPClient"),
-                product(
-                    "RawStructuredFieldValues",
-                    of: "swift-http-structured-headers",
-                    for: "Hummingbird",
-                    "HTTPClient"
-                ),
-            ],
-            swiftSettings: strict
-        ),
-        // Middleware, storage for sessions, and routes for Hummingbird.
-        .target(
-            name: "HoldfastHummingbird",
-            dependencies: [
-                "HoldfastCore", "Holdfast", "HoldfastCache", "HoldfastHTTP", "HoldfastPrometheus",
-                product("Hummingbird", of: "hummingbird", for: "Hummingbird"),
-                product("NIOCore", of: "swift-nio", for: "Hummingbird"),
-                product("Logging", of: "swift-log", for: "Hummingbird"),
-            ],
-            swiftSettings: strict
-        ),
-        // A page that shows locks and caches.
-        .target(
-            name: "HoldfastServer",
-            dependencies: [
-                "HoldfastCore", "Holdfast", "HoldfastAccess", "HoldfastAlerts", "HoldfastAudit", "HoldfastCache",
-                "HoldfastConsole", "HoldfastHTTP", "HoldfastViews",
-                product("Metrics", of: "swift-metrics", for: "Metrics", "Hummingbird"),
-                product("Hummingbird", of: "hummingbird", for: "Hummingbird"),
-                product("HummingbirdCore", of: "hummingbird", for: "Hummingbird"),
-                product("NIOCore", of: "swift-nio", for: "Hummingbird"),
-                product("NIOHTTP1", of: "swift-nio", for: "Hummingbird"),
-                product("NIOHTTPTypes", of: "swift-nio-extras", for: "Hummingbird"),
-                product("ServiceLifecycle", of: "swift-service-lifecycle", for: "ServiceLifecycle", "Hummingbird"),
-            ],
-            resources: [.embedInCode("Page")],
-            swiftSettings: strict
-        ),
-        // The program behind `holdfast serve`; apart from `holdfast`, which compiles no web server.
-        .executableTarget(
-            name: "HoldfastServeTool",
-            dependencies: [
-                "HoldfastConsole",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-                product("AsyncHTTPClient", of: "async-http-client", for: "Hummingbird"),
-                product("Hummingbird", of: "hummingbird", for: "Hummingbird"),
-                product("HummingbirdCore", of: "hummingbird", for: "Hummingbird"),
-                product("Logging", of: "swift-log", for: "Hummingbird"),
-                product("Metrics", of: "swift-metrics", for: "Hummingbird"),
-                product("NIOCore", of: "swift-nio", for: "Hummingbird"),
-                product("NIOHTTP1", of: "swift-nio", for: "Hummingbird"),
-                product("NIOSSL", of: "swift-nio-ssl", for: "ServerTLS"),
-                product("ServiceLifecycle", of: "swift-service-lifecycle", for: "Hummingbird"),
-                product("Yams", of: "Yams", for: "Hummingbird"),
-            ]
-                // Without the trait the program has nothing to do, and links nothing.
-                + [
-                    "HoldfastAccess", "HoldfastAlerts", "HoldfastAudit", "HoldfastCore", "Holdfast", "HoldfastCommands",
-                    "HoldfastHummingbird",
-                    "HoldfastPrometheus", "HoldfastServer",
-                ].map { .target(name: $0, condition: .when(traits: ["Hummingbird"])) },
-            swiftSettings: strict
-        ),
-        // A caching client above async-http-client.
-        .target(
-            name: "HoldfastHTTPClient",
-            dependencies: [
-                "HoldfastCore", "HoldfastCache", "HoldfastHTTP",
-                product("AsyncHTTPClient", of: "async-http-client", for: "HTTPClient"),
-                product("NIOCore", of: "swift-nio", for: "HTTPClient"),
-                product("NIOHTTP1", of: "swift-nio", for: "HTTPClient"),
-            ],
-            swiftSettings: strict
-        ),
-        // Clocks, doubles, the contracts that every store and every tier keeps, and servers for tests.
-        .target(
-            name: "HoldfastTesting",
-            dependencies: ["HoldfastCore", "Holdfast", "HoldfastCache"],
-            swiftSettings: strict
-        ),
-        // What traces for `holdfast bench hit-ratio` are packed with. Debian's zlib has a .pc file, default paths do.
-        .systemLibrary(name: "CZlib", providers: [.apt(["zlib1g-dev"])]),
-        .systemLibrary(name: "CLzma", providers: [.apt(["liblzma-dev"])]),
-        // What programs at a terminal share: child processes that end with them, signals, output, exit codes.
-        .target(name: "CHoldfastProcess"),
-        .target(name: "HoldfastConsole", dependencies: ["HoldfastCore", "CHoldfastProcess"], swiftSettings: strict),
-        // The state of locks in lists, sentences and JSON, for the terminal and for the dashboard.
-        .target(
-            name: "HoldfastViews",
-            dependencies: ["HoldfastCore", "Holdfast", "HoldfastConsole"],
-            swiftSettings: strict
-        ),
-        // `make demo`, which compiles neither network stores nor the other commands.
-        .target(
-            name: "HoldfastDemo",
-            dependencies: ["HoldfastCore", "Holdfast", "HoldfastCache", "HoldfastConsole"],
-            swiftSettings: strict
-        ),
-        .executableTarget(
-            name: "HoldfastDemoTool",
-            dependencies: ["HoldfastCore", "HoldfastConsole", "HoldfastDemo", "HoldfastSQLiteLocks"],
-            swiftSettings: strict
-        ),
-        // The command line as a library, and its main.
-        .target(
-            name: "HoldfastCommands",
-            dependencies: [
-                "HoldfastCore",
-                "Holdfast",
-                "HoldfastSQLiteLocks",
-                "HoldfastRedis",
-                "HoldfastZooKeeper",
-                "HoldfastAccess",
-                "HoldfastAlerts",
-                "HoldfastAudit",
-                "HoldfastCache",
-                "HoldfastCodec",
-                "HoldfastCompression",
-                "HoldfastEncryption",
-                "HoldfastFileCache",
-                "HoldfastHazelcast",
-                "HoldfastMemcached",
-                "HoldfastMemcachedClient",
-                "HoldfastNATS",
-                "HoldfastRedisCache",
-                "HoldfastConsole",
-                "HoldfastViews",
-                "HoldfastDemo",
-                "CHoldfastProcess",
-                "CZlib",
-                "CLzma",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-            ],
-            swiftSettings: strict
-        ),
-        .executableTarget(name: "HoldfastTool", dependencies: ["HoldfastCommands"], swiftSettings: strict),
-
-        support("HoldfastTestSupport", at: "Common", []),
-        support("CacheTestSupport", at: "Cache", ["HoldfastCache"]),
-        support("RedisTestSupport", at: "Redis", ["HoldfastTestSupport"] + redis + cache),
-        support("TierTestSupport", at: "Tiers", ["HoldfastTestSupport"] + tiers, exclude: ["hazelcast_member.py"]),
-        support("ZooKeeperTestSupport", at: "ZooKeeper", ["HoldfastTestSupport", "HoldfastZooKeeper"]),
-        support(
-            "CommandTestSupport",
-            at: "Command",
-            ["HoldfastTestSupport", "HoldfastCommands", "HoldfastConsole", "HoldfastDemo"]
-        ),
-    ] + fuzzers() + testTargets.filter(isChosen) + (kinds.contains("example") ? examples : [])
-        + (kinds.contains("trait") ? [cacheGuard] : []) + (kinds.contains("fault") ? [cacheWorker, chaosRunner] : []),
     swiftLanguageModes: [.v6]
 )
+
+// MARK: Products of other packages. With `if`, only those who enable one of the traits compile them.
+
+let arguments = use("ArgumentParser", from: "swift-argument-parser")
+let deque = use("DequeModule", from: "swift-collections")
+let heap = use("HeapModule", from: "swift-collections")
+let crypto = use("Crypto", from: "swift-crypto")
+let encryption = use("Crypto", "CryptoExtras", from: "swift-crypto", if: "Encryption")
+let grdb = use("GRDB", from: "GRDB.swift")
+let nio = use("NIOCore", "NIOPosix", from: "swift-nio")
+let tls = use("NIOSSL", from: "swift-nio-ssl", if: "RedisTLS")
+let protobuf = use("SwiftProtobuf", from: "swift-protobuf", if: "Protobuf")
+let yams = use("Yams", from: "Yams", if: "YAML")
+let logging = use("Logging", from: "swift-log", if: "Logging")
+let metrics = use("Metrics", from: "swift-metrics", if: "Metrics")
+let lifecycle = use("ServiceLifecycle", from: "swift-service-lifecycle", if: "ServiceLifecycle")
+let telemetry = logging + metrics + lifecycle + use("Tracing", from: "swift-distributed-tracing", if: "Tracing")
+let serverMetrics = use("Metrics", from: "swift-metrics", if: "Metrics", "Hummingbird")
+let http =
+    use("NIOCore", "NIOHTTP1", from: "swift-nio", if: "Hummingbird", "HTTPClient")
+    + use("HTTPTypes", from: "swift-http-types", if: "Hummingbird", "HTTPClient")
+    + use("RawStructuredFieldValues", from: "swift-http-structured-headers", if: "Hummingbird", "HTTPClient")
+let httpClient = http + use("AsyncHTTPClient", from: "async-http-client", if: "Hummingbird", "HTTPClient")
+let hummingbird =
+    use("Hummingbird", "HummingbirdCore", from: "hummingbird", if: "Hummingbird")
+    + use("NIOHTTPTypes", from: "swift-nio-extras", if: "Hummingbird")
+    + use("Logging", from: "swift-log", if: "Hummingbird") + serverMetrics + lifecycle
+let syntax =
+    use("SwiftSyntax", "SwiftParser", "SwiftDiagnostics", "SwiftSyntaxBuilder", from: "swift-syntax", if: "Macros")
+    + use("SwiftSyntaxMacros", "SwiftSyntaxMacroExpansion", "SwiftCompilerPlugin", from: "swift-syntax", if: "Macros")
+
+// MARK: Modules, in Sources/AREA/MODULE. An area imports only the areas above it, and all may import Base.
+
+let base: Uses = ["HoldfastCore"]
+let locks: Uses = ["Holdfast"]
+let cache: Uses = locks + ["HoldfastCache"]
+let stores: Uses = ["HoldfastSQLiteLocks", "HoldfastRedis", "HoldfastZooKeeper"]
+let tiers: Uses = ["HoldfastRedisCache", "HoldfastFileCache", "HoldfastMemcached", "HoldfastNATS", "HoldfastHazelcast"]
+let values: Uses = ["HoldfastCodec", "HoldfastCompression", "HoldfastEncryption"]
+let operations: Uses = ["HoldfastAccess", "HoldfastAlerts", "HoldfastAudit", "HoldfastViews"]
+let compressors = ["LZ4", "Snappy", "Zstd"].flatMap { use("C\($0)", if: $0) }
+
+area("C") {
+    system("CHiredis", apt: "libhiredis-dev", brew: "hiredis")
+    system("CZooKeeper", apt: "libzookeeper-mt-dev")
+    system("CZlib", apt: "zlib1g-dev")
+    system("CLzma", apt: "liblzma-dev")
+    system("CLZ4", apt: "liblz4-dev")
+    system("CSnappy", apt: "libsnappy-dev")
+    system("CZstd", apt: "libzstd-dev")
+    Target.systemLibrary(name: "CProcessor")
+    Target.target(name: "CHiredisReader", dependencies: ["CHiredis"], linkerSettings: [.linkedLibrary("hiredis")])
+    Target.target(name: "CHoldfastSQLite", linkerSettings: [.linkedLibrary("sqlite3")])
+    Target.target(name: "CHoldfastProcess")
+}
+area("Base") {
+    Target.target(name: "HoldfastCore", dependencies: deque, swiftSettings: strict())
+}
+area("Clients") {
+    module("HoldfastRedisClient", uses: ["CHiredisReader"] + deque + nio + tls + metrics, marksUnsafeCode: true)
+    module("HoldfastMemcachedClient", uses: deque + nio)
+}
+area("Locks") {
+    module("Holdfast", uses: deque + telemetry)
+    module("HoldfastSQLiteLocks", uses: ["CHoldfastSQLite"])
+    module("HoldfastSQLite", uses: locks + ["HoldfastSQLiteLocks"] + grdb)
+    module("HoldfastRedis", uses: ["HoldfastRedisClient"] + nio, embeds: "Scripts", marksUnsafeCode: true)
+    module("HoldfastZooKeeper", uses: ["CZooKeeper"] + logging, marksUnsafeCode: true)
+}
+area("Cache") {
+    module("HoldfastCache", uses: locks + ["CProcessor"] + heap + telemetry)
+    module("HoldfastRedisCache", uses: cache + ["HoldfastRedisClient"] + nio, embeds: "Scripts")
+    module("HoldfastFileCache", uses: cache + ["HoldfastSQLiteLocks"])
+    module("HoldfastMemcached", uses: cache + ["HoldfastMemcachedClient"] + nio)
+    module("HoldfastKeyValue", uses: cache + nio)
+    module("HoldfastNATS", uses: cache + ["HoldfastKeyValue"] + deque + nio)
+    module("HoldfastHazelcast", uses: cache + ["HoldfastKeyValue"] + nio)
+}
+area("Values") {
+    module("HoldfastCodec", uses: cache + protobuf + yams)
+    module("HoldfastCompression", uses: cache + ["CZlib"] + compressors, marksUnsafeCode: true)
+    module("HoldfastEncryption", uses: cache + encryption)
+    module("HoldfastPython", uses: ["HoldfastCodec", "HoldfastCompression", "HoldfastRedisCache"], embeds: "Scripts")
+}
+area("Integrations") {
+    module("HoldfastHTTP", uses: cache + http)
+    module("HoldfastHTTPClient", uses: cache + ["HoldfastHTTP"] + httpClient)
+    module("HoldfastHummingbird", uses: cache + ["HoldfastHTTP", "HoldfastPrometheus"] + hummingbird)
+    module("HoldfastGRDB", uses: cache + ["CHoldfastSQLite"] + grdb + lifecycle)
+    module("HoldfastMacros", uses: cache + ["HoldfastMacrosPlugin"])
+    Target.macro(name: "HoldfastMacrosPlugin", dependencies: syntax, swiftSettings: strict())
+    module("HoldfastPrometheus", uses: serverMetrics)
+    module("HoldfastAlerts")
+}
+area("Server") {
+    module("HoldfastAccess", uses: crypto)
+    module("HoldfastAudit", uses: crypto)
+    module("HoldfastViews", uses: locks + ["HoldfastConsole"])
+    module("HoldfastServer", uses: cache + operations + ["HoldfastHTTP"] + hummingbird, embeds: "Page")
+}
+area("Tool") {
+    let terminal: Uses = ["HoldfastConsole", "HoldfastDemo"]
+    // Without the trait, holdfast-serve has nothing to do and links nothing.
+    let server = use("HoldfastCommands", "HoldfastHummingbird", "HoldfastServer", if: "Hummingbird")
+    let serverPackages = hummingbird + httpClient + tls + use("Yams", from: "Yams", if: "Hummingbird")
+    module("HoldfastConsole", uses: ["CHoldfastProcess"])
+    module("HoldfastDemo", uses: cache + ["HoldfastConsole"])
+    module("HoldfastCommands", uses: stores + tiers + values + operations + terminal + ["CLzma"] + arguments)
+    program("HoldfastTool", uses: ["HoldfastCommands"])
+    program("HoldfastServeTool", uses: ["HoldfastConsole"] + server + serverPackages + arguments)
+    program("HoldfastDemoTool", uses: terminal + ["HoldfastSQLiteLocks"])
+}
+package.targets.append(module("HoldfastTesting", uses: cache))
+
+// MARK: Tests, in Tests/KIND/AREA/SUBJECT. HOLDFAST_TESTS chooses the kinds, HOLDFAST_ONLY the subjects.
+
+let (kinds, subjects) = (words("HOLDFAST_TESTS", otherwise: "unit,integration"), words("HOLDFAST_ONLY"))
+let recorders =
+    use("InMemoryLogging", from: "swift-log", if: "Logging")
+    + use("MetricsTestKit", from: "swift-metrics", if: "Metrics")
+    + use("InMemoryTracing", from: "swift-distributed-tracing", if: "Tracing")
+let redis: Uses = ["HoldfastRedis", "HoldfastRedisCache"] + nio + use("NIOEmbedded", from: "swift-nio")
+let commands: Uses = ["CommandTestSupport", "HoldfastPrometheus", "HoldfastTool"]
+let web: Uses =
+    ["HoldfastHummingbird", "HoldfastServer", "HoldfastGRDB", "HoldfastMacros", "CommandTestSupport"] + httpClient
+    + use("HummingbirdTesting", from: "hummingbird", if: "Hummingbird")
+
+support("HoldfastTestSupport", in: "Common")
+support("CacheTestSupport", in: "Cache")
+support("RedisTestSupport", in: "Redis", uses: ["HoldfastTestSupport"] + redis)
+support("TierTestSupport", in: "Tiers", uses: ["HoldfastTestSupport"] + tiers, exclude: ["hazelcast_member.py"])
+support("ZooKeeperTestSupport", in: "ZooKeeper", uses: ["HoldfastTestSupport", "HoldfastZooKeeper"])
+support("CommandTestSupport", in: "Command", uses: ["HoldfastTestSupport", "HoldfastCommands"])
+
+tests("Base/Core", .unit)
+tests("Locks/Engine", .unit, uses: recorders)
+tests("Locks/Stores", .integration, .fault, uses: stores + ["HoldfastSQLite", "HoldfastViews", "RedisTestSupport"])
+tests("Locks/SQLite", .integration, .fault, uses: ["HoldfastSQLite"] + commands)
+tests("Locks/Redis", .unit, .integration, uses: ["RedisTestSupport"])
+tests("Locks/Redis", .fault, uses: ["RedisTestSupport"], scripts: ["Partners"])
+tests("Locks/ZooKeeper", .unit, .integration, uses: ["ZooKeeperTestSupport"] + recorders)
+tests("Locks/ZooKeeper", .fault, uses: ["ZooKeeperTestSupport"] + recorders, scripts: ["Partners"])
+tests("Cache/Cache", .unit, .fault, uses: ["CacheTestSupport"] + recorders)
+tests("Cache/RedisCache", .integration, .fault, uses: ["RedisTestSupport"])
+tests("Cache/FileCache", .integration, uses: ["HoldfastFileCache"])
+tests("Cache/Memcached", .unit, uses: ["HoldfastMemcached"])
+tests("Cache/Memcached", .integration, uses: ["HoldfastMemcached"], scripts: ["Partners"])
+tests("Cache/NATS", .unit, .integration, .trait, uses: ["HoldfastNATS"] + tls)
+tests("Cache/Tiers", .unit, uses: ["HoldfastHazelcast", "HoldfastNATS"])
+tests("Cache/Tiers", .integration, uses: ["TierTestSupport"] + commands)
+tests("Cache/Tiers", .fault, uses: ["TierTestSupport", "CacheWorker"] + commands, scripts: ["Partners"])
+tests("Values/Codec", .unit, uses: ["HoldfastCodec"])
+tests("Values/Codec", .integration, uses: ["HoldfastCodec"], scripts: ["Pickle/Partners"])
+tests("Values/Python", .unit, uses: ["HoldfastPython"])
+tests("Values/Python", .trait, uses: ["HoldfastPython"], scripts: ["Partners"])
+tests("Values/Values", .trait, uses: values + commands)
+tests("Integrations/Alerts", .unit, .integration, uses: ["HoldfastAlerts"])
+tests("Integrations/Prometheus", .unit, uses: ["HoldfastPrometheus"] + recorders)
+tests("Integrations/GRDB", .integration, uses: ["HoldfastGRDB"])
+tests("Integrations/Macros", .trait, uses: ["HoldfastMacros", "HoldfastMacrosPlugin"] + syntax)
+tests("Integrations/HTTPClient", .trait, uses: ["HoldfastHTTPClient"])
+tests("Integrations/Hummingbird", .trait, uses: web, scripts: ["Clients", "Conformance", "Load", "Outage"])
+tests("Server/Access", .unit, uses: ["HoldfastAccess"])
+tests("Server/Audit", .unit, uses: ["HoldfastAudit"])
+tests("Server/Server", .unit, uses: ["HoldfastServer"])
+tests("Tool/Commands", .unit, .integration, .fault, uses: commands + ["RedisTestSupport"])
+
+if kinds.contains("fault") {
+    let uses: Uses = cache + tiers + ["HoldfastTesting", "CacheTestSupport"]
+    package.targets.append(program("CacheWorker", uses: uses, at: "Tests/Support/CacheWorker"))
+    package.targets.append(program("HoldfastChaos", uses: uses + stores, at: "Tests/Chaos/Runner"))
+}
+// The fuzzers are a program for `make fuzz`, where libFuzzer supplies `main`, and a library where they are only compiled.
+if kinds.contains("fuzzer") || kinds.contains("fuzz") {
+    let uses: Uses = ["HoldfastCommands"]
+    let fuzzers = kinds.contains("fuzzer") ? program("HoldfastFuzz", uses: uses) : module("HoldfastFuzz", uses: uses)
+    (fuzzers.path, fuzzers.exclude) = ("Tests/Fuzz", ["run", "Values/pickles.py", "Values/pickle.dict"])
+    if kinds.contains("fuzzer") { fuzzers.swiftSettings?.append(.unsafeFlags(["-parse-as-library"])) }
+    package.targets.append(fuzzers)
+}
+// Examples that are compiled with the modules of the tests: `make check-examples` and `make traits`.
+if kinds.contains("example") {
+    example("QuickStart", uses: ["HoldfastSQLite"])
+    example("FencedStorage", uses: ["HoldfastSQLite"])
+    example("WorkerService", uses: ["HoldfastSQLite"] + telemetry)
+    example("QueueConsumer", uses: redis)
+    example("SharedCache", uses: redis)
+    example("MixedLanguages", uses: redis, exclude: ["demo.sh", "letters.py"])
+}
+if kinds.contains("trait") { example("CacheGuard", uses: cache + hummingbird) }
+
+// MARK: The functions that the lists above use
+
+typealias Uses = [Target.Dependency]
+enum Kind: String {
+    case unit = "Unit"
+    case integration = "Integration"
+    case fault = "Fault"
+    case trait = "Trait"
+}
+
+func strict() -> [SwiftSetting] {
+    let features = [
+        "ExistentialAny", "MemberImportVisibility", "InternalImportsByDefault", "NonisolatedNonsendingByDefault",
+        "InferIsolatedConformances", "ImmutableWeakCaptures",
+    ]
+    return features.map { .enableUpcomingFeature($0) } + [.treatAllWarnings(as: .error)]
+}
+
+func use(_ names: String..., from package: String? = nil, if traits: String...) -> Uses {
+    let condition: TargetDependencyCondition? = traits.isEmpty ? nil : .when(traits: Set(traits))
+    guard let package else { return names.map { .target(name: $0, condition: condition) } }
+    return names.map { .product(name: $0, package: package, condition: condition) }
+}
+
+@resultBuilder enum Targets { static func buildBlock(_ targets: Target...) -> [Target] { targets } }
+
+@MainActor func area(_ name: String, @Targets _ targets: () -> [Target]) {
+    for target in targets() {
+        target.path = "Sources/\(name)/\(target.name)"
+        package.targets.append(target)
+    }
+}
+
+func system(_ name: String, apt: String, brew: String? = nil) -> Target {
+    .systemLibrary(name: name, providers: [.apt([apt])] + (brew.map { [.brew([$0])] } ?? []))
+}
+
+/// With `marksUnsafeCode`, every use of a pointer must say `unsafe` (SE-0458).
+@MainActor func module(_ name: String, uses: Uses = [], embeds: String? = nil, marksUnsafeCode: Bool = false) -> Target
+{
+    let settings = strict() + (marksUnsafeCode ? [.strictMemorySafety()] : [])
+    let resources = embeds.map { [Resource.embedInCode($0)] }
+    return .target(name: name, dependencies: base + uses, resources: resources, swiftSettings: settings)
+}
+
+@MainActor func program(_ name: String, uses: Uses, at path: String? = nil) -> Target {
+    .executableTarget(name: name, dependencies: base + uses, path: path, swiftSettings: strict())
+}
+
+@MainActor func support(_ name: String, in folder: String, uses: Uses = [], exclude: [String] = []) {
+    let target = module(name, uses: ["HoldfastTesting"] + uses)
+    (target.path, target.exclude) = ("Tests/Support/\(folder)", exclude)
+    package.targets.append(target)
+}
+
+@MainActor func tests(_ folder: String, _ testKinds: Kind..., uses: Uses = [], scripts: [String] = []) {
+    for kind in testKinds where kinds.contains(where: kind.rawValue.lowercased().contains) {
+        let name = "\(folder.split(separator: "/")[1])\(kind.rawValue)Tests"
+        guard subjects.isEmpty || subjects.contains(where: name.lowercased().contains) else { continue }
+        let path = "Tests/\(kind.rawValue)\([.fault, .trait].contains(kind) ? "s" : "")/\(folder)"
+        let uses = base + ["HoldfastTesting", "HoldfastTestSupport"] + uses
+        let target = Target.testTarget(name: name, dependencies: uses, path: path, swiftSettings: strict())
+        target.exclude = scripts
+        package.targets.append(target)
+    }
+}
+
+@MainActor func example(_ name: String, uses: Uses, exclude: [String] = []) {
+    let (path, exclude) = ("Examples/Sources/\(name)", ["README.md"] + exclude)
+    package.targets.append(.executableTarget(name: name, dependencies: locks + uses, path: path, exclude: exclude))
+}
+
+/// The words of an environment variable, such as `redis,zookeeper`, in lower case.
+func words(_ variable: String, otherwise: String = "") -> [String] {
+    let text = Context.environment[variable].flatMap { $0.isEmpty ? nil : $0 } ?? otherwise
+    return text.lowercased().split { ", ".contains($0) }.map(String.init)
+}

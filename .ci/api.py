@@ -28,7 +28,8 @@ EXPORTED = {
     "HoldfastRedis": ["HoldfastRedisClient"],
     "HoldfastSQLite": ["HoldfastSQLiteLocks"],
 }
-LIBRARIES = re.findall(r'\.library\(name: "(\w+)"', (ROOT / "Package.swift").read_text(encoding="utf-8"))
+# The manifest names its libraries before its programs.
+LIBRARIES = sorted(set(re.findall(r'"(Holdfast\w*)"', (ROOT / "Package.swift").read_text(encoding="utf-8").split(".executable(")[0])))
 
 
 # Conformances that the compiler adds by itself.
@@ -78,7 +79,7 @@ def declarations(module: str, build: pathlib.Path) -> list[str]:
     """The public declarations of a compiled module."""
     maps = [
         *build.glob("*.build/module.modulemap"),
-        *ROOT.glob("Sources/*/module.modulemap"),
+        *ROOT.glob("Sources/C/*/module.modulemap"),
         *build.parent.glob("checkouts/*/Sources/*/include/module.modulemap"),
         *build.parent.glob("checkouts/*/Sources/*/module.modulemap"),
     ]

@@ -43,51 +43,51 @@ class Mutant:
 
 MUTANTS = [
     Mutant(
-        "release", "a release does not compare the owner", "redis", "HoldfastRedis/Scripts/lock.lua",
+        "release", "a release does not compare the owner", "redis", "Locks/HoldfastRedis/Scripts/lock.lua",
         "function lock.release(id, value)", "& id = value or id",
     ),
     Mutant(
         "expiry", "the key of a lock has no expiry, as between `SET` and `EXPIRE`", "redis",
-        "HoldfastRedis/Scripts/lock.lua",
+        "Locks/HoldfastRedis/Scripts/lock.lua",
         "local call = redis.call",
         "local function call(...) local reply, name, key = redis.call(...), ... "
         "if (name == 'SET' or name == 'PEXPIRE') and key:sub(1, 3) ~= 'hf:' then redis.call('PERSIST', key) end "
         "return reply end",
     ),
     Mutant(
-        "downgrade", "a downgrade does not keep the holder's place", "redis", "HoldfastRedis/Scripts/convert.lua",
+        "downgrade", "a downgrade does not keep the holder's place", "redis", "Locks/HoldfastRedis/Scripts/convert.lua",
         "call('ZADD', lock.ends_key, ends, id)", "& lock.remove_holder(id)",
     ),
     Mutant(
-        "removal", "a removal from a cache does not reach the server", "redis", "HoldfastRedisCache/Scripts/remove.lua",
+        "removal", "a removal from a cache does not reach the server", "redis", "Cache/HoldfastRedisCache/Scripts/remove.lua",
         "local version, life =", "do return now end &",
     ),
     Mutant(
         "majority", "half of the servers, rounded down, are a majority", "majority",
-        "HoldfastRedis/Quorum/AcquireVoteCount.swift",
+        "Locks/HoldfastRedis/Quorum/AcquireVoteCount.swift",
         "count / 2 + 1", "count / 2",
     ),
     Mutant(
-        "partial", "the grants of a minority of servers are not released", "majority", "HoldfastRedis/Scripts/yield.lua",
+        "partial", "the grants of a minority of servers are not released", "majority", "Locks/HoldfastRedis/Scripts/yield.lua",
         "local was_held = 0", "do lock.save() return 0 end &",
     ),
     Mutant(
         "sort", "nodes are sorted by name, not by sequence number", "zookeeper",
-        "HoldfastZooKeeper/Queue/QueueView.swift",
+        "Locks/HoldfastZooKeeper/Queue/QueueView.swift",
         "$0.isBefore($1)", "$0.text < $1.text",
     ),
     Mutant(
-        "validity", "a holder ignores the end of its lease", "sqlite", "Holdfast/Engine/Engine.swift",
+        "validity", "a holder ignores the end of its lease", "sqlite", "Locks/Holdfast/Engine/Engine.swift",
         "func timeline(_ lease: Duration, from instant: Instant) -> LeaseTimeline {",
         "&\n        let instant = instant.advanced(by: .seconds(60))",
     ),
     Mutant(
-        "fence", "a fenced file is off by one when it compares tokens", "sqlite", "Holdfast/Fencing/FencedFile.swift",
+        "fence", "a fenced file is off by one when it compares tokens", "sqlite", "Locks/Holdfast/Fencing/FencedFile.swift",
         "try fence.admit(token)", "try fence.admit(FencingToken(rawValue: token.rawValue - 1))",
     ),
     Mutant(
         "once", "`once` does not find the record of completed work", "sqlite",
-        "Holdfast/Schedule/LockService+Once.swift",
+        "Locks/Holdfast/Schedule/LockService+Once.swift",
         '"\\(resource.name)/done"', '"\\(resource.name)/\\(UInt64.random(in: 0 ... .max))/done"',
     ),
 ]  # fmt: skip

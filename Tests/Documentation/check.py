@@ -52,7 +52,7 @@ def check(page: pathlib.Path, modules: str, folder: pathlib.Path) -> bool:
     built = pathlib.Path(modules).parent
     maps = [
         *built.glob("*.build/module.modulemap"),
-        *ROOT.glob("Sources/*/module.modulemap"),
+        *ROOT.glob("Sources/C/*/module.modulemap"),
         *(built.parent / "checkouts").glob("*/Sources/*/include/module.modulemap"),
         *(built.parent / "checkouts").glob("*/Sources/*/module.modulemap"),
     ]

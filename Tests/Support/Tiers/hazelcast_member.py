@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A scripted Hazelcast member: the part of the Open Binary Client Protocol 2 that the tier and its partner use.
 
-Hazelcast's own Python client checks it in Tests/Faults/Tiers. It is as unhelpful as a real member may be: it carries
+Hazelcast's own Python client checks it in Tests/Faults/Cache/Tiers. It is as unhelpful as a real member may be: it carries
 out the requests of one packet in reverse order, counts whole seconds, and gives a replaced entry the time to live of
 the map. The options stand for settings and states of a member.
 """
