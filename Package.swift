@@ -93,7 +93,7 @@ let syntax =
 
 // MARK: Modules, in Sources/AREA/MODULE. An area imports only the areas above it, and all may import Base.
 
-let base: Uses = ["HoldfastCore"]
+let base: Uses = ["HoldfastCore", "HoldfastSystem", "HoldfastSupport"]
 let locks: Uses = ["Holdfast"]
 let cache: Uses = locks + ["HoldfastCache"]
 let stores: Uses = ["HoldfastSQLiteLocks", "HoldfastRedis", "HoldfastZooKeeper"]
@@ -117,6 +117,8 @@ area("C") {
 }
 area("Base") {
     Target.target(name: "HoldfastCore", dependencies: deque, swiftSettings: strict())
+    Target.target(name: "HoldfastSystem", dependencies: ["HoldfastCore"], swiftSettings: strict())
+    Target.target(name: "HoldfastSupport", dependencies: ["HoldfastCore", "HoldfastSystem"], swiftSettings: strict())
 }
 area("Clients") {
     module("HoldfastRedisClient", uses: ["CHiredisReader"] + deque + nio + tls + metrics, marksUnsafeCode: true)
@@ -157,7 +159,7 @@ area("Integrations") {
 area("Server") {
     module("HoldfastAccess", uses: crypto)
     module("HoldfastAudit", uses: crypto)
-    module("HoldfastViews", uses: locks + ["HoldfastConsole"])
+    module("HoldfastViews", uses: locks)
     module("HoldfastServer", uses: cache + operations + ["HoldfastHTTP"] + hummingbird, embeds: "Page")
 }
 area("Tool") {

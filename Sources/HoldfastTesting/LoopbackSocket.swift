@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastCore
+import HoldfastSystem
 
 /// A blocking connection to a local server, for commands that bypass the store under test.
 package struct LoopbackSocket {

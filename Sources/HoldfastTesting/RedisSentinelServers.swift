@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastCore
+import HoldfastSystem
 import Synchronization
 
 /// A Redis master with two replicas and three Sentinels for tests, as real processes on the loopback interface.

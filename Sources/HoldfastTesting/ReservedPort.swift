@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastCore
+import HoldfastSystem
 
 /// A port of the loopback interface that the system gives to nobody else for as long as the object exists.
 ///

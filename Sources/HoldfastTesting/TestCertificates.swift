@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastCore
+import HoldfastSystem
 
 /// Certificates for tests: an authority with a server and a client certificate, and a second authority without any.
 ///

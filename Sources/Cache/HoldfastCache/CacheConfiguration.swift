@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
+import HoldfastSystem
 
 /// The capacity of a cache's memory.
 public struct CacheCapacity: Sendable, Hashable {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastCache
 import HoldfastCore
 import HoldfastSQLiteLocks
+import HoldfastSystem
 import Synchronization
 
 /// The three files of a cache database: `cache.db`, its write-ahead log, and the index of the log.

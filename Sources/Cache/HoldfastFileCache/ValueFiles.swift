@@ -2,10 +2,10 @@
 
 import Dispatch
 import FoundationEssentials
-import Glibc
 import HoldfastCache
 import HoldfastCore
 import HoldfastSQLiteLocks
+import HoldfastSystem
 
 /// The large values of a cache, each in a file with a random name.
 ///

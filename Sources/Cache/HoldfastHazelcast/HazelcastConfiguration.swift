@@ -2,6 +2,7 @@
 
 public import HoldfastCache
 import HoldfastCore
+import HoldfastSupport
 public import NIOCore
 
 /// The addresses of members of a Hazelcast cluster, and the options of a connection.

@@ -2,6 +2,7 @@
 
 public import HoldfastCache
 import HoldfastCore
+import HoldfastSupport
 public import NIOCore
 
 /// The addresses of NATS servers, and the options of a connection.

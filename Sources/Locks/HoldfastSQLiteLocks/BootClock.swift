@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 package import HoldfastCore
+import HoldfastSystem
 
 /// The time since the machine was booted, including sleep, which all processes of the machine share.
 ///

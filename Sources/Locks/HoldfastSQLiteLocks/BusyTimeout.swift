@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
+import HoldfastSystem
 import Synchronization
 
 /// A time limit for waiting until other processes unlock the file.

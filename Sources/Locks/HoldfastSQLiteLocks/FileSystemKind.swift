@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
+import HoldfastSystem
 
 /// The type of the file system of a path, as in `/proc/self/mountinfo` (see proc(5)).
 struct FileSystemKind: Sendable {

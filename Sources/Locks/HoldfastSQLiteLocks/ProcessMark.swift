@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
+import HoldfastSystem
 
 /// The identity of a process within one boot: its PID, its start time, and the namespaces in which both are valid.
 struct ProcessMark: Sendable, Hashable {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 public import HoldfastCore
+import HoldfastSystem
 
 /// The checks of `holdfast doctor`.
 extension SQLiteLockStore: DiagnosableStore {

@@ -2,8 +2,8 @@
 
 import Dispatch
 import FoundationEssentials
-import Glibc
 package import HoldfastCore
+import HoldfastSystem
 import Synchronization
 
 /// A Unix datagram socket through which other processes send signals to a store object.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
-import Glibc
 package import HoldfastCore
+import HoldfastSystem
 
 /// The two directories in which the programs of one user look for the default lock file.
 ///

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastCore
+import HoldfastSystem
 
 /// The conversion of errors of SQLite and of system calls to ``LockError``.
 enum StoreFailure {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
-import Glibc
 package import HoldfastCore
+import HoldfastSystem
 
 /// The path of a database file, and the checks of whether it is safe to use.
 ///

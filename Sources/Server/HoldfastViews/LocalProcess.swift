@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import Holdfast
 package import HoldfastCore
+import HoldfastSystem
 
 /// What this machine knows of a process that a store names.
 package enum LocalProcess {

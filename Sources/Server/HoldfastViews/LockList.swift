@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Holdfast
-package import HoldfastConsole
 package import HoldfastCore
+package import HoldfastSupport
 
 /// The lists of holders and waiters.
 package enum LockList: String, Sendable, CaseIterable {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastConsole
 package import HoldfastCore
+package import HoldfastSupport
 
 /// A change between two reads of a store.
 package struct StatusChange: Sendable, Hashable {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastConsole
 package import HoldfastCore
+package import HoldfastSupport
 
 /// Shows the state of resources, for people and for scripts.
 package enum StatusView {

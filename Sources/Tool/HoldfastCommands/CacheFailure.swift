@@ -3,6 +3,7 @@
 package import HoldfastCache
 package import HoldfastConsole
 import HoldfastRedisCache
+import HoldfastSupport
 
 extension CommandFailure {
     /// Creates a failure from an error of a cache.

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CHoldfastProcess
-import Glibc
 package import HoldfastCore
+import HoldfastSupport
+import HoldfastSystem
 
 /// The failure of a command: one line for the user, and the exit code.
 package struct CommandFailure: Error, Sendable {

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import Holdfast
 package import HoldfastConsole
 package import HoldfastCore
+import HoldfastSupport
+import HoldfastSystem
 
 /// The store of a demo, which each of its processes opens.
 package struct DemoStore: Sendable {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastConsole
+import HoldfastSystem
 
 /// The value that the demo caches: an index of the files in a directory, with their sizes and numbers of lines.
 package enum DemoIndex {

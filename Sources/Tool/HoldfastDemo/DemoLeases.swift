@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Holdfast
-import HoldfastConsole
 import HoldfastCore
+import HoldfastSystem
 import Synchronization
 
 /// Observes the leases of a worker, which the cache engine acquires and releases, and logs their ends.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastConsole
+import HoldfastSystem
 
 /// The log of all workers of the demo.
 ///

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import Holdfast
 package import HoldfastConsole
 import HoldfastCore
+import HoldfastSystem
 
 /// One run of the demo: starts the workers, kills and stops some of them, shows the events, and checks the log.
 package struct DemoRun: Sendable {

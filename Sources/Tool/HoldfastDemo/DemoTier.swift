@@ -2,8 +2,8 @@
 
 import Holdfast
 package import HoldfastCache
-import HoldfastConsole
 package import HoldfastCore
+import HoldfastSystem
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

@@ -2,6 +2,8 @@
 
 package import HoldfastConsole
 package import HoldfastCore
+package import HoldfastSupport
+import HoldfastSystem
 
 /// Prints the progress of the demo.
 ///

@@ -6,6 +6,7 @@ import HoldfastAlerts
 import HoldfastConsole
 import HoldfastHummingbird
 import HoldfastServer
+import HoldfastSupport
 import NIOCore
 import NIOHTTP1
 import ServiceLifecycle

@@ -7,6 +7,7 @@ import HoldfastCommands
 import HoldfastConsole
 import HoldfastCore
 import HoldfastServer
+import HoldfastSupport
 import ServiceLifecycle
 import Synchronization
 

@@ -2,10 +2,11 @@
 
 #if Hummingbird
 @preconcurrency import Dispatch
-import Glibc
 import HoldfastAudit
 import HoldfastCommands
 import HoldfastConsole
+import HoldfastSupport
+import HoldfastSystem
 import ServiceLifecycle
 
 /// Reads files again whenever the process gets the signal HUP.

@@ -11,6 +11,7 @@ import HoldfastCore
 import HoldfastHummingbird
 import HoldfastPrometheus
 import HoldfastServer
+import HoldfastSupport
 import Hummingbird
 import HummingbirdCore
 import Logging

@@ -4,6 +4,7 @@
 import HoldfastCommands
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
 
 /// The settings of `holdfast serve`: options come first, then variables, then the file.
 ///

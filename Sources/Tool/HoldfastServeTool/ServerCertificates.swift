@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if ServerTLS
-import Glibc
 import HoldfastCommands
 import HoldfastConsole
 import HoldfastServer
+import HoldfastSupport
+import HoldfastSystem
 import HummingbirdCore
 import Logging
 import NIOCore

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
-import Glibc
 import HoldfastCommands
 import HoldfastConsole
+import HoldfastSupport
+import HoldfastSystem
 import Yams
 
 /// A file with settings, in YAML or JSON, in which `tls.key: …` and `tls: { key: … }` are the same.

@@ -2,8 +2,8 @@
 
 #if Encryption
 import Crypto
-import Glibc
 import HoldfastCache
+import HoldfastSystem
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

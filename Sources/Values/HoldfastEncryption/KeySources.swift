@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Encryption
-import Glibc
+import HoldfastSystem
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

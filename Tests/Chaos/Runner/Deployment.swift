@@ -3,6 +3,7 @@
 import Holdfast
 import HoldfastRedis
 import HoldfastSQLiteLocks
+import HoldfastSupport
 import HoldfastTesting
 import HoldfastZooKeeper
 

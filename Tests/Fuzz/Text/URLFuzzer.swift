@@ -6,6 +6,7 @@ import HoldfastHazelcast
 import HoldfastMemcachedClient
 import HoldfastNATS
 import HoldfastRedis
+import HoldfastSupport
 import HoldfastZooKeeper
 
 extension Fuzzer {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastCommands
 package import HoldfastConsole
 import HoldfastDemo
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastConsole
+import HoldfastSystem
 import HoldfastTestSupport
 package import Testing
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Dispatch
-import Glibc
 import HoldfastCore
+import HoldfastSystem
 import Synchronization
 
 /// A journal in a file.

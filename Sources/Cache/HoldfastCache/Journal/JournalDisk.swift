@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import Holdfast
 import HoldfastCore
+import HoldfastSystem
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastCore
+import HoldfastSystem
 
 /// When an entry expires, and how long it may be served after that.
 @usableFromInline

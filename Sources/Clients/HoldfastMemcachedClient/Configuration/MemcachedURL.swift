@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSupport
 
 extension MemcachedConfiguration {
     /// Creates a configuration from a URL.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
+import HoldfastSupport
 
 extension RedisConfiguration {
     /// Creates a configuration from a URL.

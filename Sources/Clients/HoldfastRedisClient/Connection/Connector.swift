@@ -1,12 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCore
+import HoldfastSystem
 package import NIOCore
 import NIOPosix
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// Opens connections to one server: by TCP or a Unix socket, unencrypted or with TLS.
 package struct Connector: Sendable {

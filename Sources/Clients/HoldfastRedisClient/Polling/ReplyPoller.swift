@@ -1,15 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSystem
 package import NIOCore
 import Synchronization
-
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#elseif canImport(Darwin)
-import Darwin
-#endif
 
 /// Lets a caller send its command and poll for the reply on its own thread.
 ///

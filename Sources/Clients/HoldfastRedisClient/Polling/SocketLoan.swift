@@ -1,14 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSystem
 import NIOCore
-
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#elseif canImport(Darwin)
-import Darwin
-#endif
 
 /// The socket of a channel, while the event loop does not use it.
 ///

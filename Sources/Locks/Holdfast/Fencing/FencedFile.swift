@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Dispatch
-import Glibc
 public import HoldfastCore
+import HoldfastSystem
 
 #if canImport(FoundationEssentials)
 public import FoundationEssentials

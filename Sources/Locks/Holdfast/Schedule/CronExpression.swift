@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSupport
 
 /// The times that a line of a crontab names: `minute hour day month weekday`.
 ///

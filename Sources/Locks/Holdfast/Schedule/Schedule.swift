@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
+import HoldfastSupport
 
 #if canImport(FoundationEssentials)
 public import FoundationEssentials

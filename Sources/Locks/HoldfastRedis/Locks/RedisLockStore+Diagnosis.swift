@@ -2,12 +2,7 @@
 
 public import HoldfastCore
 import HoldfastRedisClient
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
+import HoldfastSystem
 
 extension RedisLockStore: DiagnosableStore {
     /// The number of measured round trips.

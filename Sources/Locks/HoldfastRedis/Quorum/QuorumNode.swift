@@ -2,6 +2,7 @@
 
 import HoldfastCore
 import HoldfastRedisClient
+import HoldfastSupport
 import NIOCore
 import Synchronization
 

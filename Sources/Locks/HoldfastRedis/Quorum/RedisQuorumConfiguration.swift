@@ -2,6 +2,7 @@
 
 public import HoldfastCore
 public import HoldfastRedisClient
+import HoldfastSupport
 
 /// The addresses and options of several independent Redis masters, a majority of which decides (Redlock).
 public struct RedisQuorumConfiguration: Sendable, Hashable {

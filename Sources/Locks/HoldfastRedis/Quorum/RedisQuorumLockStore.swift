@@ -2,6 +2,7 @@
 
 public import HoldfastCore
 public import HoldfastRedisClient
+import HoldfastSupport
 import NIOCore
 import NIOPosix
 import Synchronization

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CZooKeeper
-import Glibc
+import HoldfastSystem
 import Synchronization
 
 /// A handle of the C library, which stands for one session; only this type uses the library's pointer.

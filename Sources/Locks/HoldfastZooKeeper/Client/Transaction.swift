@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CZooKeeper
-import Glibc
+import HoldfastSystem
 import Synchronization
 
 /// Several changes in one request, with the memory to which the client library writes their results.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSystem
 import Synchronization
 
 /// Descriptions of holders and waiters, for status output and to find deadlocks.

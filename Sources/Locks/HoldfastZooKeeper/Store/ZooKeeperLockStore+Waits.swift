@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
+import HoldfastSystem
 import Synchronization
 
 /// The record of what each owner waits for, which is used to find deadlocks.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
+import HoldfastSystem
 
 /// What shows that a file has changed.
 struct FileStamp: Sendable, Hashable {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
+import HoldfastSystem
 
 /// Reads the lines of an audit log, as it was written or as people copied it.
 ///

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
+import HoldfastSystem
 
 /// The open and locked file of an audit log.
 ///

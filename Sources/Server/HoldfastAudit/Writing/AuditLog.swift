@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Dispatch
-import Glibc
+import HoldfastSystem
 import Synchronization
 
 /// Records who did what, in a file in which later changes show.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
+import HoldfastSystem
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

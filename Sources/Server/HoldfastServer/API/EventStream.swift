@@ -2,8 +2,8 @@
 
 #if Hummingbird
 import HoldfastAccess
-import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
 import HoldfastViews
 import Hummingbird
 

@@ -4,8 +4,8 @@
 import Holdfast
 import HoldfastAccess
 import HoldfastAudit
-import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
 import Hummingbird
 import NIOCore
 import ServiceLifecycle

@@ -3,8 +3,8 @@
 #if Hummingbird
 import Holdfast
 import HoldfastAccess
-import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
 
 /// The wait of a stream for its lock in the queue of the store, in steps between which the stream can write.
 struct HoldWait: Sendable {

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
-import HoldfastHTTP
 public import Holdfast
 import HoldfastAccess
 public import HoldfastAudit
-import HoldfastConsole
 import HoldfastCore
+import HoldfastHTTP
+import HoldfastSupport
 import HoldfastViews
 public import Hummingbird
 import NIOCore

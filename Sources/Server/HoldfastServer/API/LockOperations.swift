@@ -2,8 +2,8 @@
 
 import Holdfast
 import HoldfastAccess
-import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
 import Synchronization
 
 /// What clients do with locks over the API: a request in, an answer out.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
 
 #if Hummingbird
 import Hummingbird

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
 
 /// The members of a JSON object in a request, which are read by name.
 ///

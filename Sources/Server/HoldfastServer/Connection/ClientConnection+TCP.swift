@@ -2,11 +2,8 @@
 
 #if Hummingbird
 import HoldfastCore
+import HoldfastSystem
 import NIOCore
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// What TCP knows of the peer. Other transports, such as Unix sockets, end with their peer.
 extension ClientConnection {

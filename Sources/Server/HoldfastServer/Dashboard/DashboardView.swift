@@ -3,8 +3,8 @@
 #if Hummingbird
 import Holdfast
 import HoldfastCache
-import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
 import HoldfastViews
 
 /// The JSON of the dashboard, which its page draws.

@@ -2,7 +2,7 @@
 
 #if Hummingbird
 import HoldfastAccess
-import HoldfastConsole
+import HoldfastSupport
 import Hummingbird
 import NIOCore
 import ServiceLifecycle

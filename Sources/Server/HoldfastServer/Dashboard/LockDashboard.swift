@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
-import HoldfastAccess
 public import Holdfast
+import HoldfastAccess
 public import HoldfastAlerts
 public import HoldfastCache
-import HoldfastConsole
 import HoldfastCore
 import HoldfastHTTP
+import HoldfastSupport
 public import Hummingbird
 import NIOCore
 import Synchronization

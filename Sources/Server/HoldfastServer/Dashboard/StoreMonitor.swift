@@ -2,8 +2,8 @@
 
 #if Hummingbird
 import Holdfast
-import HoldfastConsole
 import HoldfastCore
+import HoldfastSystem
 package import Metrics
 import Synchronization
 

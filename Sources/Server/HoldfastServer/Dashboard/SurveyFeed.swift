@@ -2,8 +2,8 @@
 
 #if Hummingbird
 import Holdfast
-import HoldfastConsole
 import HoldfastCore
+import HoldfastSystem
 import HoldfastViews
 import Synchronization
 

@@ -2,8 +2,9 @@
 
 import CHoldfastProcess
 import Holdfast
-package import HoldfastConsole
 package import HoldfastCore
+package import HoldfastSupport
+import HoldfastSystem
 
 /// Measures the processor time for renewing the leases of held locks.
 package struct BenchHeld: Sendable {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastConsole
+package import HoldfastSupport
 
 /// The results of one workload.
 package struct BenchReport: Sendable {

@@ -2,8 +2,8 @@
 
 import CHoldfastProcess
 import Holdfast
-import HoldfastConsole
 package import HoldfastCore
+import HoldfastSystem
 
 /// The workers of one process.
 package struct BenchWorkers: Sendable {

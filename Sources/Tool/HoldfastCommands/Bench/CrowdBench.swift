@@ -2,8 +2,9 @@
 
 import CHoldfastProcess
 import Holdfast
-package import HoldfastConsole
 package import HoldfastCore
+package import HoldfastSupport
+import HoldfastSystem
 
 /// Measures an additional holder or waiter of a lock that already has many.
 ///

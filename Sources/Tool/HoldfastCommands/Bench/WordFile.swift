@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastConsole
+import HoldfastSupport
+import HoldfastSystem
 
 /// Files of 64-bit numbers, with which processes on one machine exchange their logs.
 package enum WordFile {

@@ -4,6 +4,7 @@ package import ArgumentParser
 package import HoldfastAudit
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
 
 #if canImport(FoundationEssentials)
 package import FoundationEssentials

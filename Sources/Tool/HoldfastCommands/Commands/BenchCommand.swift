@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
-import Glibc
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
+import HoldfastSystem
 
 /// `holdfast bench`.
 package struct BenchCommand: AsyncParsableCommand {

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
-import Glibc
 import Holdfast
 import HoldfastCache
 import HoldfastConsole
+import HoldfastSupport
+import HoldfastSystem
 
 /// `holdfast bench codecs`.
 package struct CodecBenchCommand: AsyncParsableCommand {

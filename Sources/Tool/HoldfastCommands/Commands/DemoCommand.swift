@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
-import Glibc
 import HoldfastConsole
 import HoldfastCore
 import HoldfastDemo
+import HoldfastSystem
 
 /// `holdfast demo`.
 package struct DemoCommand: AsyncParsableCommand {

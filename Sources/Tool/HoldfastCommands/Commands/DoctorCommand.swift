@@ -5,6 +5,7 @@ import Holdfast
 import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
 
 /// `holdfast doctor`.
 package struct DoctorCommand: AsyncParsableCommand {

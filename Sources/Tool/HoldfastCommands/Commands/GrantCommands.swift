@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
-import Glibc
 import Holdfast
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
+import HoldfastSystem
 import HoldfastViews
 
 /// `holdfast acquire`.

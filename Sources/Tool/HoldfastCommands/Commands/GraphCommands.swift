@@ -4,6 +4,7 @@ package import ArgumentParser
 import Holdfast
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
 import HoldfastViews
 
 /// `holdfast graph`.

@@ -3,6 +3,7 @@
 package import ArgumentParser
 import HoldfastCache
 import HoldfastConsole
+import HoldfastSupport
 
 /// `holdfast bench hit-ratio`.
 package struct HitRatioCommand: AsyncParsableCommand {

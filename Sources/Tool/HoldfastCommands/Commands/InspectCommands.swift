@@ -4,6 +4,8 @@ package import ArgumentParser
 import Holdfast
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
+import HoldfastSystem
 import HoldfastViews
 
 /// `holdfast ls`.

@@ -5,6 +5,7 @@ import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
 import HoldfastEncryption
+import HoldfastSupport
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

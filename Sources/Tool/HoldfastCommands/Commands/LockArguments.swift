@@ -4,6 +4,7 @@ package import ArgumentParser
 package import Holdfast
 package import HoldfastConsole
 package import HoldfastCore
+import HoldfastSupport
 
 /// The options of a lock request.
 package struct LockArguments: ParsableArguments {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
-import Glibc
 import HoldfastAlerts
 import HoldfastConsole
+import HoldfastSystem
 
 /// `holdfast monitoring`.
 package struct MonitoringCommand: ParsableCommand {

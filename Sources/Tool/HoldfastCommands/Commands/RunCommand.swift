@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
-import Glibc
 import Holdfast
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSystem
 import HoldfastViews
 
 /// `holdfast run`.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
-import Glibc
 import HoldfastConsole
+import HoldfastSystem
 
 /// `holdfast serve`, which is a program of its own: the other commands start without a web server.
 package struct ServeCommand: ParsableCommand {

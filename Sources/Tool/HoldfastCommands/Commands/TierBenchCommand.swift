@@ -3,6 +3,7 @@
 package import ArgumentParser
 import HoldfastCache
 import HoldfastConsole
+import HoldfastSupport
 
 /// `holdfast bench tier`.
 package struct TierBenchCommand: AsyncParsableCommand {

@@ -4,6 +4,7 @@ package import ArgumentParser
 import HoldfastAccess
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

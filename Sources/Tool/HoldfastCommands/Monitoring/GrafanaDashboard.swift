@@ -2,7 +2,7 @@
 
 import Holdfast
 import HoldfastCache
-import HoldfastConsole
+import HoldfastSupport
 
 /// A dashboard for Grafana with the metrics of locks and caches.
 package enum GrafanaDashboard {

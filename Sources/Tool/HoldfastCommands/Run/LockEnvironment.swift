@@ -3,6 +3,7 @@
 package import Holdfast
 package import HoldfastConsole
 package import HoldfastCore
+import HoldfastSystem
 
 /// The environment of a command that runs under locks.
 extension ChildEnvironment {

@@ -2,6 +2,7 @@
 
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSystem
 import Synchronization
 
 /// The nested `holdfast run` commands that have entered the locks of this one.

@@ -3,6 +3,7 @@
 import Holdfast
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSystem
 import HoldfastViews
 import Synchronization
 

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 package import Holdfast
 package import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
+import HoldfastSystem
 import Synchronization
 
 /// One `holdfast run`: waits for the lock, runs the command and releases the lock.

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 package import HoldfastConsole
+import HoldfastSupport
+import HoldfastSystem
 
 /// Explains why a command could not be started.
 ///

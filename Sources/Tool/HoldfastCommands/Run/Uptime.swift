@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastConsole
 import HoldfastSQLiteLocks
+import HoldfastSupport
+import HoldfastSystem
 
 /// Times on the clock of `/proc/uptime`, which scripts can read.
 ///
@@ -25,11 +26,16 @@ package enum Uptime {
     ) -> String {
         guard let seconds = file?.split(separator: " ").first.flatMap({ Double($0) }), seconds >= 0, seconds < 1e9
         else {
-            return BootTime.seconds(bootTime)
+            return Self.seconds(bootTime)
         }
         let offset = Int64(seconds * 1e9) - now
-        guard abs(offset) > Self.precision else { return BootTime.seconds(bootTime) }
+        guard abs(offset) > Self.precision else { return Self.seconds(bootTime) }
         let (shifted, isTooLong) = bootTime.addingReportingOverflow(offset)
-        return BootTime.seconds(isTooLong ? .max : shifted)
+        return Self.seconds(isTooLong ? .max : shifted)
+    }
+
+    /// Formats a time as seconds with three decimals.
+    private static func seconds(_ nanoseconds: Int64) -> String {
+        JSONValue.decimal(Double(nanoseconds) / 1e9, places: 3).text
     }
 }

@@ -3,6 +3,7 @@
 import Holdfast
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
 import Synchronization
 
 /// The line on stderr that tells a wait from a hang, at a terminal and in logs.

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 package import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
 import HoldfastFileCache
 package import HoldfastRedis
 package import HoldfastRedisCache
+import HoldfastSupport
+import HoldfastSystem
 
 /// The parts of a shared cache: the tier that keeps the entries, and the bus that notifies other processes.
 package struct CacheParts: Sendable {

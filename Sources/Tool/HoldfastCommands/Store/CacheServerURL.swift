@@ -6,6 +6,7 @@ import HoldfastHazelcast
 import HoldfastMemcached
 import HoldfastNATS
 import HoldfastRedis
+import HoldfastSupport
 
 /// The URL of servers that keep entries of caches and no locks.
 ///

@@ -4,6 +4,7 @@ import ArgumentParser
 import HoldfastCache
 import HoldfastConsole
 import HoldfastRedisCache
+import HoldfastSupport
 
 /// The options that repeat the settings of the services of a cache, and their comparison with its entries.
 struct EntryOptions: ParsableArguments {

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import Holdfast
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
+import HoldfastSystem
 
 /// A file with a grant, which several runs of a script may name at the same time.
 ///

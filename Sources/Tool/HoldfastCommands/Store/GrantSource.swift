@@ -3,6 +3,7 @@
 package import ArgumentParser
 package import HoldfastConsole
 package import HoldfastCore
+import HoldfastSupport
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

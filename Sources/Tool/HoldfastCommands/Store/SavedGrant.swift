@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastCore
+import HoldfastSystem
 
 /// A grant as a file contains it: with its store, and the processes of the run that it belongs to.
 ///

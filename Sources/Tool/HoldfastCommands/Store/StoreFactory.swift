@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import Holdfast
 import HoldfastConsole
 package import HoldfastCore
 import HoldfastRedis
 import HoldfastSQLiteLocks
+import HoldfastSystem
 import HoldfastZooKeeper
 
 /// Creates the store for a URL; the only place that knows all stores.

@@ -2,6 +2,7 @@
 
 import HoldfastCore
 import HoldfastRedis
+import HoldfastSupport
 import HoldfastZooKeeper
 
 /// The URL of a store, as a user writes it.

@@ -2,6 +2,8 @@
 
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
+import HoldfastSystem
 import HoldfastViews
 
 /// Reads the store and the keyboard for `holdfast top`, and draws the page.

@@ -3,6 +3,7 @@
 import Holdfast
 package import HoldfastConsole
 import HoldfastCore
+package import HoldfastSupport
 import HoldfastViews
 
 /// Draws the page of `holdfast top`.

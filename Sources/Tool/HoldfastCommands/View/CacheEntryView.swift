@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCache
-package import HoldfastConsole
 import HoldfastCore
+package import HoldfastSupport
 
 /// Shows a cache entry, for people and for scripts.
 package struct CacheEntryView: Sendable {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCache
-package import HoldfastConsole
 package import HoldfastCore
 package import HoldfastRedisCache
+package import HoldfastSupport
 import HoldfastViews
 
 /// Explains whether services can use a cache entry.

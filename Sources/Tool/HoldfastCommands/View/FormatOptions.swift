@@ -2,6 +2,7 @@
 
 package import ArgumentParser
 package import HoldfastConsole
+package import HoldfastSupport
 
 extension OutputFormat: ExpressibleByArgument {}
 

@@ -4,7 +4,8 @@ package import ArgumentParser
 package import HoldfastCache
 import HoldfastCodec
 import HoldfastCompression
-package import HoldfastConsole
+import HoldfastConsole
+package import HoldfastSupport
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

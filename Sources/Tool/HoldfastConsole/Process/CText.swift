@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
+import HoldfastSystem
 
 /// A C string: bytes without a NUL, in any encoding.
 package struct CText: Sendable, Hashable {

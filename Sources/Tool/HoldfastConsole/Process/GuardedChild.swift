@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CHoldfastProcess
-import Glibc
+import HoldfastSystem
 import Synchronization
 
 /// A command with a guard process, which kills all processes of the command at a deadline, and if this process dies.

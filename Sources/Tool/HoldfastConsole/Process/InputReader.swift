@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
+import HoldfastSupport
+import HoldfastSystem
 
 /// Reads a file or stdin without blocking a thread while no input arrives.
 ///

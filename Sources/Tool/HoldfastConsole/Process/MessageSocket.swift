@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Dispatch
-import Glibc
+import HoldfastSystem
 import Synchronization
 
 /// A socket that carries numbers between processes of one machine.

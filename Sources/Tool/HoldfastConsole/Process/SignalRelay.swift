@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CHoldfastProcess
-import Glibc
+import HoldfastSystem
 import Synchronization
 
 /// Receives signals on its own thread and passes them to a handler.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
+import HoldfastSystem
 import Synchronization
 
 /// The size of a terminal in characters.

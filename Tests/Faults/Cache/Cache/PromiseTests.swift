@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CacheTestSupport
-import Glibc
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastCache
 import HoldfastCore
 import HoldfastRedis
 import HoldfastRedisCache
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import RedisTestSupport

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import Holdfast
 import HoldfastCache
 import HoldfastCore
 import HoldfastRedis
 import HoldfastRedisCache
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import RedisTestSupport

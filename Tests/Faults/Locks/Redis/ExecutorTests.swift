@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import Holdfast
 import HoldfastCore
 import HoldfastRedis
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import RedisTestSupport

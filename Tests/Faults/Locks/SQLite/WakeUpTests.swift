@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CommandTestSupport
-import Glibc
 import HoldfastCore
 import HoldfastSQLite
+import HoldfastSystem
 import HoldfastTestSupport
 import Testing
 

@@ -6,6 +6,7 @@ import Holdfast
 import HoldfastCommands
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing

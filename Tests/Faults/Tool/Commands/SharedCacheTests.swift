@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CommandTestSupport
-import Glibc
 import Holdfast
 import HoldfastCache
 import HoldfastCommands
-import HoldfastConsole
 import HoldfastCore
 import HoldfastRedis
 import HoldfastRedisCache
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import RedisTestSupport

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastCache
 import HoldfastMemcached
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing

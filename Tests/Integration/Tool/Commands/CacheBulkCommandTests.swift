@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CommandTestSupport
-import Glibc
 import HoldfastCache
 import HoldfastCommands
 import HoldfastConsole
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing

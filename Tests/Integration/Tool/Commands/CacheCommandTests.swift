@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CommandTestSupport
-import Glibc
 import HoldfastCache
 import HoldfastCommands
-import HoldfastConsole
 import HoldfastCore
 import HoldfastRedisCache
+import HoldfastSupport
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing

@@ -4,8 +4,8 @@ import CommandTestSupport
 import Foundation
 import HoldfastCache
 import HoldfastCommands
-import HoldfastConsole
 import HoldfastRedisCache
+import HoldfastSupport
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CommandTestSupport
-import Glibc
 import HoldfastCache
 import HoldfastCommands
 import HoldfastRedis
 import HoldfastRedisCache
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing

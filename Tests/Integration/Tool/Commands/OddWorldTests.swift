@@ -2,9 +2,9 @@
 
 import CHoldfastProcess
 import CommandTestSupport
-import Glibc
 import HoldfastCommands
 import HoldfastConsole
+import HoldfastSystem
 import HoldfastTestSupport
 import Testing
 

@@ -2,9 +2,9 @@
 
 import CommandTestSupport
 import Foundation
-import Glibc
 import HoldfastCommands
 import HoldfastConsole
+import HoldfastSystem
 import HoldfastTestSupport
 import RedisTestSupport
 import Testing

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CommandTestSupport
-import Glibc
+import HoldfastSystem
 import HoldfastTestSupport
 import Testing
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CommandTestSupport
-import Glibc
 import HoldfastCommands
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing

@@ -9,6 +9,7 @@ import HoldfastConsole
 import HoldfastCore
 import HoldfastEncryption
 import HoldfastRedisCache
+import HoldfastSupport
 import HoldfastTestSupport
 import HoldfastTesting
 import SwiftProtobuf

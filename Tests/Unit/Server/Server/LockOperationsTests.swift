@@ -3,8 +3,8 @@
 import Foundation
 import Holdfast
 import HoldfastAccess
-import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
 import Synchronization
 import Testing
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastCommands
+import HoldfastSystem
 import Testing
 
 /// The messages about commands that could not be started.

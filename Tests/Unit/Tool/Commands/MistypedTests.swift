@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CommandTestSupport
-import Glibc
 import HoldfastCommands
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
+import HoldfastSystem
 import HoldfastTestSupport
 import Testing
 

@@ -2,8 +2,8 @@
 
 import CommandTestSupport
 import HoldfastCommands
-import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
 import HoldfastTestSupport
 import Testing
 

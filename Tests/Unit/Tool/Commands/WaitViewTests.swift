@@ -5,6 +5,7 @@ import Holdfast
 import HoldfastCommands
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
 import HoldfastTestSupport
 import HoldfastViews
 import Testing

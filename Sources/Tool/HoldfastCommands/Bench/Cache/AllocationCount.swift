@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
+import HoldfastSystem
 
 /// Counts the memory allocations of a thread, if the program was started with the counter in
 /// `Benchmarks/allocations.c`.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastCache
-package import HoldfastConsole
+package import HoldfastSupport
+import HoldfastSystem
 import Synchronization
 
 /// Measures a cache in memory: threads read and write the keys of a trace.

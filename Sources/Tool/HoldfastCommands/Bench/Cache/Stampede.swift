@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CHoldfastProcess
-import Glibc
 import Holdfast
 import HoldfastCache
-package import HoldfastConsole
 import HoldfastCore
 import HoldfastRedisCache
+package import HoldfastSupport
+import HoldfastSystem
 import Synchronization
 
 /// The workload `stampede`: many getters in several processes request one key that takes a while to load.

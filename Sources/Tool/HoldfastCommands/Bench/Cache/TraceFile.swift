@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastConsole
 import HoldfastDemo
+import HoldfastSystem
 
 /// A file of keys as 32-bit little-endian numbers.
 package enum TraceFile {

@@ -2,8 +2,8 @@
 
 import CLzma
 import CZlib
-import Glibc
 import HoldfastConsole
+import HoldfastSystem
 
 /// Reads a file in parts, and decompresses it if it is compressed with gzip or xz.
 package final class Unpacker {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
 import HoldfastCore
+import HoldfastSystem
 
 /// Requests with a Zipf distribution: the key of rank r has the weight 1 / r^exponent.
 package enum ZipfTrace {

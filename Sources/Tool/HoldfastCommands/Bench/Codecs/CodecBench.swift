@@ -4,6 +4,7 @@ import HoldfastCache
 import HoldfastCodec
 import HoldfastCompression
 import HoldfastConsole
+import HoldfastSupport
 import Synchronization
 
 /// Measures the codecs and the compressions of cached values, on one thread.

@@ -3,6 +3,8 @@
 import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
+import HoldfastSystem
 
 /// Measures the shared tier of a cache, with one caller.
 struct TierBench {

@@ -7,6 +7,7 @@ import HoldfastConsole
 import HoldfastCore
 import HoldfastRedis
 import HoldfastRedisCache
+import HoldfastSupport
 
 /// `holdfast cache explain`.
 package struct CacheExplainCommand: AsyncParsableCommand {

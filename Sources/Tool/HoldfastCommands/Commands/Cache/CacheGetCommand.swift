@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
-import Glibc
 import HoldfastCache
 import HoldfastConsole
+import HoldfastSupport
+import HoldfastSystem
 
 /// `holdfast cache get`.
 package struct CacheGetCommand: AsyncParsableCommand {

@@ -4,6 +4,7 @@ package import ArgumentParser
 import HoldfastCache
 import HoldfastConsole
 import HoldfastRedisCache
+import HoldfastSupport
 
 /// `holdfast cache ls`.
 package struct CacheListCommand: AsyncParsableCommand {

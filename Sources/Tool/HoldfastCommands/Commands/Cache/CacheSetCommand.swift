@@ -3,6 +3,7 @@
 package import ArgumentParser
 import HoldfastCache
 import HoldfastConsole
+import HoldfastSupport
 
 /// `holdfast cache set`.
 package struct CacheSetCommand: AsyncParsableCommand {

@@ -4,6 +4,7 @@ package import ArgumentParser
 import HoldfastCache
 import HoldfastCompression
 import HoldfastConsole
+import HoldfastSupport
 
 /// `holdfast cache train`.
 package struct CacheTrainCommand: AsyncParsableCommand {

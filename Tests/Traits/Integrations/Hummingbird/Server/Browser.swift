@@ -3,8 +3,8 @@
 #if Hummingbird
 import CommandTestSupport
 import Foundation
-import Glibc
 import HoldfastConsole
+import HoldfastSystem
 import HoldfastTestSupport
 import Synchronization
 import Testing

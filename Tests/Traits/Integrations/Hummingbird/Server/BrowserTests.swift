@@ -2,11 +2,11 @@
 
 #if Hummingbird
 import CommandTestSupport
-import Glibc
 import Holdfast
 import HoldfastCache
 import HoldfastCore
 import HoldfastServer
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import Hummingbird

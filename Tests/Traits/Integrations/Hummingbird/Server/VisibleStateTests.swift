@@ -4,8 +4,8 @@
 import Holdfast
 import HoldfastAccess
 import HoldfastCache
-import HoldfastConsole
 import HoldfastCore
+import HoldfastSupport
 import HoldfastViews
 import Hummingbird
 import NIOCore

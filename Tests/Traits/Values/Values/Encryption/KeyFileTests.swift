@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Encryption
-import Glibc
 import HoldfastCache
+import HoldfastSystem
 import Testing
 
 @testable import HoldfastEncryption

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
-
 /// The owner, group and mode that a new file needs, so that those who use its place can still use it.
 package struct FileOwnership: Sendable {
     private let user: uid_t

@@ -4,7 +4,7 @@ import Synchronization
 
 /// A weak reference from a part to its owner, which is set after the part was created.
 package final class WeakReference<Value: AnyObject & Sendable>: Sendable {
-    private struct Reference: Sendable { weak let value: Value? }
+    private struct Reference: Sendable { weak var value: Value? }
 
     private let reference = Mutex(Reference(value: nil))
 

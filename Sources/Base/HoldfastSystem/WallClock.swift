@@ -1,9 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
-
 /// The time of day for output; no decision depends on it.
 package enum WallClock {
+    /// The time in milliseconds since 1970.
+    package static var milliseconds: Int64 {
+        var time = timespec()
+        clock_gettime(CLOCK_REALTIME, &time)
+        return Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000
+    }
+
     /// `14:03:07.250`, local time.
     package static var timeOfDay: String {
         let (time, milliseconds) = Self.now(local: true)

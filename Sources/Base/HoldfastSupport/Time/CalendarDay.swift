@@ -4,19 +4,19 @@
 ///
 /// Years are counted from March, so that the leap day is the last day of a year: then the months have a regular
 /// pattern of lengths, and 400 years always have 146,097 days.
-struct CalendarDay: Sendable, Hashable {
-    static let seconds: Int64 = 86400
+package struct CalendarDay: Sendable, Hashable {
+    package static let seconds: Int64 = 86400
 
     /// How many days after 1970-01-01 it is.
-    let number: Int64
-    let year: Int64
+    package let number: Int64
+    package let year: Int64
     /// 1 to 12.
-    let month: Int
+    package let month: Int
     /// 1 to 31.
-    let day: Int
+    package let day: Int
 
     /// The day with a number.
-    init(number: Int64) {
+    package init(number: Int64) {
         self.number = number
         let shifted = number + 719_468  // days from 0000-03-01 to 1970-01-01
         let era = shifted.dividedDown(by: 146_097)
@@ -30,10 +30,10 @@ struct CalendarDay: Sendable, Hashable {
     }
 
     /// The day of a time, which is given in seconds since 1970 on the local clock.
-    init(containing time: Int64) { self.init(number: time.dividedDown(by: Self.seconds)) }
+    package init(containing time: Int64) { self.init(number: time.dividedDown(by: Self.seconds)) }
 
     /// The day with a date.
-    init(year: Int64, month: Int, day: Int) {
+    package init(year: Int64, month: Int, day: Int) {
         let yearFromMarch = month <= 2 ? year - 1 : year
         let era = yearFromMarch.dividedDown(by: 400)
         let yearOfEra = yearFromMarch - era * 400
@@ -44,15 +44,15 @@ struct CalendarDay: Sendable, Hashable {
     }
 
     /// When it begins, in seconds since 1970 on the local clock.
-    var start: Int64 { self.number * Self.seconds }
+    package var start: Int64 { self.number * Self.seconds }
 
     /// 0 for Sunday to 6 for Saturday.
-    var weekday: Int { Int((self.number + 4) - (self.number + 4).dividedDown(by: 7) * 7) }
+    package var weekday: Int { Int((self.number + 4) - (self.number + 4).dividedDown(by: 7) * 7) }
 
-    static func isLeap(_ year: Int64) -> Bool { year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) }
+    package static func isLeap(_ year: Int64) -> Bool { year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) }
 }
 
 extension Int64 {
     /// The quotient rounded down, also for numbers below zero.
-    func dividedDown(by divisor: Int64) -> Int64 { self >= 0 ? self / divisor : (self + 1) / divisor - 1 }
+    package func dividedDown(by divisor: Int64) -> Int64 { self >= 0 ? self / divisor : (self + 1) / divisor - 1 }
 }

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
-
 /// Formats text with escape sequences, if the output supports them.
 package struct TerminalStyle: Sendable {
     /// Whether escape sequences are used.
@@ -12,12 +10,6 @@ package struct TerminalStyle: Sendable {
 
     /// No escape sequences.
     package static let plain = TerminalStyle(isStyled: false)
-
-    /// The style for stdout: plain, unless it is a capable terminal and `NO_COLOR` is not set (no-color.org).
-    package static func forOutput(environment: Environment = .process) -> TerminalStyle {
-        let refused = !(environment["NO_COLOR"] ?? "").isEmpty || environment["TERM"] == "dumb"
-        return TerminalStyle(isStyled: isatty(STDOUT_FILENO) == 1 && !refused)
-    }
 
     /// Bold text.
     package func bold(_ text: String) -> String { self.isStyled ? "\u{1B}[1m\(text)\u{1B}[0m" : text }
