@@ -2,6 +2,7 @@
 
 package import ArgumentParser
 import Holdfast
+import HoldfastBench
 import HoldfastCache
 import HoldfastConsole
 import HoldfastSupport
@@ -51,7 +52,8 @@ package struct CodecBenchCommand: AsyncParsableCommand {
             for result in try bench.codecs() { try Output.line(result.text) }
         }
         for file in self.files {
-            for result in try bench.compressions(of: try Self.value(in: file), named: file) {
+            let value = try Self.value(in: file)
+            for result in try bench.measure(StoredValueReader.compressions, with: value, named: file) {
                 try Output.line(result.text)
             }
         }

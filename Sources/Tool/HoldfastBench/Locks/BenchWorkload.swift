@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ArgumentParser
 package import HoldfastCore
 
 /// A workload of `holdfast bench` for locks; an operation is to acquire and release a lock.
-package enum BenchWorkload: String, Sendable, CaseIterable, ExpressibleByArgument {
+package enum BenchWorkload: String, Sendable, CaseIterable {
     /// One worker, one lock.
     case seq1
     /// 64 workers, 64 locks, one service.

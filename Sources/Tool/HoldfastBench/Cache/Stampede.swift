@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CHoldfastProcess
-import Holdfast
-import HoldfastCache
+package import Holdfast
+package import HoldfastCache
 import HoldfastCore
-import HoldfastRedisCache
 package import HoldfastSupport
 import HoldfastSystem
 import Synchronization
@@ -73,20 +72,15 @@ package struct Stampede: Sendable {
     /// Runs the getters.
     ///
     /// - Parameters:
-    ///   - url: The URL of the store for the entries, the bus and the locks.
+    ///   - tier: The tier of the entries.
+    ///   - bus: The bus, if the store has one.
+    ///   - locks: The locks of loads; `nil` if the tier keeps them.
     ///   - start: The time to start, in nanoseconds since boot.
     /// - Returns: The measurements.
-    /// - Throws: ``CommandFailure``, `LockError` or `CacheError` if the store does not work.
-    package func work(on url: StoreURL, start: Int64) async throws -> Log {
-        let parts = try CacheParts.make(url)
-        if parts.tier.keepsLoadLocks { return try await self.work(with: parts, locks: nil, start: start) }
-        return try await withLockService(store: try StoreFactory.make(url.locks)) { locks in
-            try await self.work(with: parts, locks: locks, start: start)
-        }
-    }
-
-    private func work(with parts: CacheParts, locks: LockService?, start: Int64) async throws -> Log {
-        let caches = try CacheService(tier: parts.tier, bus: parts.bus, locks: locks)
+    /// - Throws: `LockError` or `CacheError` if the store does not work.
+    package func work(tier: any CacheTier, bus: (any CacheBus)?, locks: LockService?, start: Int64) async throws -> Log
+    {
+        let caches = try CacheService(tier: tier, bus: bus, locks: locks)
         let cache = try caches.sharedCache("bench", of: String.self, keyedBy: String.self) {
             $0.options.timeToLive = self.timeToLive
             if self.expiry != nil { $0.options.staleWhileRevalidate = self.timeToLive * 10 }
@@ -95,7 +89,7 @@ package struct Stampede: Sendable {
             // Open the connections before the start.
             _ = try await cache.get("warm up")
             try await locks?.acquire(Resource(escaping: "cache/bench/\(self.run)-warm"), lease: .seconds(5)).release()
-            while parts.bus != nil, !caches.isListening, BootTime.now < start {
+            while bus != nil, !caches.isListening, BootTime.now < start {
                 try await Task.sleep(for: .milliseconds(1))
             }
             // The entry is not removed, because other processes can still need it; it expires.

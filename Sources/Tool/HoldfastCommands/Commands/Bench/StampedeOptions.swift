@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
+import Holdfast
+import HoldfastBench
+import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
 import HoldfastSupport
@@ -132,5 +135,18 @@ package struct StampedeWorkerCommand: AsyncParsableCommand {
         )
         let log = try await stampede.work(on: try self.storage.url(), start: self.start)
         try WordFile.write(log.words, to: self.log)
+    }
+}
+
+extension Stampede {
+    /// Runs the getters of this process on the store with a URL.
+    fileprivate func work(on url: StoreURL, start: Int64) async throws -> Log {
+        let parts = try CacheParts.make(url)
+        if parts.tier.keepsLoadLocks {
+            return try await self.work(tier: parts.tier, bus: parts.bus, locks: nil, start: start)
+        }
+        return try await withLockService(store: try StoreFactory.make(url.locks)) { locks in
+            try await self.work(tier: parts.tier, bus: parts.bus, locks: locks, start: start)
+        }
     }
 }

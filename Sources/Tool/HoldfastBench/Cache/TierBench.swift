@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
+package import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
-import HoldfastSupport
+package import HoldfastSupport
 import HoldfastSystem
 
 /// Measures the shared tier of a cache, with one caller.
-struct TierBench {
+package struct TierBench {
     /// The tier.
     let tier: any CacheTier
     /// The size of each value in bytes.
@@ -17,14 +17,19 @@ struct TierBench {
     /// The time for each kind of call.
     let time: Duration
 
-    /// How long the entries live, in case they are not removed.
+    /// Creates a measurement.
+    package init(tier: any CacheTier, size: Int, entries: Int, time: Duration) {
+        (self.tier, self.size, self.entries, self.time) = (tier, size, entries, time)
+    }
+
+    /// The TTL of the entries, in case they are not removed.
     private static let timeToLive: Duration = .seconds(600)
 
     /// Writes, reads and removes entries in a cache of their own.
     ///
     /// - Returns: A JSON object with the times of each kind of call.
     /// - Throws: `CacheError`.
-    func measure() async throws -> JSONValue {
+    package func measure() async throws -> JSONValue {
         let namespace = "bench-\(String(UInt64.random(in: 0...UInt64.max), radix: 36))"
         let keys = (0..<self.entries).map { "entry/\($0)" }
         let value = (0..<self.size).map { UInt8(truncatingIfNeeded: $0 &* 31) }

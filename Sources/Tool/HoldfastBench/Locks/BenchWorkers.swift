@@ -33,12 +33,14 @@ package struct BenchWorkers: Sendable {
     ///
     /// - Parameters:
     ///   - store: The store of the locks.
+    ///   - executor: Where the workers run; `nil` for Swift's thread pool.
     ///   - start: The time to start, in nanoseconds since boot; a time in the past starts at once.
     ///   - seconds: The duration.
     /// - Returns: The logs of the workers, the time at which they started, and their processor time.
     /// - Throws: `LockError` if the store does not work at the start; the logs count later failures.
     package func work(
         on store: any LockStore,
+        executor: (any TaskExecutor)?,
         start: Int64,
         seconds: Double
     ) async throws -> (logs: [BenchLog], started: Int64, cpu: Int64) {
@@ -53,7 +55,7 @@ package struct BenchWorkers: Sendable {
             if early > 0 { try await Task.sleep(for: .nanoseconds(early), clock: .continuous) }
             let (started, cpu) = (BootTime.now, hf_cpu_time())
             let end = max(start, started) + Int64(seconds * 1e9)
-            let logs = await withTaskExecutorPreference(StoreFactory.executor(of: store)) {
+            let logs = await withTaskExecutorPreference(executor) {
                 await self.logs(services, until: end)
             }
             return (logs, started, hf_cpu_time() - cpu)

@@ -1,19 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
+package import HoldfastCache
 import HoldfastCodec
-import HoldfastCompression
 import HoldfastConsole
-import HoldfastSupport
+package import HoldfastSupport
 import Synchronization
 
 /// Measures the codecs and the compressions of cached values, on one thread.
-struct CodecBench {
+package struct CodecBench {
     /// The time for each direction of each codec.
     let time: Duration
 
+    /// Creates a measurement with the time for each direction.
+    package init(time: Duration) { self.time = time }
+
     /// A typical value: a product of a shop, 1 KB as JSON.
-    struct Product: Codable, Sendable, Hashable {
+    package struct Product: Codable, Sendable, Hashable {
         struct Variant: Codable, Sendable, Hashable {
             var sku: String
             var size: Int
@@ -28,7 +30,7 @@ struct CodecBench {
         var variants: [Variant]
 
         /// The value that is measured.
-        static let sample = Product(
+        package static let sample = Product(
             id: 1_764_507,
             name: "Trail shoe “Kárpáthos”",
             description: String(repeating: "Light and waterproof, for long days on wet rock. ", count: 7),
@@ -45,7 +47,7 @@ struct CodecBench {
     ///
     /// - Returns: A JSON object for each.
     /// - Throws: The error of a codec.
-    func codecs() throws -> [JSONValue] {
+    package func codecs() throws -> [JSONValue] {
         var all = [
             try self.measure(JSONCacheCodec<Product>(), name: "json"),
             try self.measure(MessagePackCacheCodec<Product>(), name: "messagepack"),
@@ -73,15 +75,18 @@ struct CodecBench {
 
     // MARK: - Compressions
 
-    /// Measures every compression of this program with one value.
+    /// Measures compressions with one value.
     ///
     /// - Parameters:
+    ///   - compressions: The compressions.
     ///   - value: The value.
     ///   - name: Its name in the results.
     /// - Returns: A JSON object for each compression.
     /// - Throws: The error of a compression.
-    func compressions(of value: [UInt8], named name: String) throws -> [JSONValue] {
-        try StoredValueReader.compressions.map { compression in
+    package func measure(_ compressions: [any CacheCompression], with value: [UInt8], named name: String) throws
+        -> [JSONValue]
+    {
+        try compressions.map { compression in
             let packed = try compression.compress(value[...])
             guard try compression.decompress(packed[...], decodedSize: value.count) == value else {
                 throw CommandFailure(ExitStatus.failure, message: "\(compression.name) does not decompress \(name)")

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
+import HoldfastBench
 import HoldfastCache
 import HoldfastConsole
 import HoldfastSupport

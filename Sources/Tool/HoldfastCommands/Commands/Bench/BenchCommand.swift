@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
+import HoldfastBench
 import HoldfastConsole
 import HoldfastCore
 import HoldfastSupport
@@ -218,8 +219,10 @@ package struct BenchCommand: AsyncParsableCommand {
         let processes = min(self.processes, workload.workers)
         guard processes > 1 else {
             let workers = BenchWorkers(workload, run: run, workers: Array(0..<workload.workers), isScoped: self.scoped)
+            let store = try self.executor.store(url)
             let (logs, started, cpu) = try await workers.work(
-                on: try self.executor.store(url),
+                on: store,
+                executor: StoreFactory.executor(of: store),
                 start: 0,
                 seconds: self.seconds
             )
@@ -290,8 +293,10 @@ package struct BenchWorkerCommand: AsyncParsableCommand {
     package func run() async throws {
         let mine = (0..<self.workload.workers).filter { $0 % self.processes == self.process }
         let workers = BenchWorkers(self.workload, run: self.label, workers: mine, isScoped: self.scoped)
+        let store = try self.executor.store(try self.storage.url())
         let (logs, _, cpu) = try await workers.work(
-            on: try self.executor.store(try self.storage.url()),
+            on: store,
+            executor: StoreFactory.executor(of: store),
             start: self.start,
             seconds: self.seconds
         )

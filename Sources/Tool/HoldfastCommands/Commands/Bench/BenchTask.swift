@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ArgumentParser
+package import ArgumentParser
+package import HoldfastBench
 
 /// The workload that `--workload` selects.
 package enum BenchTask: Sendable, Hashable, ExpressibleByArgument {
@@ -33,3 +34,6 @@ package enum BenchTask: Sendable, Hashable, ExpressibleByArgument {
         BenchWorkload.allCases.map(\.rawValue) + ["crowd"] + CacheWorkload.allCases.map(\.rawValue) + ["stampede"]
     }
 }
+
+extension BenchWorkload: ExpressibleByArgument {}
+extension CachePeer: ExpressibleByArgument {}

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ArgumentParser
 import HoldfastCache
 
 /// A cache implementation that `holdfast bench` can measure.
-package enum CachePeer: String, Sendable, CaseIterable, ExpressibleByArgument {
+package enum CachePeer: String, Sendable, CaseIterable {
     /// The cache of Holdfast.
     case holdfast
     /// A simple LRU cache with one lock.
