@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCore
+import Crypto
 
 /// The secret with which a client proves its name: `hf_NAME_SECRET`, with 160 random bits.
 ///
@@ -53,8 +53,11 @@ package struct ClientToken: Sendable {
         self.init(text: text, name: name)
     }
 
-    /// What the policy stores: the SHA-256 hash of the whole text.
-    var hash: [UInt8] { SHA256.hash(Array(self.text.utf8)) }
+    /// What the policy stores: the hash of the whole token.
+    var hash: [UInt8] { Self.hash(of: self.text) }
+
+    /// The SHA-256 hash of a secret.
+    package static func hash(of secret: String) -> [UInt8] { Array(Crypto.SHA256.hash(data: Array(secret.utf8))) }
 
     /// The rule that the name of a client violates; `nil` if there is none.
     static func problem(withName name: String) -> String? {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSystem
+
 /// The address of a machine, IPv4 or IPv6.
 ///
 /// A server that listens on both reports IPv4 callers as `::ffff:10.0.0.1`. This is the same address as `10.0.0.1`.
@@ -11,91 +13,31 @@ public struct IPAddress: Sendable, Hashable {
 
     init(bits: UInt128) { self.bits = bits }
 
-    /// Reads an address as it is usually written; `nil` for any other text.
+    /// Reads an address as it is usually written; `nil` for any other string.
     ///
     /// A number in an IPv4 address must not begin with a zero: some programs read `010.0.0.1` as `8.0.0.1`. The zone of
     /// a link-local address, as in `fe80::1%eth0`, is ignored.
     ///
     /// - Parameter text: The address, without a port and without brackets.
     public init?(_ text: String) {
-        let bytes = text[...].utf8
-        guard bytes.count <= 80 else { return nil }
-        if let bits = Self.fourBytes(bytes) {
-            self.bits = Self.mappedPrefix << 32 | UInt128(bits)
-            return
-        }
-        let parts = bytes.split(separator: UInt8(ascii: "%"), maxSplits: 1, omittingEmptySubsequences: false)
-        guard let address = parts.first, parts.count == 1 || !parts[1].isEmpty, let bits = Self.groups(address) else {
-            return nil
-        }
+        // C would take the part before a NUL for the whole address.
+        guard text.utf8.count <= 80, !text.utf8.contains(0) else { return nil }
+        let parts = text.utf8.split(separator: UInt8(ascii: "%"), maxSplits: 1, omittingEmptySubsequences: false)
+        let address = String(decoding: parts[0], as: UTF8.self)
+        // Darwin's `inet_pton` accepts leading zeros.
+        let numbers = address.split(separator: ":").last?.split(separator: ".") ?? []
+        guard numbers.count < 2 || !numbers.contains(where: { $0.count > 1 && $0.first == "0" }) else { return nil }
+        var bigEndian: UInt128 = 0
+        let isIPv6 = address.utf8.contains(UInt8(ascii: ":"))
+        guard isIPv6 || numbers.count == 4, inet_pton(AF_INET6, isIPv6 ? address : "::ffff:\(address)", &bigEndian) == 1
+        else { return nil }
+        self.bits = UInt128(bigEndian: bigEndian)
         // Only link-local addresses have zones.
-        guard parts.count == 1 || bits >> 118 == 0xFE80 >> 6 else { return nil }
-        self.bits = bits
+        guard parts.count == 1 || !parts[1].isEmpty && self.bits >> 118 == 0xFE80 >> 6 else { return nil }
     }
 
     /// Whether this is an IPv4 address.
     public var isIPv4: Bool { self.bits >> 32 == Self.mappedPrefix }
-
-    /// Reads `10.0.0.1`.
-    private static func fourBytes(_ text: Substring.UTF8View) -> UInt32? {
-        let parts = text.split(separator: UInt8(ascii: "."), maxSplits: 4, omittingEmptySubsequences: false)
-        guard parts.count == 4 else { return nil }
-        var bits: UInt32 = 0
-        for part in parts {
-            guard let number = Self.decimal(part), number <= 255 else { return nil }
-            bits = bits << 8 | UInt32(number)
-        }
-        return bits
-    }
-
-    /// Reads up to three digits without a sign and without leading zeros.
-    static func decimal(_ text: Substring.UTF8View) -> Int? {
-        guard (1...3).contains(text.count), text.count == 1 || text.first != UInt8(ascii: "0") else { return nil }
-        return Self.number(text, radix: 10)
-    }
-
-    /// Reads digits and nothing else.
-    private static func number(_ text: Substring.UTF8View, radix: Int) -> Int? {
-        var number = 0
-        for byte in text {
-            guard let digit = Character(Unicode.Scalar(byte)).hexDigitValue, digit < radix else { return nil }
-            number = number * radix + digit
-        }
-        return number
-    }
-
-    /// Reads `2001:db8::1`, also with an IPv4 address at the end.
-    private static func groups(_ text: Substring.UTF8View) -> UInt128? {
-        var parts = text.split(separator: UInt8(ascii: ":"), maxSplits: 9, omittingEmptySubsequences: false)
-        // The gap `::` is an empty part. At either end of the address it makes two.
-        if parts.first?.isEmpty == true {
-            parts.removeFirst()
-            guard parts.first?.isEmpty == true else { return nil }
-        }
-        if parts.last?.isEmpty == true {
-            parts.removeLast()
-            guard parts.last?.isEmpty == true else { return nil }
-        }
-        var groups: [Int] = []
-        var gap: Int?
-        for (index, part) in parts.enumerated() {
-            if part.isEmpty {
-                guard gap == nil else { return nil }
-                gap = groups.count
-            } else if index == parts.count - 1, let bits = Self.fourBytes(part) {
-                groups += [Int(bits >> 16), Int(bits & 0xFFFF)]
-            } else {
-                guard part.count <= 4, let group = Self.number(part, radix: 16) else { return nil }
-                groups.append(group)
-            }
-        }
-        if let gap {
-            guard groups.count < 8 else { return nil }
-            groups.insert(contentsOf: Array(repeating: 0, count: 8 - groups.count), at: gap)
-        }
-        guard groups.count == 8 else { return nil }
-        return groups.reduce(0) { $0 << 16 | UInt128($1) }
-    }
 }
 
 extension IPAddress: CustomStringConvertible {

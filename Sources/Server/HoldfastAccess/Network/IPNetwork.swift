@@ -23,7 +23,8 @@ public struct IPNetwork: Sendable, Hashable {
         // Within `::ffff:10.0.0.0/104`, the length counts all bits.
         let isShort = address.isIPv4 && !first.contains(":")
         let longest = isShort ? 32 : 128
-        guard let length = parts.count == 1 ? longest : IPAddress.decimal(parts[1].utf8), length <= longest else {
+        // Only the plain spelling of a length counts: no sign and no leading zero.
+        guard let length = parts.count == 1 ? longest : (0...longest).first(where: { String($0) == parts[1] }) else {
             throw AccessPolicyError("\(shown) needs a number from 0 to \(longest) after the slash")
         }
         let fixed = isShort ? length + 96 : length

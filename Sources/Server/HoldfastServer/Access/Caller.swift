@@ -75,11 +75,8 @@ struct Caller: Sendable {
     /// It depends on the name of the client, so that nobody can use an id that another client has chosen badly. It is also
     /// random enough for hash tables, whatever clients send.
     func storeID(of id: RequestID) -> RequestID {
-        let words = SHA256.words("\(self.client.name)\n\(id.secret)".utf8)
-        return RequestID(
-            high: UInt64(words[0]) << 32 | UInt64(words[1]),
-            low: UInt64(words[2]) << 32 | UInt64(words[3])
-        )
+        let hash = ClientToken.hash(of: "\(self.client.name)\n\(id.secret)")
+        return RequestID(high: Self.number(hash[0..<8]), low: Self.number(hash[8..<16]))
     }
 
     /// The owner of a request, as other users of the store see it.
@@ -94,7 +91,7 @@ struct Caller: Sendable {
         // The number is visible to everybody, so it must not tell the id, which is a secret.
         let text = name.map { "\(self.client.name)\n\($0)" } ?? id.secret
         let process = ProcessIdentity(
-            instance: SHA256.start(text.utf8),
+            instance: Self.number(ClientToken.hash(of: text)[0..<8]),
             host: self.address,
             pid: 0,
             started: 0,
@@ -102,4 +99,7 @@ struct Caller: Sendable {
         )
         return OwnerID(process: process, serial: 0, label: label)
     }
+
+    /// Reads a big-endian number.
+    private static func number(_ bytes: ArraySlice<UInt8>) -> UInt64 { bytes.reduce(0) { $0 << 8 | UInt64($1) } }
 }

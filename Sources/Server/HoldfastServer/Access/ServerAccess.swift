@@ -95,7 +95,7 @@ public struct ServerAccess: Sendable {
             return caller(isForwarded ? Self.forwarded : .local)
         case .secret(let secret):
             guard case .token(let given) = token else { throw .noCredential }
-            guard ConstantTime.isEqual(SHA256.hash(Array(given.utf8)), to: SHA256.hash(Array(secret().utf8))) else {
+            guard ConstantTime.isEqual(ClientToken.hash(of: given), to: ClientToken.hash(of: secret())) else {
                 throw .refused(AccessRefusal(reason: .unknown, client: nil))
             }
             return caller(AccessClient(name: "token", rules: AccessClient.local.rules))

@@ -21,9 +21,10 @@ struct NetworkTests {
         "2130706433", "127.1", "10.0.0.1%eth0", "2001:db8::1%eth0", "fe80::1%", "::ffff:010.0.0.1", ":", ":::",
         "1::2::3",
         "1:2:3:4:5:6:7", "1:2:3:4:5:6:7:8:9", "1:2:3:4:5:6:7::8", "12345::", "g::", ":1::", "1:", "+1::", "::1.2.3.4:5",
+        "10.0.0.1\0x", "::1\0", "1", "a00", "ffff.1.2.3", "%eth0",
         "1.2.3.4::", "[::1]", "localhost", "１０.0.0.1", "10.0.0.1\n", String(repeating: "1:", count: 10_000),
     ])
-    func `other texts are no addresses`(text: String) { #expect(IPAddress(text) == nil) }
+    func `other strings are not addresses`(text: String) { #expect(IPAddress(text) == nil) }
 
     @Test(arguments: [
         ("10.0.0.0/8", "10.255.255.255", true), ("10.0.0.0/8", "11.0.0.0", false),
