@@ -104,7 +104,7 @@ public struct AccessPolicy: Sendable {
     public var proxies: TrustedProxies
     /// The clients in the order of the file.
     package private(set) var clients: [RegisteredClient]
-    /// A remark of people.
+    /// A comment for people.
     var note: String?
     /// The positions of the clients.
     private let names: [String: Int]

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A problem with a policy, with its place and a step that corrects it.
+/// A problem with a policy, with its location and a step that corrects it.
 ///
 /// It never contains a token.
 public struct AccessPolicyError: Error, Sendable, Hashable {
@@ -17,12 +17,12 @@ public struct AccessPolicyError: Error, Sendable, Hashable {
         self.line = line
     }
 
-    /// The same problem with the place where it was found, unless it has one.
+    /// The same problem with the location where it was found, unless it has one.
     func located(source: String? = nil, line: Int? = nil) -> AccessPolicyError {
         AccessPolicyError(self.message, source: self.source ?? source, line: self.line ?? line)
     }
 
-    /// A text of people in quotation marks: its beginning, without control characters.
+    /// User input in quotation marks: its beginning, without control characters.
     static func quoted(_ text: String) -> String {
         let shown = text.unicodeScalars.prefix(64).map { scalar in
             switch scalar.properties.generalCategory {
@@ -35,9 +35,9 @@ public struct AccessPolicyError: Error, Sendable, Hashable {
 }
 
 extension AccessPolicyError: CustomStringConvertible {
-    /// The place and the message.
+    /// The location and the message.
     public var description: String {
-        let place = [self.source, self.line.map { "line \($0)" }].compactMap(\.self)
-        return (place + [self.message]).joined(separator: ": ")
+        let location = [self.source, self.line.map { "line \($0)" }].compactMap(\.self)
+        return (location + [self.message]).joined(separator: ": ")
     }
 }

@@ -16,7 +16,7 @@ public struct AccessRule: Sendable, Hashable {
     public var caches: [ResourcePattern]?
     /// The networks from which the rule applies, or `nil` for any address.
     public var networks: [IPNetwork]?
-    /// A remark of people.
+    /// A comment for people.
     public var note: String?
 
     /// Creates a rule.
@@ -26,7 +26,7 @@ public struct AccessRule: Sendable, Hashable {
     ///   - locks: The patterns of lock names, if the rule is limited to some.
     ///   - caches: The patterns of cache names, if the rule is limited to some.
     ///   - networks: The networks from which the rule applies, or `nil` for any address.
-    ///   - note: A remark of people.
+    ///   - note: A comment for people.
     public init(
         _ role: AccessRole,
         locks: [ResourcePattern]? = nil,

@@ -39,7 +39,7 @@ package struct ClientToken: Sendable {
         self.name = name
     }
 
-    /// Reads a token; `nil` for any other text.
+    /// Reads a token; `nil` for any other string.
     package init?(_ text: String) {
         let bytes = text.utf8
         guard text.hasPrefix(Self.prefix), bytes.count > Self.prefix.utf8.count + Self.secretLength + 1,

@@ -46,7 +46,7 @@ package enum LockList: String, Sendable, CaseIterable {
     /// - Parameters:
     ///   - overview: The locks.
     ///   - order: The order.
-    ///   - filter: A text that rows contain, with the wildcards `*` and `?`; empty for all rows.
+    ///   - filter: A string that rows contain, with the wildcards `*` and `?`; empty for all rows.
     /// - Returns: The rows.
     package func rows(of overview: LockOverview, by order: Order, matching filter: String) -> [LockRow] {
         var rows: [LockRow] =
@@ -149,7 +149,7 @@ package struct LockRow: Sendable {
         }
     }
 
-    /// Whether the name of the lock, the process or the label contains a text.
+    /// Whether the name of the lock, the process or the label contains a string.
     func matches(_ pattern: ResourcePattern) -> Bool {
         let texts = [self.status.resource.name, self.owner?.process.name, self.owner?.label].compactMap(\.self)
         return texts.contains { pattern.matches(text: $0.lowercased()) }

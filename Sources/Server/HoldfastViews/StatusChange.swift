@@ -16,14 +16,14 @@ package struct StatusChange: Sendable, Hashable {
         /// A request does not wait any more, and did not get the lock.
         case left
         /// A lock delay blocks the resource, because its holder vanished.
-        case resting
+        case lockDelayed = "resting"
     }
 
     /// The resource.
     package let resource: Resource
     /// The kind of change.
     package let kind: Kind
-    /// The owner; `nil` for a holder of another library and for ``Kind/resting``.
+    /// The owner; `nil` for a holder of another library and for ``Kind/lockDelayed``.
     package let owner: OwnerID?
     /// The holder as the last read that showed it had it; `nil` if the change concerns none.
     package let holder: Holder?
@@ -81,7 +81,7 @@ package struct StatusChange: Sendable, Hashable {
         }
         if before.restingFor == nil, after.restingFor != nil {
             changes.append(
-                StatusChange(resource: after.resource, kind: .resting, owner: nil, holder: nil, details: .null)
+                StatusChange(resource: after.resource, kind: .lockDelayed, owner: nil, holder: nil, details: .null)
             )
         }
         return changes

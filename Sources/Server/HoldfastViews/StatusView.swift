@@ -59,7 +59,7 @@ package enum StatusView {
     ///
     /// - Parameters:
     ///   - waiter: The waiter.
-    ///   - index: Its place in the queue, from 0.
+    ///   - index: Its position in the queue, from 0.
     /// - Returns: The cells.
     package static func row(for waiter: Waiter, at index: Int) -> [String] {
         let process = waiter.owner?.process

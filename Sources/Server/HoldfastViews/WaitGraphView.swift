@@ -32,8 +32,8 @@ package struct WaitGraphView: Sendable {
             for waiter in status.waiters {
                 let who = TerminalText.escaped(waiter.name)
                 let since = waiter.waitingFor.map { " for \(DurationText.short($0))" } ?? ""
-                let mark = self.stuck.contains(waiter.reference) ? "  DEADLOCK" : ""
-                lines.append("  waited for by \(who)\(since), \(waiter.mode)\(mark)")
+                let warning = self.stuck.contains(waiter.reference) ? "  DEADLOCK" : ""
+                lines.append("  waited for by \(who)\(since), \(waiter.mode)\(warning)")
             }
         }
         for (number, deadlock) in self.deadlocks.enumerated() {

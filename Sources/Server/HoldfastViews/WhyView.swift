@@ -81,9 +81,9 @@ package struct WhyView: Sendable {
 
     private func withoutHolder(_ status: ResourceStatus?) -> String {
         let name = Self.shown(self.name)
-        if let rest = status?.restingFor {
+        if let lockDelay = status?.restingFor {
             return
-                "'\(name)' is blocked for another \(DurationText.short(rest)) by its lock delay, because its holder vanished"
+                "'\(name)' is blocked for another \(DurationText.short(lockDelay)) by its lock delay, because its holder vanished"
         }
         return "'\(name)' is free"
     }
@@ -107,15 +107,15 @@ package struct WhyView: Sendable {
                         + "at it first; this deletes it only if it looks like a lock: \(revoke) --force"
                 }
                 // Holders of most other libraries cannot be asked.
-                return "Blocked by \(Self.place(root.holder))\(end). To take the lock away: \(revoke) --force"
+                return "Blocked by \(Self.process(of: root.holder))\(end). To take the lock away: \(revoke) --force"
             }
             let hasEnded = self.hasEnded(owner.process)
             if let purpose = Self.purpose(of: root.holder, on: root.resource, hasEnded: hasEnded) { return purpose }
             if hasEnded {
-                return "Its process, \(Self.place(root.holder)), has ended\(end). If no script renews it with "
+                return "Its process, \(Self.process(of: root.holder)), has ended\(end). If no script renews it with "
                     + "`holdfast renew`, free it: \(revoke) --force"
             }
-            return "Blocked by \(Self.place(root.holder))\(end). To ask it to release the lock: \(revoke)"
+            return "Blocked by \(Self.process(of: root.holder))\(end). To ask it to release the lock: \(revoke)"
         }
     }
 
@@ -136,7 +136,7 @@ package struct WhyView: Sendable {
         let rest = minimum - (holder.heldFor ?? .zero)
         guard rest > .zero else { return nil }
         return
-            "Blocked by \(Self.place(holder)). Even if its command has ended, --at-least keeps the lock so that "
+            "Blocked by \(Self.process(of: holder)). Even if its command has ended, --at-least keeps the lock so that "
             + "the job does not run again too soon. It ends by itself in \(DurationText.short(rest)), or when the "
             + "command ends if that is later."
     }
@@ -167,7 +167,7 @@ package struct WhyView: Sendable {
         return "\(TerminalText.escaped(holder.name))\(since) (\(holder.mode))"
     }
 
-    private static func place(_ holder: Holder) -> String {
+    private static func process(of holder: Holder) -> String {
         guard let owner = holder.owner else {
             guard let note = holder.note else { return "a holder of another library" }
             return "a holder of another library, '\(TerminalText.escaped(note))'"

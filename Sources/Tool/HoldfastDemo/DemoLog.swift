@@ -26,17 +26,17 @@ package struct DemoLog: Sendable {
 
     /// Reads the events after a position in the log.
     ///
-    /// - Parameter place: The position in bytes, which is moved to the end of the last complete line.
+    /// - Parameter offset: The position in bytes, which is moved to the end of the last complete line.
     /// - Returns: The events in the order of the log.
-    package func events(after place: inout Int) -> [DemoEvent] {
+    package func events(after offset: inout Int) -> [DemoEvent] {
         let descriptor = open(self.path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return [] }
         defer { close(descriptor) }
-        guard let bytes = try? DemoIndex.bytes(from: descriptor), bytes.count > place,
-            let end = bytes.lastIndex(of: UInt8(ascii: "\n")), end >= place
+        guard let bytes = try? DemoIndex.bytes(from: descriptor), bytes.count > offset,
+            let end = bytes.lastIndex(of: UInt8(ascii: "\n")), end >= offset
         else { return [] }
-        let text = String(decoding: bytes[place...end], as: UTF8.self)
-        place = end + 1
+        let text = String(decoding: bytes[offset...end], as: UTF8.self)
+        offset = end + 1
         return text.split(separator: "\n").compactMap { DemoEvent(line: $0) }
     }
 }

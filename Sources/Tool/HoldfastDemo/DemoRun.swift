@@ -88,11 +88,11 @@ package struct DemoRun: Sendable {
         var view = DemoView(format: self.format, style: .forOutput(), start: start)
         var script = DemoScript(start: start, end: end)
         let log = DemoLog(path: "\(scratch)/log")
-        var (events, place, ticks) = ([DemoEvent](), 0, 0)
+        var (events, offset, ticks) = ([DemoEvent](), 0, 0)
         var numbers: [Int32: Int] = [:]
         while true {
             let isOver = children.allSatisfy { $0.process == nil } && BootTime.now > end
-            for event in log.events(after: &place) {
+            for event in log.events(after: &offset) {
                 events.append(event)
                 if let text = Self.text(event) { try view.news(text, at: event.time) }
                 guard case .signal(let signal, let worker) = script.action(after: event, now: BootTime.now) else {

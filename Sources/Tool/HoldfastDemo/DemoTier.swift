@@ -138,7 +138,7 @@ package struct DemoTier: CacheTier {
         throw Self.refusal
     }
 
-    /// No marks; see `CacheTier`.
+    /// No generations; see `CacheTier`.
     package func marks(of tags: [String], in namespace: String) async throws -> [UInt64] { tags.map { _ in 0 } }
 
     /// The only key, if it exists.

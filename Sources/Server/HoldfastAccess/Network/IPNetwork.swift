@@ -24,7 +24,8 @@ public struct IPNetwork: Sendable, Hashable {
         let isShort = address.isIPv4 && !first.contains(":")
         let longest = isShort ? 32 : 128
         // Only the plain spelling of a length counts: no sign and no leading zero.
-        guard let length = parts.count == 1 ? longest : (0...longest).first(where: { String($0) == parts[1] }) else {
+        let written = parts.count == 1 ? String(longest) : String(parts[1])
+        guard let length = Int(written), String(length) == written, (0...longest).contains(length) else {
             throw AccessPolicyError("\(shown) needs a number from 0 to \(longest) after the slash")
         }
         let fixed = isShort ? length + 96 : length

@@ -86,7 +86,7 @@ public struct TrustedProxies: Sendable, Hashable {
         return Self.isPort(node[parts[0].endIndex...]) ? IPAddress(String(parts[0])) : nil
     }
 
-    /// Whether a text is empty, or a colon and a port.
+    /// Whether a string is empty, or a colon and a port.
     private static func isPort(_ text: Substring) -> Bool {
         text.isEmpty || text.first == ":" && UInt16(text.dropFirst()) != nil
     }

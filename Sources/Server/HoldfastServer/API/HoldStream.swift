@@ -53,10 +53,10 @@ struct HoldStream: Sendable {
 
     /// Returns the response when the lock is held, or with status 202 before a proxy ends the silent call.
     ///
-    /// - Parameter place: The place of the stream, which is released at its end.
+    /// - Parameter slot: The slot of the stream, which is released at its end.
     /// - Returns: The response.
     /// - Throws: The errors of ``HoldWait/next()``.
-    func response(occupying place: Places.Place) async throws -> Response {
+    func response(occupying slot: ConcurrencyLimiter.Slot) async throws -> Response {
         var wait = HoldWait(for: self.request, atMost: self.body.wait, call: self.call, clients: self.clients)
         var grant: Grant?
         do {
@@ -73,7 +73,7 @@ struct HoldStream: Sendable {
             status: grant == nil ? .accepted : .ok,
             headers: [.contentType: "application/x-ndjson", .cacheControl: "no-store", .accelBuffering: "no"],
             body: ResponseBody { [wait, grant] writer in
-                defer { place.release() }
+                defer { slot.release() }
                 let held = if let grant { grant } else { try await self.finish(wait, writingTo: &writer) }
                 try await self.hold(held, writingTo: &writer)
                 try await writer.finish(nil)

@@ -55,10 +55,10 @@ struct HoldWait: Sendable {
         case .held(let grant): return grant
         case .ended: throw Problem.ended
         case .busy(let blockers): throw self.timeout(behind: blockers)
-        case .waiting(let place):
+        case .waiting(let queued):
             guard self.waited >= self.limit else { return nil }
             await self.clients.abandon(self.request)
-            throw self.timeout(behind: place.blockers)
+            throw self.timeout(behind: queued.blockers)
         }
     }
 

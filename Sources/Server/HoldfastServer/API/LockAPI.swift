@@ -27,8 +27,8 @@ public final class LockAPI: Sendable {
     let feed: SurveyFeed
     private let audit: AuditLog?
     private let limiter: ClientLimiter?
-    private let calls = Places(capacity: 2000)
-    private let streams = Places(capacity: 400)
+    private let calls = ConcurrencyLimiter(capacity: 2000)
+    private let streams = ConcurrencyLimiter(capacity: 400)
 
     /// Creates the API.
     ///
@@ -142,8 +142,8 @@ public final class LockAPI: Sendable {
 
     private func acquire(_ call: APICall) async throws -> Response {
         let body = try call.body(as: AcquireBody.self)
-        let place = body.wait > .zero ? try self.calls.take(for: call.caller.client.name) : nil
-        defer { place?.release() }
+        let slot = body.wait > .zero ? try self.calls.take(for: call.caller.client.name) : nil
+        defer { slot?.release() }
         do {
             let operations = self.operations
             let answer: LockOperations.Answer
@@ -162,9 +162,9 @@ public final class LockAPI: Sendable {
 
     private func hold(_ call: APICall) async throws -> Response {
         let body = try call.body(as: HoldStreamBody.self).lock
-        let place = try self.streams.take(for: call.caller.client.name)
+        let slot = try self.streams.take(for: call.caller.client.name)
         let stream = HoldStream(body, call: call, operations: self.operations, audit: self.audit)
-        return try await stream.response(occupying: place)
+        return try await stream.response(occupying: slot)
     }
 
     /// The response to a request for a lock, which is released if it does not reach its client.
@@ -281,7 +281,7 @@ public final class LockAPI: Sendable {
     /// Opens an event stream.
     private func events(_ call: APICall) async throws -> Response {
         try call.caller.requireSome(.seeNames)
-        let place = try self.streams.take(for: call.caller.client.name)
+        let slot = try self.streams.take(for: call.caller.client.name)
         let pattern = ResourcePattern(call.request.parameter("pattern") ?? "*")
         let stream = EventStream(
             feed: self.feed,
@@ -295,7 +295,7 @@ public final class LockAPI: Sendable {
             status: .ok,
             headers: .eventStream,
             body: ResponseBody { writer in
-                defer { place.release() }
+                defer { slot.release() }
                 try await stream.write(to: &writer)
             }
         )

@@ -44,7 +44,7 @@ final class LockOperations: Sendable {
     /// - Parameters:
     ///   - body: The request.
     ///   - caller: Who sent it.
-    /// - Returns: The lock, or the place in the queue.
+    /// - Returns: The lock, or the position in the queue.
     /// - Throws: ``Problem`` or `LockError`, and `CancellationError` if the client has gone.
     func acquire(_ body: AcquireBody, for caller: Caller) async throws -> Answer {
         try caller.require(.lock, on: body.name)
@@ -97,10 +97,10 @@ final class LockOperations: Sendable {
                 "mode": .string(grant.mode.description), "waited_s": .decimal(waited.inSeconds, places: 3),
             ]
             return Answer(body: hold + Self.times(of: grant.lease, validUntil: grant.validUntil))
-        case .waiting(let place):
+        case .waiting(let queued):
             let wait: JSONObject = [
-                "state": .string("waiting"), "position": .integer(Int64(place.position + 1)),
-                "held_by": .array(place.blockers.map { .string($0.name) }),
+                "state": .string("waiting"), "position": .integer(Int64(queued.position + 1)),
+                "held_by": .array(queued.blockers.map { .string($0.name) }),
                 "place_kept_s": .decimal(ClientLocks.placeTimeout.inSeconds, places: 3),
             ]
             return Answer(status: 202, body: wait)
@@ -225,7 +225,7 @@ final class LockOperations: Sendable {
                 case .converted(let token):
                     return HoldResult(hold, result: "converted", members: ["fencing_token": .string(token.description)])
                 case .busy(let blockers): return HoldResult(hold, blockers: blockers)
-                case .waiting(let place): return HoldResult(hold, blockers: place.blockers)
+                case .waiting(let queued): return HoldResult(hold, blockers: queued.blockers)
                 case .lost: return self.loss(of: hold, by: caller)
                 }
             } catch {

@@ -44,8 +44,8 @@ struct RequestFields {
         }
     }
 
-    /// Reads a text.
-    func text(_ name: String) throws -> String? { try self.value(name, as: String.self, expected: "a text") }
+    /// Reads a string.
+    func text(_ name: String) throws -> String? { try self.value(name, as: String.self, expected: "a string") }
 
     /// Reads a whole number.
     func integer(_ name: String) throws -> Int? { try self.value(name, as: Int.self, expected: "a whole number") }
@@ -65,7 +65,7 @@ struct RequestFields {
         }
     }
 
-    /// Reads a duration: a number of seconds, or a text such as `30s`.
+    /// Reads a duration: a number of seconds, or a string such as `30s`.
     func duration(_ name: String) throws -> Duration? {
         let key = Name(stringValue: name)
         if let seconds = try? self.container.decodeIfPresent(Double.self, forKey: key) {
@@ -74,7 +74,7 @@ struct RequestFields {
             }
             return .nanoseconds(Int64(seconds * 1e9))
         }
-        guard let text = try self.value(name, as: String.self, expected: "a number of seconds, or a text such as 30s")
+        guard let text = try self.value(name, as: String.self, expected: "a number of seconds, or a string such as 30s")
         else { return nil }
         do { return try DurationText.parse(text) } catch { throw Problem.invalid("\(name): \(error.description)") }
     }

@@ -8,7 +8,7 @@ import HoldfastCore
 struct Caller: Sendable {
     /// The name of the client, and what it may do.
     var client: AccessClient
-    /// Its address, or an empty text.
+    /// Its address, or an empty string.
     let address: String
     /// The name of its program.
     let program: String

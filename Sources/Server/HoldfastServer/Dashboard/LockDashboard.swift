@@ -36,7 +36,7 @@ public final class LockDashboard: Sendable {
     private let caches: CacheService?
     private let api: String?
     private let alerts: CurrentAlerts?
-    private let viewers = Places(capacity: 400)
+    private let viewers = ConcurrencyLimiter(capacity: 400)
     /// What the last read showed, by what viewers want to see.
     ///
     /// Most viewers look at the same.
@@ -162,7 +162,7 @@ public final class LockDashboard: Sendable {
     /// Sends the state at each read of the store, until the viewer leaves or its access ends.
     private func events(for query: DashboardQuery, over connection: ClientConnection?) throws -> Response {
         let caller = Caller.current
-        let viewer: Places.Place
+        let viewer: ConcurrencyLimiter.Slot
         do { viewer = try self.viewers.take(for: caller.client.name) } catch { return error.response }
         let stream = FeedStream(feed: self.feed, caller: caller, connection: connection, acceptsPart: true)
         let body = ResponseBody { writer in

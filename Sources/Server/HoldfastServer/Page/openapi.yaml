@@ -16,7 +16,7 @@ info:
     as a random UUID, and send the same body again whenever you had no answer: you get the same lock, and never a second
     one.
 
-    A paused program can believe that it still holds a lock. Send `fencing_token` with each write, and let the storage
+    A paused program can treat its lock as valid after it ended. Send `fencing_token` with each write, and let the storage
     refuse tokens that are lower than one it has seen.
 
     Durations are numbers of seconds, or texts such as `30s` and `1m30s`.

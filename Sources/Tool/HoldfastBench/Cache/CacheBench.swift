@@ -113,14 +113,14 @@ package struct CacheBench: Sendable {
         log.samples.reserveCapacity(1 << 16)
         let counter = AllocationCount()
         let before = counter?.ofThread ?? 0
-        var place = thread * self.trace.count / self.threads
+        var index = thread * self.trace.count / self.threads
         var random = UInt32(truncatingIfNeeded: thread * 7919 + 1)
         var began = ContinuousClock.now
         while !stop.isSet {
             for call in 0..<Self.sampling {
-                let key = Int(self.trace[place])
-                place += 1
-                if place == self.trace.count { place = 0 }
+                let key = Int(self.trace[index])
+                index += 1
+                if index == self.trace.count { index = 0 }
                 let isSampled = call == 0 && log.samples.count < 1 << 16
                 if isSampled { began = .now }
                 random = random &* 1_664_525 &+ 1_013_904_223

@@ -18,55 +18,55 @@ package final class FlatLRU: BenchedMemory {
     }
 
     private struct State {
-        var places: [Int: Int32] = [:]
+        var slots: [Int: Int32] = [:]
         var nodes: ContiguousArray<Node> = [Node(key: 0, value: 0, later: 0, earlier: 0)]
         let capacity: Int
 
         init(capacity: Int) {
             self.capacity = capacity
-            self.places.reserveCapacity(capacity + 1)
+            self.slots.reserveCapacity(capacity + 1)
             self.nodes.reserveCapacity(capacity + 1)
         }
 
         mutating func cached(_ key: Int) -> Int? {
-            guard let place = self.places[key] else { return nil }
-            self.unlink(place)
-            self.link(place)
-            return self.nodes[Int(place)].value
+            guard let slot = self.slots[key] else { return nil }
+            self.unlink(slot)
+            self.link(slot)
+            return self.nodes[Int(slot)].value
         }
 
         mutating func put(_ value: Int, for key: Int) {
-            if let place = self.places[key] {
-                self.nodes[Int(place)].value = value
-                self.unlink(place)
-                return self.link(place)
+            if let slot = self.slots[key] {
+                self.nodes[Int(slot)].value = value
+                self.unlink(slot)
+                return self.link(slot)
             }
             let node = Node(key: key, value: value, later: 0, earlier: 0)
-            let place: Int32
+            let slot: Int32
             if self.nodes.count <= self.capacity {
-                place = Int32(self.nodes.count)
+                slot = Int32(self.nodes.count)
                 self.nodes.append(node)
             } else {
-                place = self.nodes[0].later
-                self.unlink(place)
-                self.places[self.nodes[Int(place)].key] = nil
-                self.nodes[Int(place)] = node
+                slot = self.nodes[0].later
+                self.unlink(slot)
+                self.slots[self.nodes[Int(slot)].key] = nil
+                self.nodes[Int(slot)] = node
             }
-            self.places[key] = place
-            self.link(place)
+            self.slots[key] = slot
+            self.link(slot)
         }
 
         /// Moves a node to the front.
-        private mutating func link(_ place: Int32) {
+        private mutating func link(_ slot: Int32) {
             let first = self.nodes[0].earlier
-            self.nodes[Int(place)].later = 0
-            self.nodes[Int(place)].earlier = first
-            self.nodes[Int(first)].later = place
-            self.nodes[0].earlier = place
+            self.nodes[Int(slot)].later = 0
+            self.nodes[Int(slot)].earlier = first
+            self.nodes[Int(first)].later = slot
+            self.nodes[0].earlier = slot
         }
 
-        private mutating func unlink(_ place: Int32) {
-            let (later, earlier) = (self.nodes[Int(place)].later, self.nodes[Int(place)].earlier)
+        private mutating func unlink(_ slot: Int32) {
+            let (later, earlier) = (self.nodes[Int(slot)].later, self.nodes[Int(slot)].earlier)
             self.nodes[Int(later)].earlier = earlier
             self.nodes[Int(earlier)].later = later
         }

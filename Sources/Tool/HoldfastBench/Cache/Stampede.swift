@@ -151,8 +151,8 @@ package struct Stampede: Sendable {
     package func json(_ log: Log, processes: Int, version: String) -> JSONValue {
         let times = log.times.sorted()
         func quantile(_ part: Double) -> JSONValue {
-            let place = min(times.count - 1, Int(Double(times.count) * part))
-            return .decimal(times.isEmpty ? 0 : Double(times[place]) / 1000, places: 1)
+            let index = min(times.count - 1, Int(Double(times.count) * part))
+            return .decimal(times.isEmpty ? 0 : Double(times[index]) / 1000, places: 1)
         }
         let seconds = Double((self.expiry ?? .nanoseconds(times.last ?? 1)).nanoseconds) * 1e-9
         let mode = self.expiry == nil ? "cold" : "expiry"

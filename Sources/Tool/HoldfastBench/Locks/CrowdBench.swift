@@ -132,7 +132,7 @@ package struct CrowdBench: Sendable {
         )
     }
 
-    /// The requests of the others; the queue keeps one place free for the measured request.
+    /// The requests of the others; the queue keeps one slot free for the measured request.
     private func crowd(on lock: Resource, _ mode: LockMode) -> [LockRequest] {
         let most = mode == .exclusive ? Limits.maximumWaiters - 1 : .max
         return (0..<min(self.size, most)).map { _ in self.request(lock, mode: mode) }

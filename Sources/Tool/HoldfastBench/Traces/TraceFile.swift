@@ -21,8 +21,8 @@ package enum TraceFile {
         guard !bytes.isEmpty, bytes.count.isMultiple(of: 4) else {
             throw CommandFailure(ExitStatus.configuration, message: "\(path) is not a list of keys of 32 bits each")
         }
-        return stride(from: 0, to: bytes.count, by: 4).map { place in
-            (0..<4).reduce(UInt32(0)) { $0 | UInt32(bytes[place + $1]) << UInt32(8 * $1) }
+        return stride(from: 0, to: bytes.count, by: 4).map { offset in
+            (0..<4).reduce(UInt32(0)) { $0 | UInt32(bytes[offset + $1]) << UInt32(8 * $1) }
         }
     }
 }

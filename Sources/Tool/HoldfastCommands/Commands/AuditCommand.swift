@@ -48,7 +48,7 @@ package struct AuditVerifyCommand: ParsableCommand {
               holdfast audit verify audit.log* --key-file audit.key
               holdfast audit verify audit.log --head 812:9f86d081884c7d65…
 
-            Prints the head of the log. Note it in another place: with --head, a later check also finds out whether the \
+            Prints the head of the log. Keep it somewhere else: with --head, a later check also finds out whether the \
             end was cut off.
 
             Exits with 1 at the first fault, and names its file and line.

@@ -126,13 +126,13 @@ package struct DoctorCommand: AsyncParsableCommand {
         for finding in findings {
             let value = TerminalText.escaped(finding.value)
             try Output.line(
-                "\(Self.mark(finding.severity, style: style))  \(TerminalText.escaped(finding.name)): \(value)"
+                "\(Self.label(finding.severity, style: style))  \(TerminalText.escaped(finding.name)): \(value)"
             )
             if let advice = finding.advice { try Output.line("         -> \(TerminalText.escaped(advice))") }
         }
     }
 
-    private static func mark(_ severity: Finding.Severity, style: TerminalStyle) -> String {
+    private static func label(_ severity: Finding.Severity, style: TerminalStyle) -> String {
         switch severity {
         case .ok: style.green("ok     ")
         case .warning: style.yellow("warning")

@@ -213,10 +213,10 @@ package struct ReleaseCommand: AsyncParsableCommand {
         case .released:
             if let file = self.source.file { await GrantFile(file, store: try self.storage.name()).remove(grant) }
         case .alreadyLost:
-            let place = StoreFactory.name(of: try self.storage.url())
+            let storeName = StoreFactory.name(of: try self.storage.url())
             throw CommandFailure(
                 ExitStatus.lost,
-                message: "\(place) does not hold this lock any more, so another process may have acquired it; "
+                message: "\(storeName) does not hold this lock any more, so another process may have acquired it; "
                     + "or the lock was acquired in another store"
             )
         case .unknown:

@@ -23,7 +23,7 @@ package struct KeysCommand: ParsableCommand {
             To replace a key without a time in which processes cannot read the values of others:
               holdfast keys new /etc/shop/keys              adds a key; give the file to all processes
               holdfast keys promote /etc/shop/keys ID       new values use it; give the file to all processes
-              holdfast keys retire /etc/shop/keys ID        removes the old one, after the longest lifetime of values
+              holdfast keys retire /etc/shop/keys ID        removes the old one, after the longest TTL of values
 
             Processes read the file with KeyRing(contentsOf:).
             """,
@@ -142,7 +142,7 @@ struct KeysRetireCommand: ParsableCommand {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "The longest lifetime of values, and the time until all processes have a new file (default: 30d).",
+            "The longest TTL of values, and the time until all processes have a new file (default: 30d).",
             valueName: "duration"
         ),
         transform: DurationText.parse

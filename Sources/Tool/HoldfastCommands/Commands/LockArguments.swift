@@ -165,8 +165,8 @@ package struct LockArguments: ParsableArguments {
         var who = holders.isEmpty ? "" : ": held by \(holders)"
         if holders.isEmpty {
             for resource in resources {
-                guard let rest = try? await service.status(of: resource).restingFor else { continue }
-                let left = DurationText.short(rest)
+                guard let lockDelay = try? await service.status(of: resource).restingFor else { continue }
+                let left = DurationText.short(lockDelay)
                 who = ": its last holder vanished, and its lock delay blocks it for another \(left)"
             }
         }

@@ -214,14 +214,19 @@ package enum GrafanaDashboard {
             let row: JSONObject = [
                 "id": .integer(Int64(panels.count + 1)), "type": .string("row"), "title": .string(title),
                 "collapsed": .bool(false), "panels": .array([]),
-                "gridPos": Self.place(x: 0, y: top, width: Self.width * Self.panelsPerRow, height: 1),
+                "gridPos": Self.gridPosition(x: 0, y: top, width: Self.width * Self.panelsPerRow, height: 1),
             ]
             panels.append(.object(row))
             for (index, panel) in group.enumerated() {
                 let (line, column) = index.quotientAndRemainder(dividingBy: Self.panelsPerRow)
                 let y = top + 1 + line * Self.height
-                let place = Self.place(x: column * Self.width, y: y, width: Self.width, height: Self.height)
-                panels.append(.object(Self.json(panel, id: panels.count + 1, at: place)))
+                let gridPosition = Self.gridPosition(
+                    x: column * Self.width,
+                    y: y,
+                    width: Self.width,
+                    height: Self.height
+                )
+                panels.append(.object(Self.json(panel, id: panels.count + 1, at: gridPosition)))
             }
             top += 1 + (group.count + Self.panelsPerRow - 1) / Self.panelsPerRow * Self.height
         }
@@ -236,7 +241,7 @@ package enum GrafanaDashboard {
         return "\(start),\n\"panels\":[\n\(panels.map(\.text).joined(separator: ",\n"))\n]}\n"
     }
 
-    private static func json(_ panel: Panel, id: Int, at place: JSONValue) -> JSONObject {
+    private static func json(_ panel: Panel, id: Int, at gridPosition: JSONValue) -> JSONObject {
         let targets = zip("ABCDEFGH", panel.lines).map { letter, line in
             JSONValue.object([
                 "refId": .string(String(letter)), "datasource": Self.source, "expr": .string(line.query),
@@ -245,7 +250,7 @@ package enum GrafanaDashboard {
         }
         return [
             "id": .integer(Int64(id)), "type": .string("timeseries"), "title": .string(panel.title),
-            "description": .string(panel.description), "datasource": Self.source, "gridPos": place,
+            "description": .string(panel.description), "datasource": Self.source, "gridPos": gridPosition,
             "fieldConfig": .object([
                 "defaults": .object(["unit": .string(panel.unit), "min": .integer(0)]), "overrides": .array([]),
             ]),
@@ -254,7 +259,7 @@ package enum GrafanaDashboard {
         ]
     }
 
-    private static func place(x: Int, y: Int, width: Int, height: Int) -> JSONValue {
+    private static func gridPosition(x: Int, y: Int, width: Int, height: Int) -> JSONValue {
         .object([
             "x": .integer(Int64(x)), "y": .integer(Int64(y)), "w": .integer(Int64(width)), "h": .integer(Int64(height)),
         ])

@@ -4,7 +4,7 @@ import ArgumentParser
 
 /// A command line of `run` without the `--` before the command, such as `holdfast run nightly df -h`.
 ///
-/// The parser would take the `-h` of the command as a request for help and exit with 0, and cron would believe that the
+/// The parser would take the `-h` of the command as a request for help and exit with 0, and cron would assume that the
 /// command ran.
 package enum ForgottenDashes {
     /// Inserts the missing `--` before the command.

@@ -14,7 +14,7 @@ package struct RunSession: Sendable {
     private let margins: KillMargins
     private let inherited: InheritedOwner?
     private let notice: WaitNotice
-    private let pause = PauseMark()
+    private let pause = PauseFlag()
 
     private var lock: LockArguments { self.options.lock }
 

@@ -77,8 +77,8 @@ final class WaitNotice: Sendable {
         for resource in resources {
             let status = try await service.status(of: resource)
             let hint = "(holdfast why \(ShellText.quoted(resource.name)))"
-            if let rest = status.restingFor {
-                return "\(Self.shown([resource])), whose lock delay ends in \(DurationText.short(rest)) \(hint)"
+            if let lockDelay = status.restingFor {
+                return "\(Self.shown([resource])), whose lock delay ends in \(DurationText.short(lockDelay)) \(hint)"
             }
             let other = status.holders.first { $0.owner?.process.pid != own.pid || $0.owner?.process.host != own.host }
             if let other { return "\(Self.shown([resource])), held by \(TerminalText.escaped(other.name)) \(hint)" }

@@ -46,7 +46,7 @@ struct FittedTable {
         return table.lines(style: .plain)
     }
 
-    /// Shortens texts in the middle; those that would then look the same also keep the places where they differ.
+    /// Shortens strings in the middle; those that would then look the same also keep the indices where they differ.
     static func shortened(_ texts: [String], to width: Int, ellipsis: Character) -> [String] {
         let distinct = Set(texts).map(Array.init)
         let alike = Dictionary(grouping: distinct) {
@@ -60,19 +60,20 @@ struct FittedTable {
                     continue
                 }
                 let differences = Set(distinct.map { zip($0, text).prefix { $0 == $1 }.count })
-                let places = differences.filter { $0 < text.count }.sorted(by: >)
-                short[String(text)] = Self.excerpt(of: text, around: places, width: width, ellipsis: ellipsis)
+                let indices = differences.filter { $0 < text.count }.sorted(by: >)
+                short[String(text)] = Self.excerpt(of: text, around: indices, width: width, ellipsis: ellipsis)
             }
         }
         return texts.map { short[$0] ?? $0 }
     }
 
-    /// As many characters as fit, from those nearest to some places and to both ends.
-    private static func excerpt(of text: [Character], around places: [Int], width: Int, ellipsis: Character) -> String {
+    /// As many characters as fit, from those nearest to some indices and to both ends.
+    private static func excerpt(of text: [Character], around indices: [Int], width: Int, ellipsis: Character) -> String
+    {
         guard TerminalText.width(of: String(text)) > width else { return String(text) }
         var (kept, excerpt): (Set<Int>, String) = ([], String(ellipsis))
         for distance in 0..<width {
-            for index in (places + [0, text.count - 1]).flatMap({ [$0 - distance, $0 + distance] }) {
+            for index in (indices + [0, text.count - 1]).flatMap({ [$0 - distance, $0 + distance] }) {
                 guard text.indices.contains(index), kept.insert(index).inserted else { continue }
                 var longer = kept.contains(0) ? "" : String(ellipsis)
                 for index in kept.sorted() {

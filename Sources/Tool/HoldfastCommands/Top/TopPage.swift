@@ -12,7 +12,7 @@ package struct TopPage: Sendable {
         "1 2 3       holders, waiters, blockers (who keeps others waiting and does not wait)",
         "Enter       one lock: its holders, waiters, changes, and why it is not free",
         "arrows j k  select a lock; also Page Up, Page Down, Home and End",
-        "/           show only locks, processes and labels that contain a text; * and ? are wildcards",
+        "/           show only locks, processes and labels that contain a string; * and ? are wildcards",
         "Esc         go back, or show all again",
         "s           change the order",
         "Space       pause, and go on",
@@ -118,7 +118,7 @@ package struct TopPage: Sendable {
         let table = self.table(state.list.columns, rows: rows.map(\.cells), optional: optional)
         let text = table.lines(width: size.columns - 2).map { self.fitted("  \($0)", to: size) }
         let body = zip(text.dropFirst(), zip(rows.indices, rows)).map { line, row in
-            // The mark shows the selection without colors too.
+            // The marker shows the selection without colors too.
             if row.0 == state.selected { return self.style.reversed(">\(line.dropFirst())") }
             return row.1.isDeadlocked ? self.style.red(line) : line
         }
@@ -162,17 +162,17 @@ package struct TopPage: Sendable {
         return FittedTable(columns: columns, rows: rows, optional: optional, ellipsis: self.ellipsis)
     }
 
-    /// A text that fits into a line of the terminal.
+    /// A string that fits into a line of the terminal.
     private func fitted(_ text: String, to size: TerminalSize) -> String {
         TerminalText.prefix(of: self.printable(text), columns: size.columns)
     }
 
-    /// A text in the characters that the terminal has.
+    /// A string in the characters that the terminal has.
     private func printable(_ text: String) -> String {
         self.isUnicode ? text : String(String.UnicodeScalarView(text.unicodeScalars.map { $0.isASCII ? $0 : "?" }))
     }
 
-    /// Breaks a text between words, and within words that are longer than a line.
+    /// Breaks a string between words, and within words that are longer than a line.
     static func wrapped(_ text: String, columns: Int) -> [String] {
         var lines = [""]
         for word in text.split(separator: " ", omittingEmptySubsequences: false) {

@@ -107,14 +107,14 @@ package struct TopState: Sendable {
     private mutating func list(keepingSelection keepsSelection: Bool) {
         let key = keepsSelection && self.rows.indices.contains(self.selected) ? self.rows[self.selected].key : nil
         self.rows = self.overview.map { self.list.rows(of: $0, by: self.order, matching: self.filter) } ?? []
-        if let place = key.flatMap({ key in self.rows.firstIndex { $0.key == key } }) {
-            self.selected = place
+        if let index = key.flatMap({ key in self.rows.firstIndex { $0.key == key } }) {
+            self.selected = index
         } else {
             self.select(keepsSelection ? self.selected : 0)
         }
     }
 
-    private mutating func select(_ place: Int) { self.selected = max(0, min(place, self.rows.count - 1)) }
+    private mutating func select(_ index: Int) { self.selected = max(0, min(index, self.rows.count - 1)) }
 
     // MARK: - Keys
 
@@ -133,8 +133,8 @@ package struct TopState: Sendable {
         case .character(" "): self.isPaused.toggle()
         case .character("s"):
             let orders = LockList.Order.allCases
-            let place = orders.firstIndex(of: self.order) ?? 0
-            self.order = orders[(place + 1) % orders.count]
+            let index = orders.firstIndex(of: self.order) ?? 0
+            self.order = orders[(index + 1) % orders.count]
             self.list(keepingSelection: true)
         case .enter:
             if self.rows.indices.contains(self.selected) {

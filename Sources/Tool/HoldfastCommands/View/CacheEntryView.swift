@@ -147,8 +147,9 @@ package struct CacheEntryView: Sendable {
         case .entry(_, .some(let invalidation)) where invalidation.isDamage:
             switch invalidation.scope {
             case .tag:
-                "is invalid because the mark of \(Self.words(invalidation.scope)) is damaged; invalidate the tag to repair it"
-            case .all, .prefix: "is invalid because the marks of the cache are damaged; any invalidation repairs them"
+                "is invalid because the generation of \(Self.words(invalidation.scope)) is damaged; invalidate the tag to repair it"
+            case .all, .prefix:
+                "is invalid because the generations of the cache are damaged; any invalidation repairs them"
             }
         case .entry(_, let invalidation?): "is invalid because \(Self.words(invalidation.scope)) was invalidated"
         case .entry(let envelope, nil):

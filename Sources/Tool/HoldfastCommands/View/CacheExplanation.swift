@@ -79,8 +79,8 @@ package struct CacheExplanation: Sendable {
         case .tombstone: "\(self.view.absence ?? "")\(self.tombstoneEnd)"
         case .entry(_, .some(let invalidation)) where invalidation.isDamage: self.view.absence ?? ""
         case .entry(_, let invalidation?):
-            "\(self.view.absence ?? "") (mark \(invalidation.mark)) after it was loaded"
-        case .entry(_, nil) where self.view.absence == nil: self.life
+            "\(self.view.absence ?? "") (generation \(invalidation.mark)) after it was loaded"
+        case .entry(_, nil) where self.view.absence == nil: self.freshness
         default: self.view.absence ?? "is not there"
         }
     }
@@ -90,7 +90,7 @@ package struct CacheExplanation: Sendable {
         return "; values that were loaded before are rejected for another \(DurationText.short(left))"
     }
 
-    private var life: String {
+    private var freshness: String {
         guard let left = self.view.freshFor else {
             return "is fresh until it is deleted in \(DurationText.short(self.view.keptFor ?? .zero))"
         }
@@ -141,9 +141,9 @@ package struct CacheExplanation: Sendable {
             return ["Whether a service is loading the value is unknown, because the lock could not be read: \(shown)."]
         case .seen(let seen): status = seen
         }
-        if status.holders.isEmpty, let rest = status.restingFor {
+        if status.holders.isEmpty, let lockDelay = status.restingFor {
             return [
-                "The lock for loads is blocked for another \(DurationText.short(rest)), because its holder vanished."
+                "The lock for loads is blocked for another \(DurationText.short(lockDelay)), because its holder vanished."
             ]
         }
         let waiters = status.waiters.count

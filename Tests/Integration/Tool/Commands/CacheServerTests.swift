@@ -111,7 +111,7 @@ struct CacheServerTests {
         #expect(try await stage.run("set", name, "k", "1").status == 0)
         _ = try stage.server.execute("SET", "hfc:{\(name)}:m", "garbage")
         let get = try await stage.run("get", name, "k")
-        #expect(get.status == 1 && get.errors.contains("the marks of the cache are damaged"), "\(get.errors)")
+        #expect(get.status == 1 && get.errors.contains("the generations of the cache are damaged"), "\(get.errors)")
         let json = try await stage.run("explain", name, "k", "--format", "json").output
         #expect(json.contains(#""given":false"#) && json.contains(#""invalidated_by":{"scope":"damage""#), "\(json)")
         #expect(try await stage.run("stats", name, "--format", "json").output.contains(#""foreign":1"#))
@@ -120,7 +120,7 @@ struct CacheServerTests {
         #expect(try await stage.run("get", name, "k").output == "2\n")
         _ = try stage.server.execute("SET", "hfc:{\(name)}:t:t", "garbage")
         let tagged = try await stage.run("explain", name, "k")
-        #expect(tagged.output.contains("the mark of the tag 't' is damaged; invalidate the tag"))
+        #expect(tagged.output.contains("the generation of the tag 't' is damaged; invalidate the tag"))
         #expect(try await stage.run("invalidate", name, "--tag", "t").status == 0)
         #expect(try await stage.run("set", name, "k", "3", "--tag", "t").status == 0)
         #expect(try await stage.run("get", name, "k").output == "3\n")

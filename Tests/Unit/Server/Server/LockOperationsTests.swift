@@ -241,18 +241,18 @@ struct LockOperationsTests {
     }
 }
 
-@Suite("Places for long calls")
+@Suite("The limit of long calls")
 struct PlacesTests {
-    @Test func `one client gets half of the places, and each place is free again`() throws {
-        let places = Places(capacity: 4)
-        let own = [try places.take(for: "a"), try places.take(for: "a")]
-        #expect(throws: Problem.self) { try places.take(for: "a") }
-        let others = [try places.take(for: "b"), try places.take(for: "c")]
-        #expect(throws: Problem.self) { try places.take(for: "d") }
+    @Test func `one client gets half of the slots, and each slot is free again`() throws {
+        let limiter = ConcurrencyLimiter(capacity: 4)
+        let own = [try limiter.take(for: "a"), try limiter.take(for: "a")]
+        #expect(throws: Problem.self) { try limiter.take(for: "a") }
+        let others = [try limiter.take(for: "b"), try limiter.take(for: "c")]
+        #expect(throws: Problem.self) { try limiter.take(for: "d") }
         own[0].release()
         own[0].release()
-        _ = try places.take(for: "a")
-        _ = try places.take(for: "d")
+        _ = try limiter.take(for: "a")
+        _ = try limiter.take(for: "d")
         #expect(others.count == 2)
     }
 }

@@ -141,7 +141,7 @@ extension TraceError {
     fileprivate func sentence(about file: String) -> String {
         switch self {
         case .malformedLine(let line): "\(file): line \(line) does not match the format"
-        case .truncated(let place): "\(file): truncated within a request, at byte \(place)"
+        case .truncated(let offset): "\(file): truncated within a request, at byte \(offset)"
         case .unreadable(let code): "\(file): cannot be read, error \(code)"
         case .source(let sentence): sentence
         }

@@ -16,7 +16,7 @@ package struct CacheGetCommand: AsyncParsableCommand {
             Examples:
               holdfast cache get products 42 | jq .name
               holdfast cache get products 42 --format json     with version, age and tags
-              holdfast cache get greetings en --raw            a text without quotes
+              holdfast cache get greetings en --raw            a string without quotes
               holdfast cache get images logo --raw > logo.png  a value that is not JSON
 
             Values in MessagePack, and pickles of Python, are printed as JSON.
@@ -32,7 +32,7 @@ package struct CacheGetCommand: AsyncParsableCommand {
 
     @OptionGroup var target: CacheTarget
     @Argument(help: "The key.") var key: String
-    @Flag(name: .long, help: "Print a text without quotes, and the bytes of any other value.")
+    @Flag(name: .long, help: "Print a string without quotes, and the bytes of any other value.")
     var raw = false
     @OptionGroup var keys: KeyOptions
     @OptionGroup var output: FormatOptions

@@ -182,8 +182,8 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
             scope = .all
             try await self.confirm()
         }
-        let mark = try await cache.editor.invalidate(scope)
-        try self.tell("invalidated \(CacheEntryView.words(scope))", number: mark, as: "invalidated")
+        let generation = try await cache.editor.invalidate(scope)
+        try self.tell("invalidated \(CacheEntryView.words(scope))", number: generation, as: "invalidated")
     }
 
     private func confirm() async throws {

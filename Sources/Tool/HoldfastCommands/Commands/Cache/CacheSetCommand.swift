@@ -46,7 +46,7 @@ package struct CacheSetCommand: AsyncParsableCommand {
         help: ArgumentHelp("A tag for `holdfast cache invalidate`; can be repeated.", valueName: "tag")
     )
     var tags: [String] = []
-    @Flag(name: .long, help: "Store the value as a JSON string; it is a text that is not JSON.")
+    @Flag(name: .long, help: "Store the value as a JSON string; it is a string that is not JSON.")
     var raw = false
     @OptionGroup var settings: EntryOptions
     @OptionGroup var output: FormatOptions
@@ -124,7 +124,7 @@ package struct CacheSetCommand: AsyncParsableCommand {
         guard bytes.contains(where: { $0 != 0x20 && $0 != 0x09 && $0 != 0x0A && $0 != 0x0D }) else {
             throw CommandFailure(
                 ExitStatus.dataError,
-                message: "the value is empty, which is not JSON; nothing was stored (for an empty text, use '\"\"')"
+                message: "the value is empty, which is not JSON; nothing was stored (for an empty string, use '\"\"')"
             )
         }
         if let fault = JSONCheck.fault(in: bytes) {
@@ -132,7 +132,7 @@ package struct CacheSetCommand: AsyncParsableCommand {
             throw CommandFailure(
                 ExitStatus.dataError,
                 message:
-                    "the value is \(fault.verdict): \(fault); nothing was stored\(isText ? " (use --raw to store it as a text)" : "")"
+                    "the value is \(fault.verdict): \(fault); nothing was stored\(isText ? " (use --raw to store it as a string)" : "")"
             )
         }
         guard let json = JSONText(bytes) else {
