@@ -96,13 +96,13 @@ traits: ## Test what needs further packages: macros, Hummingbird, encryption, â€
 conformance: ## Test the page in Chromium, and the server against openapi.yaml, after `make traits`
 	@.ci/bootstrap chromium nginx-light python3-venv
 	@HOLDFAST_TESTS=trait $(COMPILE) .ci/quietly $(SWIFT) test $(EXTRAS) --disable-xctest --filter BrowserTests
-	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Tests/Traits/Integrations/Hummingbird/Conformance/run
+	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Tests/Traits/Server/Server/Conformance/run
 
 server-faults: ## Test the HTTP clients with each store, two servers behind nginx, and alerts in Prometheus, after `make traits` (needs Node 22.18)
 	@.ci/bootstrap golang-go iproute2 nftables prometheus-alertmanager
 	@HOLDFAST_TESTS=trait $(COMPILE) .ci/quietly $(SWIFT) test $(EXTRAS) --disable-xctest --filter ClientTableTests
-	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" python3 -B Tests/Traits/Integrations/Hummingbird/Clients/proxy.py
-	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Tests/Traits/Integrations/Hummingbird/Outage/run
+	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" python3 -B Tests/Traits/Server/Server/Clients/proxy.py
+	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Tests/Traits/Server/Server/Outage/run
 
 faults: ## Kill, stop and cut off servers, and measure (ONLY=redis,zookeeper,â€¦; WRITE=yes updates Docs/Faults.md)
 	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) $(SERVERS) $(FAULTS)

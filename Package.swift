@@ -165,14 +165,14 @@ area("Server") {
 area("Tool") {
     let terminal: Uses = ["HoldfastConsole", "HoldfastDemo"]
     // Without the trait, holdfast-serve has nothing to do and links nothing.
-    let server = use("HoldfastCommands", "HoldfastHummingbird", "HoldfastServer", if: "Hummingbird")
+    let served = use("HoldfastCommands", "HoldfastHummingbird", "HoldfastServer", if: "Hummingbird")
     let serverPackages = hummingbird + httpClient + tls + use("Yams", from: "Yams", if: "Hummingbird")
     module("HoldfastConsole", uses: ["CHoldfastProcess"])
     module("HoldfastDemo", uses: cache + ["HoldfastConsole"])
     module("HoldfastBench", uses: cache + terminal + ["HoldfastCodec", "CZlib", "CLzma"])
     module("HoldfastCommands", uses: stores + tiers + values + operations + terminal + ["HoldfastBench"] + arguments)
     program("HoldfastTool", uses: ["HoldfastCommands"])
-    program("HoldfastServeTool", uses: ["HoldfastConsole"] + server + serverPackages + arguments)
+    program("HoldfastServeTool", uses: ["HoldfastConsole"] + served + serverPackages + arguments)
     program("HoldfastDemoTool", uses: terminal + ["HoldfastSQLiteLocks"])
 }
 package.targets.append(module("HoldfastTesting", uses: cache))
@@ -186,9 +186,8 @@ let recorders =
     + use("InMemoryTracing", from: "swift-distributed-tracing", if: "Tracing")
 let redis: Uses = ["HoldfastRedis", "HoldfastRedisCache"] + nio + use("NIOEmbedded", from: "swift-nio")
 let commands: Uses = ["CommandTestSupport", "HoldfastPrometheus", "HoldfastTool"]
-let web: Uses =
-    ["HoldfastHummingbird", "HoldfastServer", "HoldfastGRDB", "HoldfastMacros", "CommandTestSupport"] + httpClient
-    + use("HummingbirdTesting", from: "hummingbird", if: "Hummingbird")
+let server: Uses = ["HoldfastServer", "WebTestSupport"]
+let web = hummingbird + httpClient + use("HummingbirdTesting", from: "hummingbird", if: "Hummingbird")
 
 support("HoldfastTestSupport", in: "Common")
 support("CacheTestSupport", in: "Cache")
@@ -196,6 +195,7 @@ support("RedisTestSupport", in: "Redis", uses: ["HoldfastTestSupport"] + redis)
 support("TierTestSupport", in: "Tiers", uses: ["HoldfastTestSupport"] + tiers, exclude: ["hazelcast_member.py"])
 support("ZooKeeperTestSupport", in: "ZooKeeper", uses: ["HoldfastTestSupport", "HoldfastZooKeeper"])
 support("CommandTestSupport", in: "Command", uses: ["HoldfastTestSupport", "HoldfastCommands"])
+support("WebTestSupport", in: "Web", uses: ["HoldfastTestSupport", "HoldfastHummingbird"] + web)
 
 tests("Base/Core", .unit)
 tests("Locks/Engine", .unit, uses: recorders)
@@ -224,10 +224,11 @@ tests("Integrations/Prometheus", .unit, uses: ["HoldfastPrometheus"] + recorders
 tests("Integrations/GRDB", .integration, uses: ["HoldfastGRDB"])
 tests("Integrations/Macros", .trait, uses: ["HoldfastMacros", "HoldfastMacrosPlugin"] + syntax)
 tests("Integrations/HTTPClient", .trait, uses: ["HoldfastHTTPClient"])
-tests("Integrations/Hummingbird", .trait, uses: web, scripts: ["Clients", "Conformance", "Load", "Outage"])
+tests("Integrations/Hummingbird", .trait, uses: ["WebTestSupport", "HoldfastGRDB", "HoldfastMacros"] + redis)
 tests("Server/Access", .unit, uses: ["HoldfastAccess"])
 tests("Server/Audit", .unit, uses: ["HoldfastAudit"])
 tests("Server/Server", .unit, uses: ["HoldfastServer"])
+tests("Server/Server", .trait, uses: server + commands, scripts: ["Clients", "Conformance", "Load", "Outage"])
 tests("Tool/Commands", .unit, .integration, .fault, uses: commands + ["RedisTestSupport"])
 
 if kinds.contains("fault") {

@@ -14,6 +14,7 @@ import HummingbirdTesting
 import NIOCore
 import Synchronization
 import Testing
+import WebTestSupport
 
 @Suite("HealthCheck")
 struct HealthCheckTests {

@@ -13,6 +13,7 @@ import HummingbirdTesting
 import NIOCore
 import Synchronization
 import Testing
+import WebTestSupport
 
 @Suite("IdempotencyKey")
 struct IdempotencyKeyTests {

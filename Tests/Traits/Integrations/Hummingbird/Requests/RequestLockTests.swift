@@ -12,6 +12,7 @@ import HummingbirdTesting
 import NIOCore
 import Synchronization
 import Testing
+import WebTestSupport
 
 @Suite("RequestLock")
 struct RequestLockTests {

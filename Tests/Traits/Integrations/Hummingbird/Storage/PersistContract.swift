@@ -3,6 +3,7 @@
 #if Hummingbird
 import Hummingbird
 import Testing
+import WebTestSupport
 
 /// The guarantees of a `PersistDriver` that stores sessions, one-time codes and idempotency keys.
 struct PersistContract: Sendable, CustomTestStringConvertible {

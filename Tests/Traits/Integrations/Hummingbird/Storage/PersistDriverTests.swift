@@ -9,6 +9,7 @@ import HoldfastTesting
 import Hummingbird
 import Synchronization
 import Testing
+import WebTestSupport
 
 @Suite("HoldfastPersistDriver")
 struct PersistDriverTests {

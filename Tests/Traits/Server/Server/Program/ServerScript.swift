@@ -8,7 +8,7 @@ import Testing
 extension TestDirectory {
     /// The top folder of the project.
     static let project = String(
-        #filePath.dropLast("/Tests/Traits/Integrations/Hummingbird/Program/ServerScript.swift".count)
+        #filePath.dropLast("/Tests/Traits/Server/Server/Program/ServerScript.swift".count)
     )
 
     /// Runs a script as `script(_:store:)` does, and expects that it succeeds.

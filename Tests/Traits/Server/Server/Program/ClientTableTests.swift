@@ -13,7 +13,7 @@ struct ClientTableTests {
         let directory = try TestDirectory()
         try await directory.serverScript(
             """
-            PROGRAMS=$(dirname "$HOLDFAST") python3 -B "$PROJECT/Tests/Traits/Integrations/Hummingbird/Clients/stores.py" "$HOLDFAST_STORE" >row
+            PROGRAMS=$(dirname "$HOLDFAST") python3 -B "$PROJECT/Tests/Traits/Server/Server/Clients/stores.py" "$HOLDFAST_STORE" >row
             """,
             store: url
         )

@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
-import HoldfastCore
-import HoldfastHummingbird
+package import HoldfastCore
+package import Holdfast
 import HoldfastTestSupport
-import Hummingbird
-import HummingbirdTesting
+package import Hummingbird
+package import HummingbirdTesting
 import Synchronization
-import Testing
 
 /// A gate at which handlers wait until the test opens it.
-final class HandlerGate: Sendable {
+package final class HandlerGate: Sendable {
     private struct State {
         var arrivals = 0
         var isOpen = false
@@ -18,20 +17,23 @@ final class HandlerGate: Sendable {
 
     private let state = Mutex(State())
 
+    /// Creates a closed gate.
+    package init() {}
+
     /// The number of handlers that have reached the gate.
-    var arrivals: Int { self.state.withLock { $0.arrivals } }
+    package var arrivals: Int { self.state.withLock { $0.arrivals } }
 
     /// Waits until the gate is open, or the task is cancelled.
-    func pass() async throws {
+    package func pass() async throws {
         self.state.withLock { $0.arrivals += 1 }
         while !self.state.withLock({ $0.isOpen }) { try await Task.sleep(for: .milliseconds(1)) }
     }
 
     /// Opens the gate for all handlers.
-    func open() { self.state.withLock { $0.isOpen = true } }
+    package func open() { self.state.withLock { $0.isOpen = true } }
 
     /// Waits until a number of handlers have reached the gate.
-    func awaitArrivals(_ count: Int = 1) async throws {
+    package func awaitArrivals(_ count: Int = 1) async throws {
         try await eventually("\(count) handlers did not reach the gate") { self.arrivals >= count }
     }
 }
@@ -39,7 +41,7 @@ final class HandlerGate: Sendable {
 /// Runs a function several times concurrently.
 ///
 /// - Returns: The results that are not `nil`.
-func race<Result: Sendable>(
+package func race<Result: Sendable>(
     _ count: Int,
     _ body: @escaping @Sendable (Int) async throws -> Result?
 ) async throws -> [Result] {
@@ -52,7 +54,7 @@ func race<Result: Sendable>(
 }
 
 /// Runs a lock service and an application while a test runs.
-func withApplication(
+package func withApplication(
     store: any LockStore = MemoryStore(),
     routes: @escaping @Sendable (Router<BasicRequestContext>, LockService) throws -> Void,
     test: @escaping @Sendable (any TestClientProtocol, LockService) async throws -> Void

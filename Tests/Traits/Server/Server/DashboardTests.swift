@@ -11,6 +11,7 @@ import HoldfastTesting
 import Hummingbird
 import HummingbirdTesting
 import Testing
+import WebTestSupport
 
 @Suite("Dashboard")
 struct DashboardTests {

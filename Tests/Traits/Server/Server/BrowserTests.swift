@@ -12,6 +12,7 @@ import HoldfastTesting
 import Hummingbird
 import HummingbirdTesting
 import Testing
+import WebTestSupport
 
 /// The page as a real browser shows it.
 ///
