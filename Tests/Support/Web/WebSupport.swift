@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
-package import HoldfastCore
 package import Holdfast
+package import HoldfastCore
 import HoldfastTestSupport
 package import Hummingbird
 package import HummingbirdTesting
 import Synchronization
+import Testing
 
 /// A gate at which handlers wait until the test opens it.
 package final class HandlerGate: Sendable {

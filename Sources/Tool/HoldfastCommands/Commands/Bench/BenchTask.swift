@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import ArgumentParser
+import ArgumentParser
 package import HoldfastBench
 
 /// The workload that `--workload` selects.
