@@ -18,6 +18,8 @@ BEGIN, END = "<!-- table of make faults: begin -->", "<!-- table of make faults:
 # The order of the chapters: holders, Redis, ZooKeeper, network, cache, deadlocks.
 CHAPTERS = "HRZNCDS"
 SEVERITY = ["kept", "slow", "broken"]
+# The name of a test can end with the issues of other projects that suggested it, such as "(redisson 1104, kazoo PR#760)".
+ISSUES = re.compile(r" \((?:[A-Za-z-]+(?: PR)?[ #-]\d+(?:, )?)+\)$")
 
 
 def order(row):
@@ -30,7 +32,8 @@ def read(path):
     joined = {}
     for line in Path(path).read_text(encoding="utf-8").splitlines():
         row, _, test, what, bar, median, worst, tries, verdict = line.split("\t")
-        entry = joined.setdefault((row, test, what, bar), {"medians": [], "worst": 0.0, "tries": 1, "verdict": "kept"})
+        key = (row, ISSUES.sub("", test), what, bar)
+        entry = joined.setdefault(key, {"medians": [], "worst": 0.0, "tries": 1, "verdict": "kept"})
         if median:
             entry["medians"].append(float(median))
             entry["worst"] = max(entry["worst"], float(worst))
@@ -62,9 +65,9 @@ def table(measurements):
 def write(page, cells, keep):
     text = Path(page).read_text(encoding="utf-8")
     before, _, rest = text.partition(BEGIN)
-    table_before, mark, after = rest.partition(END)
-    if not mark:
-        sys.exit(f"report.py: {page} has no place for the table ({BEGIN} … {END})")
+    table_before, marker, after = rest.partition(END)
+    if not marker:
+        sys.exit(f"report.py: {page} has no markers for the table ({BEGIN} … {END})")
     if keep:
         written = [
             tuple(cell.strip().replace("\\|", "|") for cell in re.split(r"(?<!\\)\|", line)[1:-1])
