@@ -4,13 +4,13 @@
 public enum AccessPermission: String, Sendable, Hashable, CaseIterable {
     /// See names of locks and caches, holders, waiters and statistics.
     case seeNames = "see names"
-    /// See values in caches.
+    /// See values in caches; for routes of your own, since none of the server shows values.
     case seeValues = "see values"
     /// Take locks, and renew and release the own ones.
     case lock
-    /// Revoke locks of others, and invalidate caches.
+    /// Revoke locks of others.
     case operate
-    /// Change the configuration of the server, and read its audit log.
+    /// Administer the server; for routes of your own, since none of the server needs it.
     case administer
     /// Read the metrics.
     case scrape
@@ -29,11 +29,11 @@ public enum AccessPermission: String, Sendable, Hashable, CaseIterable {
 public enum AccessRole: String, Sendable, Hashable, CaseIterable {
     /// Sees locks and their holders.
     case viewer
-    /// Sees locks, and the values in caches.
+    /// A viewer with the permission ``AccessPermission/seeValues``.
     case reader
     /// Takes locks: a program or a pipeline.
     case locker
-    /// Helps when something is stuck: revokes locks and invalidates caches, without seeing values.
+    /// Helps when something is stuck: revokes locks, without seeing values.
     case `operator`
     /// May do everything.
     case administrator
