@@ -117,7 +117,7 @@ area("C") {
 }
 area("Base") {
     Target.target(name: "HoldfastCore", dependencies: deque, swiftSettings: strict())
-    Target.target(name: "HoldfastSystem", dependencies: ["HoldfastCore"], swiftSettings: strict())
+    Target.target(name: "HoldfastSystem", dependencies: ["HoldfastCore", "CProcessor"], swiftSettings: strict())
     Target.target(name: "HoldfastSupport", dependencies: ["HoldfastCore", "HoldfastSystem"], swiftSettings: strict())
 }
 area("Clients") {
@@ -132,7 +132,7 @@ area("Locks") {
     module("HoldfastZooKeeper", uses: ["CZooKeeper"] + logging, marksUnsafeCode: true)
 }
 area("Cache") {
-    module("HoldfastCache", uses: locks + ["CProcessor"] + heap + telemetry)
+    module("HoldfastCache", uses: locks + heap + telemetry)
     module("HoldfastRedisCache", uses: cache + ["HoldfastRedisClient"] + nio, embeds: "Scripts")
     module("HoldfastFileCache", uses: cache + ["HoldfastSQLiteLocks"])
     module("HoldfastMemcached", uses: cache + ["HoldfastMemcachedClient"] + nio)
@@ -198,6 +198,7 @@ support("CommandTestSupport", in: "Command", uses: ["HoldfastTestSupport", "Hold
 support("WebTestSupport", in: "Web", uses: ["HoldfastTestSupport", "HoldfastHummingbird"] + web)
 
 tests("Base/Core", .unit)
+tests("Base/System", .unit)
 tests("Locks/Engine", .unit, uses: recorders)
 tests("Locks/Stores", .integration, .fault, uses: stores + ["HoldfastSQLite", "HoldfastViews", "RedisTestSupport"])
 tests("Locks/SQLite", .integration, .fault, uses: ["HoldfastSQLite"] + commands)

@@ -1,27 +1,36 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The owner, group and mode that a new file needs, so that those who use its place can still use it.
+/// The owner, group and mode that a new file needs, so that the users of its path keep their access.
 package struct FileOwnership: Sendable {
     private let user: uid_t
     private let group: gid_t
     /// The permission bits.
-    package var mode: UInt32
+    package var mode: mode_t
 
-    /// The ownership for a file at a path: that of the file which is there.
+    /// The ownership of an existing file.
+    package init(of status: stat) {
+        (self.user, self.group, self.mode) = (status.st_uid, status.st_gid, status.st_mode & 0o777)
+    }
+
+    /// The ownership for a file that root creates in the directory of another user: that user, with mode 0600.
     ///
-    /// Without one, root leaves the file to the owner of the directory, with mode 0600. Otherwise the result is `nil`,
-    /// and the file belongs to its creator.
+    /// In all other cases the result is `nil`, and the file belongs to its creator.
+    package init?(inheritedFrom directory: String) {
+        var status = stat()
+        guard geteuid() == 0, stat(directory, &status) == 0, status.st_uid != 0 else { return nil }
+        self.init(of: status)
+        self.mode = 0o600
+    }
+
+    /// The ownership for a file at a path: that of the regular file which is there, or else the inherited one.
     package init?(for path: String) {
         var status = stat()
         if lstat(path, &status) == 0 {
-            guard status.st_mode & S_IFMT == S_IFREG else { return nil }
-            self.mode = status.st_mode & 0o777
+            guard status.isRegularFile else { return nil }
+            self.init(of: status)
         } else {
-            let directory = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
-            guard geteuid() == 0, stat(directory, &status) == 0, status.st_uid != 0 else { return nil }
-            self.mode = 0o600
+            self.init(inheritedFrom: path.lastIndex(of: "/").map { String(path[...$0]) } ?? ".")
         }
-        (self.user, self.group) = (status.st_uid, status.st_gid)
     }
 
     /// Gives a file that this process has just created the ownership, as far as the process may.
@@ -37,6 +46,19 @@ package struct FileOwnership: Sendable {
         // Some file systems have one mode for all files.
         fchmod(descriptor, mode)
         return status.st_uid == self.user && mode == self.mode
+    }
+
+    /// Gives a file that this process has just created all of the ownership, or none of it.
+    ///
+    /// - Returns: `false` if the process may not choose this owner and group.
+    /// - Throws: ``FileError`` if the mode cannot be set.
+    package func giveExactly(to file: borrowing FileDescriptor) throws(FileError) -> Bool {
+        let status = try file.status()
+        if status.st_uid != self.user || status.st_gid != self.group {
+            guard fchown(file.rawValue, self.user, self.group) == 0 else { return false }
+        }
+        try file.setMode(self.mode)
+        return true
     }
 
     /// Creates an empty file with the ownership, or a directory, unless the path exists.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The members of `stat` whose names or types differ between systems.
+/// The members of `stat` whose names or types differ between systems, and its most common test.
 extension stat {
     /// When the contents last changed.
     package var modified: timespec {
@@ -13,4 +13,7 @@ extension stat {
 
     /// The device of the file system. Darwin's number can be negative.
     package var device: UInt64 { UInt64(truncatingIfNeeded: self.st_dev) }
+
+    /// Whether this is a regular file, and not a directory, link, pipe, socket or device.
+    package var isRegularFile: Bool { self.st_mode & S_IFMT == S_IFREG }
 }

@@ -1,11 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Dispatch
-import FoundationEssentials
 import HoldfastCache
 import HoldfastCore
 import HoldfastSQLiteLocks
 import HoldfastSystem
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// The large values of a cache, each in a file with a random name.
 ///
@@ -31,28 +36,19 @@ final class ValueFiles: Sendable {
     func write(_ payload: [UInt8]) async throws(CacheError) -> String {
         var generator = SystemRandomNumberGenerator()
         let name = Hex.text(of: generator.next(), generator.next())
-        let reason: Int32 = await self.perform {
-            do { try StorePath.makeDirectory(self.part(of: name)) } catch {
-                // Another attempt tells why.
-                if mkdir(self.part(of: name), 0o700) != 0, errno != EEXIST { return errno }
-            }
-            return self.write(payload, as: name)
-        }
-        guard reason == 0 else {
-            self.remove([name])
-            throw CacheError(
-                .tierUnavailable,
-                "a value could not be written to \(self.directory): \(String(cString: strerror(reason)))",
-                underlying: reason == ENOSPC || reason == EDQUOT ? DiskFull() : nil
-            )
-        }
-        return name
+        guard let failure = await self.perform({ self.writeNow(payload, as: name) }) else { return name }
+        self.remove([name])
+        throw CacheError(
+            .tierUnavailable,
+            "a value could not be written to \(self.directory): \(failure.reason)",
+            underlying: failure.code == ENOSPC || failure.code == EDQUOT ? DiskFull() : nil
+        )
     }
 
     /// Reads values; `nil` for a file that is missing, because its entry was replaced meanwhile.
     func read(_ names: [String]) async -> [String: [UInt8]] {
         await self.perform {
-            names.reduce(into: [:]) { $0[$1] = Self.read(self.path(of: $1)) }
+            names.reduce(into: [:]) { $0[$1] = try? Self.read(self.path(of: $1)) }
         }
     }
 
@@ -69,31 +65,31 @@ final class ValueFiles: Sendable {
     func removeAll(after work: @escaping @Sendable () -> Void) async {
         await self.perform {
             work()
-            for part in UInt8.min...UInt8.max { self.removeNow(self.names(in: part)) }
+            for prefix in UInt8.min...UInt8.max { self.removeNow(self.names(in: prefix)) }
         }
     }
 
     /// Lists the files that are so old that their writers have ended.
     ///
-    /// - Parameter part: The first byte of the names.
+    /// - Parameter prefix: The first byte of the names.
     /// - Returns: The names.
-    func old(in part: UInt8) async -> [String] {
+    func old(in prefix: UInt8) async -> [String] {
         await self.perform {
-            self.names(in: part).filter { name in
+            self.names(in: prefix).filter { name in
                 var info = stat()
-                return stat(self.path(of: name), &info) == 0 && time(nil) - info.st_mtim.tv_sec > Self.orphanAge
+                return stat(self.path(of: name), &info) == 0 && time(nil) - info.modified.tv_sec > Self.orphanAge
             }
         }
     }
 
-    private func names(in part: UInt8) -> [String] {
-        (try? FileManager.default.contentsOfDirectory(atPath: self.part(of: Hex.text(of: [part])))) ?? []
+    private func names(in prefix: UInt8) -> [String] {
+        (try? FileManager.default.contentsOfDirectory(atPath: self.subdirectory(of: Hex.text(of: [prefix])))) ?? []
     }
 
     /// The directory of a file, which has the first two digits of its name.
-    private func part(of name: String) -> String { "\(self.directory)/\(name.prefix(2))" }
+    private func subdirectory(of name: String) -> String { "\(self.directory)/\(name.prefix(2))" }
 
-    private func path(of name: String) -> String { "\(self.part(of: name))/\(name)" }
+    private func path(of name: String) -> String { "\(self.subdirectory(of: name))/\(name)" }
 
     private func perform<Result: Sendable>(_ work: @escaping @Sendable () -> Result) async -> Result {
         await withCheckedContinuation { continuation in
@@ -101,37 +97,27 @@ final class ValueFiles: Sendable {
         }
     }
 
-    /// Writes a new file, and returns the error number or 0.
-    private func write(_ bytes: [UInt8], as name: String) -> Int32 {
-        let descriptor = open(self.path(of: name), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0o600)
-        guard descriptor >= 0 else { return errno }
-        defer { close(descriptor) }
-        StorePath.leave(descriptor, toOwnerOf: self.part(of: name))
-        var rest = bytes[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
-            if count < 0, errno == EINTR { continue }
-            guard count > 0 else { return count < 0 ? errno : ENOSPC }
-            rest = rest.dropFirst(count)
+    /// Writes a new file, and returns the error if that fails.
+    private func writeNow(_ bytes: [UInt8], as name: String) -> FileError? {
+        let directory = self.subdirectory(of: name)
+        // Another attempt gives the error number.
+        if (try? StorePath.makeDirectory(directory)) == nil, mkdir(directory, 0o700) != 0, errno != EEXIST {
+            return FileError(to: "make", path: directory)
         }
-        return 0
+        do {
+            let file = try FileDescriptor(opening: self.path(of: name), flags: O_WRONLY | O_CREAT | O_EXCL)
+            FileOwnership(inheritedFrom: directory)?.give(to: file.rawValue)
+            try file.write(bytes)
+            return nil
+        } catch {
+            return error
+        }
     }
 
-    private static func read(_ path: String) -> [UInt8]? {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW)
-        guard descriptor >= 0 else { return nil }
-        defer { close(descriptor) }
-        var info = stat()
-        guard fstat(descriptor, &info) == 0 else { return nil }
-        let size = Int(info.st_size)
-        let bytes = [UInt8](unsafeUninitializedCapacity: size) { buffer, count in
-            while count < size {
-                let read = Glibc.read(descriptor, buffer.baseAddress?.advanced(by: count), size - count)
-                if read < 0, errno == EINTR { continue }
-                guard read > 0 else { return }
-                count += read
-            }
-        }
+    private static func read(_ path: String) throws(FileError) -> [UInt8]? {
+        let file = try FileDescriptor(opening: path, flags: O_RDONLY)
+        let size = Int(try file.status().st_size)
+        let bytes = try file.read(count: size)
         return bytes.count == size ? bytes : nil
     }
 }

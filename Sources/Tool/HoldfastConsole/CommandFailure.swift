@@ -3,7 +3,7 @@
 import CHoldfastProcess
 package import HoldfastCore
 import HoldfastSupport
-import HoldfastSystem
+package import HoldfastSystem
 
 /// The failure of a command: one line for the user, and the exit code.
 package struct CommandFailure: Error, Sendable {
@@ -43,6 +43,11 @@ extension CommandFailure {
     /// Creates a failure from an error of the lock engine.
     package init(_ error: LockError) {
         self.init(Self.status(for: error.code), message: Self.message(for: error))
+    }
+
+    /// Creates the failure `cannot ACTION NAME: REASON` for a file that the user has named.
+    package init(_ error: FileError, to action: String, name: String) {
+        self.init(ExitStatus.configuration, message: "cannot \(action) \(name): \(error.reason)")
     }
 
     private static func status(for code: LockError.Code) -> Int32 {

@@ -51,10 +51,11 @@ struct SettingsFile {
     }
 
     private func document() throws -> Node? {
-        let descriptor = Glibc.open(self.path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw CommandFailure(setting: "cannot read \(self.path): \(Errno.text)") }
-        defer { close(descriptor) }
-        let text = try SecretFile.text(from: descriptor, named: TerminalText.escaped(self.path))
+        let file: FileDescriptor
+        do { file = try FileDescriptor(opening: self.path, flags: O_RDONLY, followsLinks: true) } catch {
+            throw CommandFailure(setting: "cannot read \(self.path): \(error.reason)")
+        }
+        let text = try SecretFile.text(from: file.rawValue, named: TerminalText.escaped(self.path))
         // A template that failed leaves such a file.
         guard !text.allSatisfy(\.isWhitespace) else {
             throw CommandFailure(setting: "\(self.path) is empty; write settings into it, or leave --config out")

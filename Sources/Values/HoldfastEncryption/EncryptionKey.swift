@@ -70,9 +70,9 @@ public struct EncryptionKey: Sendable, Identifiable {
 
     /// Encrypts a value with a random nonce.
     func seal(_ bytes: ArraySlice<UInt8>, authenticating context: [UInt8]) throws -> SealedValue {
-        var nonce = [UInt8](repeating: 0, count: self.algorithm.nonceLength)
-        // A single system call; the standard generator makes one for each 8 bytes.
-        guard getentropy(&nonce, nonce.count) == 0 else { throw KeyRingError("the system has no random numbers") }
+        guard let nonce = SystemEntropy.bytes(self.algorithm.nonceLength) else {
+            throw KeyRingError("the system has no random numbers")
+        }
         let sealed = try self.cipher.secret.seal(bytes, nonce: nonce, authenticating: self.bound(context))
         return SealedValue(keyID: self.id, bytes: sealed[...])
     }

@@ -71,19 +71,24 @@ extension KeyFile {
     /// - Parameter path: The file.
     /// - Throws: ``KeyRingError`` with the file, the line, the cause and a step that helps.
     public init(contentsOf path: String) throws(KeyRingError) {
-        // A pipe without a writer would otherwise block the thread.
-        let descriptor = Glibc.open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
-        guard descriptor >= 0 else { throw Self.systemFailure(path) }
-        defer { close(descriptor) }
-        var status = stat()
-        guard fstat(descriptor, &status) == 0 else { throw Self.systemFailure(path) }
-        guard status.st_mode & S_IFMT == S_IFREG else {
-            throw KeyRingError("this is not a regular file; name the file that contains the keys", source: path)
+        let (status, bytes): (stat, [UInt8])
+        do throws(FileError) {
+            // A pipe without a writer would otherwise block the thread.
+            let file = try FileDescriptor(opening: path, flags: O_RDONLY | O_NONBLOCK, followsLinks: true)
+            (status, bytes) = (try file.status(), try file.readAll(limit: Self.maximumLength))
+        } catch {
+            throw KeyRingError(Self.problem(after: error), source: path)
         }
         if let problem = Self.problem(with: status, of: path, user: geteuid()) {
             throw KeyRingError(problem, source: path)
         }
-        try self.init(bytes: Self.bytes(from: descriptor, at: path), source: path)
+        guard bytes.count <= Self.maximumLength else {
+            throw KeyRingError(
+                "the file is larger than \(Self.maximumLength) bytes; check the path, and remove old keys",
+                source: path
+            )
+        }
+        try self.init(bytes: bytes, source: path)
     }
 
     /// Decodes UTF-8, and UTF-16 with a byte order mark.
@@ -109,24 +114,6 @@ extension KeyFile {
         try self.init(text, source: source)
     }
 
-    private static func bytes(from descriptor: Int32, at path: String) throws(KeyRingError) -> [UInt8] {
-        var bytes = [UInt8](repeating: 0, count: Self.maximumLength + 1)
-        var length = 0
-        while length < bytes.count {
-            let count = bytes.withUnsafeMutableBytes {
-                read(descriptor, $0.baseAddress?.advanced(by: length), $0.count - length)
-            }
-            if count < 0, errno == EINTR { continue }
-            guard count >= 0 else { throw Self.systemFailure(path) }
-            if count == 0 { return Array(bytes.prefix(length)) }
-            length += count
-        }
-        throw KeyRingError(
-            "the file is larger than \(Self.maximumLength) bytes; check the path, and remove old keys",
-            source: path
-        )
-    }
-
     /// The reason why a file is not safe for secrets, with a step that corrects it; `nil` if it is safe.
     static func problem(with status: stat, of path: String, user: uid_t) -> String? {
         let file = "'" + path.replacing("'", with: "'\\''") + "'"
@@ -142,14 +129,13 @@ extension KeyFile {
         return "other users can read the file; run: chmod 600 \(file)"
     }
 
-    private static func systemFailure(_ path: String) -> KeyRingError {
-        switch errno {
-        case ENOENT, ENOTDIR:
-            KeyRingError("there is no such file; correct the path, or create the file with mode 600", source: path)
-        case EACCES:
-            KeyRingError("user \(geteuid()) cannot read the file; make this user its owner with chown", source: path)
-        default:
-            KeyRingError("the file cannot be read: \(String(cString: strerror(errno)))", source: path)
+    /// The reason why a file cannot be read, with a step that corrects it.
+    private static func problem(after error: FileError) -> String {
+        switch error.code {
+        case ENOENT, ENOTDIR: "there is no such file; correct the path, or create the file with mode 600"
+        case EACCES: "user \(geteuid()) cannot read the file; make this user its owner with chown"
+        case FileError.notRegular: "this is not a regular file; name the file that contains the keys"
+        default: "the file cannot be read: \(error.reason)"
         }
     }
 }

@@ -2,7 +2,6 @@
 
 import Dispatch
 import HoldfastCore
-import HoldfastSystem
 import Synchronization
 
 /// A journal in a file.
@@ -21,7 +20,7 @@ public final class FileWriteJournal: WriteJournal {
     public enum Durability: Sendable, Hashable {
         /// The end of the process, but not of the machine.
         case processEnd
-        /// A power failure too: each call waits for the disk (`fsync(2)`).
+        /// A power failure too: each call waits for the disk (`fsync(2)`, or `F_FULLFSYNC` on macOS).
         case powerCut
     }
 

@@ -4,12 +4,6 @@ import Holdfast
 import HoldfastCore
 import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// The open and locked file of a journal.
 ///
 /// Its functions block. Call them on one thread at a time, and not in the cooperative thread pool.
@@ -49,16 +43,11 @@ final class JournalDisk {
         do {
             try Self.makeDirectory(directory)
             let lock = try FileDescriptor(opening: directory + "/lock", flags: O_RDWR | O_CREAT)
-            while flock(lock.rawValue, LOCK_EX | LOCK_NB) != 0 {
-                guard errno == EWOULDBLOCK || errno == EINTR else {
-                    throw FileDescriptor.failure(to: "lock", path: directory + "/lock")
-                }
-                if errno == EWOULDBLOCK {
-                    throw CacheError(
-                        .storage,
-                        "another process, or another cache of this one, uses the journal \(directory)"
-                    )
-                }
+            guard try lock.tryLock() else {
+                throw CacheError(
+                    .storage,
+                    "another process, or another cache of this one, uses the journal \(directory)"
+                )
             }
             // An unfinished compaction.
             unlink(directory + "/journal.new")
@@ -72,14 +61,17 @@ final class JournalDisk {
             }
             let path = directory + "/journal"
             let file = try FileDescriptor(opening: path, flags: O_RDWR | O_APPEND)
-            let bytes = Array(try file.readAll(limit: limit))
+            let bytes = try file.readAll(limit: limit)
             guard bytes.count <= limit else {
                 throw CacheError(.storage, "\(path) exceeds the limit of \(limit) bytes")
             }
             let found = try JournalFormat.contents(bytes)
             if found.end < bytes.count {
-                guard ftruncate(file.rawValue, found.end) == 0, fsync(file.rawValue) == 0 else {
-                    throw FileDescriptor.failure(to: "repair the end of", path: path)
+                do throws(FileError) {
+                    try file.truncate(to: found.end)
+                    try file.flush()
+                } catch {
+                    throw error.reworded(to: "repair the end of")
                 }
             }
             var index = JournalIndex(highestVersion: found.highestVersion)
@@ -103,8 +95,8 @@ final class JournalDisk {
             )
         } catch let fault as JournalFormat.Fault {
             throw Self.error(fault, path: directory + "/journal")
-        } catch let error as LockError {
-            throw CacheError(.storage, error.message, underlying: error)
+        } catch let error as FileError {
+            throw Self.storage(error, what: "open \(directory)")
         }
     }
 
@@ -122,9 +114,9 @@ final class JournalDisk {
 
     private static func makeDirectory(_ directory: String) throws {
         let isNew = mkdir(directory, 0o700) == 0
-        guard isNew || errno == EEXIST else { throw FileDescriptor.failure(to: "make", path: directory) }
+        guard isNew || errno == EEXIST else { throw FileError(to: "make", path: directory) }
         var info = stat()
-        guard lstat(directory, &info) == 0 else { throw FileDescriptor.failure(to: "look at", path: directory) }
+        guard lstat(directory, &info) == 0 else { throw FileError(to: "look at", path: directory) }
         guard info.st_mode & S_IFMT == S_IFDIR else { throw CacheError(.storage, "\(directory) is not a directory") }
         guard info.st_uid == geteuid(), info.st_mode & Self.foreignRights == 0 else {
             throw CacheError(.storage, "\(directory) can be changed by other users; give it to this one with mode 0700")
@@ -145,14 +137,13 @@ final class JournalDisk {
             do {
                 try self.compact()
             } catch {
-                unlink(self.directory + "/journal.new")
                 throw Self.storage(error, what: "compact \(self.path)")
             }
         }
         guard self.end + length <= limit else {
             throw CacheError(.storage, "\(self.path) is full; the limit is \(limit) bytes of changes")
         }
-        var bytes = Data()
+        var bytes: [UInt8] = []
         var lines: [(offset: Int, length: Int)] = []
         for record in records {
             let one = JournalFormat.bytes(of: record, id: self.id, offset: self.end + bytes.count)
@@ -167,17 +158,15 @@ final class JournalDisk {
         } catch {
             let failure = Self.storage(error, what: "add to \(self.path)")
             // Later records must not follow an incomplete one.
-            if ftruncate(self.file.rawValue, self.end) != 0 { self.replaceFileInDoubt() }
+            if (try? self.file.truncate(to: self.end)) == nil { self.replaceFileInDoubt() }
             throw failure
         }
         do {
-            if self.durability == .powerCut, fsync(self.file.rawValue) != 0 {
-                throw FileDescriptor.failure(to: "flush", path: self.path)
-            }
+            if self.durability == .powerCut { try self.file.flush() }
             try self.interrupt(.synced)
         } catch {
             // After a failed flush it is unknown which bytes are on the disk, and a later flush would not report it.
-            ftruncate(self.file.rawValue, self.end)
+            try? self.file.truncate(to: self.end)
             self.replaceFileInDoubt()
             throw Self.storage(error, what: "flush \(self.path)")
         }
@@ -188,13 +177,13 @@ final class JournalDisk {
     /// Replaces a file that may have records that were refused; ``add(_:)`` tries again if that fails.
     private func replaceFileInDoubt() {
         self.isInDoubt = true
-        if (try? self.compact()) == nil { unlink(self.directory + "/journal.new") }
+        try? self.compact()
     }
 
     private static func storage(_ error: any Error, what: String) -> CacheError {
         if let error = error as? CacheError { return error }
-        let reason = (error as? LockError)?.message ?? "cannot \(what)"
-        return CacheError(.storage, reason, underlying: error)
+        let cause = (error as? FileError).map { LockError($0) } ?? error as? LockError
+        return CacheError(.storage, cause?.message ?? "cannot \(what)", underlying: cause ?? error)
     }
 
     // MARK: - Compaction
@@ -212,7 +201,6 @@ final class JournalDisk {
             self.nextCompaction = 0
             return nil
         } catch {
-            unlink(self.directory + "/journal.new")
             self.nextCompaction = 2 * self.end
             return Self.storage(error, what: "compact \(self.path)")
         }
@@ -239,16 +227,7 @@ final class JournalDisk {
 
     /// Reads a record that is not obsolete.
     private func record(_ version: UInt64, entry: JournalIndex.Entry) throws -> JournalRecord {
-        var bytes = [UInt8](repeating: 0, count: entry.length)
-        var count = 0
-        while count < entry.length {
-            let more = bytes[count...].withUnsafeMutableBytes {
-                pread(self.file.rawValue, $0.baseAddress, $0.count, entry.offset + count)
-            }
-            if more < 0, errno == EINTR { continue }
-            guard more > 0 else { throw FileDescriptor.failure(to: "read", path: self.path) }
-            count += more
-        }
+        let bytes = try self.file.read(count: entry.length, at: entry.offset)
         guard let record = JournalFormat.record(bytes, id: self.id, offset: entry.offset), record.version == version
         else {
             throw CacheError(.storage, "\(self.path) is damaged at byte \(entry.offset)")
@@ -262,22 +241,20 @@ final class JournalDisk {
         bytes: [UInt8],
         interrupt: (Step) throws -> Void
     ) throws -> FileDescriptor {
-        let draft = directory + "/journal.new"
-        let file = try FileDescriptor(opening: draft, flags: O_RDWR | O_APPEND | O_CREAT | O_EXCL)
-        FileOwnership(for: directory + "/journal")?.give(to: file.rawValue)
-        try file.write(Data(bytes.prefix(bytes.count / 2)))
+        let (path, draft) = (directory + "/journal", directory + "/journal.new")
+        // The lock of the directory is held, so no other process is writing a draft.
+        unlink(draft)
+        let replacement = try FileReplacement(of: path, draft: draft)
+        FileOwnership(for: path)?.give(to: replacement.file.rawValue)
+        try replacement.file.write(bytes.prefix(bytes.count / 2))
         try interrupt(.drafted)
-        try file.write(Data(bytes.dropFirst(bytes.count / 2)))
-        guard fsync(file.rawValue) == 0 else { throw FileDescriptor.failure(to: "flush", path: draft) }
+        try replacement.file.write(bytes.dropFirst(bytes.count / 2))
+        try replacement.file.flush()
         try interrupt(.flushed)
-        guard rename(draft, directory + "/journal") == 0 else {
-            throw FileDescriptor.failure(to: "rename", path: draft)
-        }
+        let file = try replacement.commit()
         // The new file is the journal now, even if the directory entry is not flushed.
         try? interrupt(.renamed)
-        if let folder = try? FileDescriptor(opening: directory, flags: O_RDONLY | O_DIRECTORY) {
-            fsync(folder.rawValue)
-        }
+        try? FileReplacement.flushDirectory(of: path)
         return file
     }
 }

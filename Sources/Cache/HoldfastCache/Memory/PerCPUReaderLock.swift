@@ -1,22 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import CProcessor
+import HoldfastSystem
 public import Synchronization
 
-/// A readers-writer lock with one lock per processor, and a buffer of the reads that happened there.
+/// A readers-writer lock made of one or two mutexes, each with a buffer of the reads that happened under it.
 ///
-/// A reader takes the lock of its processor, and a writer takes all of them. Readers on different processors therefore
-/// do not write to a common cache line. (A *big reader lock*: Corbet, Rubini and Kroah-Hartman, *Linux Device Drivers*,
-/// 3rd edition, chapter 5, on `brlock`.)
+/// A reader takes the mutex for its processor, and a writer takes all of them. Processors with even numbers share one
+/// mutex and those with odd numbers the other, so the two groups do not write to a common cache line. (A *big reader
+/// lock*: Corbet, Rubini and Kroah-Hartman, *Linux Device Drivers*, 3rd edition, chapter 5, on `brlock`.)
 @usableFromInline
 final class PerCPUReaderLock: @unchecked Sendable {
-    // Sendable because the state of a processor is used only under its own lock, or under all locks.
+    // Sendable because each state is used only under its own lock, or under all locks.
 
     /// Room for ``batch`` slots.
     @usableFromInline
     typealias Reads = (UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, UInt64)
 
-    /// The state of one processor.
+    /// The state of one group of processors.
     ///
     /// It fills three cache lines; the last one separates it from the next state.
     @usableFromInline
@@ -94,11 +94,11 @@ final class PerCPUReaderLock: @unchecked Sendable {
         UnsafeMutableRawPointer(self.cpus).deallocate()
     }
 
-    /// The state of the current processor.
+    /// The state for the current processor.
     ///
     /// A thread that has moved to another one may still use it.
     @usableFromInline
-    var current: UnsafeMutablePointer<CPU> { self.cpus + (Int(sched_getcpu()) & self.mask) }
+    var current: UnsafeMutablePointer<CPU> { self.cpus + (Processor.current & self.mask) }
 
     /// Runs a closure while no reader has a lock.
     @inlinable

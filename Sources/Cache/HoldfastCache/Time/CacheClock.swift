@@ -26,7 +26,7 @@ struct CacheClock: Sendable {
     init(_ clock: any LeaseClock) {
         self.injected = clock is ContinuousClock ? nil : Injected(clock)
         self.origin = clock.now
-        self.bootOrigin = Self.bootTime
+        self.bootOrigin = BootTime.now
     }
 
     /// The clock to sleep on.
@@ -35,7 +35,7 @@ struct CacheClock: Sendable {
     /// The current time, 0 or more.
     var now: Int64 {
         // Reads the clock of `ContinuousClock` without its division.
-        guard let injected = self.injected else { return Self.bootTime - self.bootOrigin }
+        guard let injected = self.injected else { return BootTime.now - self.bootOrigin }
         return self.origin.duration(to: injected.clock.now).nanoseconds
     }
 
@@ -43,22 +43,13 @@ struct CacheClock: Sendable {
     ///
     /// No lifetime and no timeout depends on it.
     var unixTime: Duration {
-        guard self.injected == nil else { return .nanoseconds(self.now) }
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        return .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec)
+        self.injected == nil ? WallClock.sinceEpoch : .nanoseconds(self.now)
     }
 
     /// Converts a time to an instant of the clock to sleep on.
     func instant(of time: Int64) -> ContinuousClock.Instant {
         guard self.injected == nil else { return self.origin.advanced(by: .nanoseconds(time)) }
         return ContinuousClock.now.advanced(by: .nanoseconds(time - self.now))
-    }
-
-    private static var bootTime: Int64 {
-        var time = timespec()
-        clock_gettime(CLOCK_BOOTTIME, &time)
-        return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
     }
 }
 

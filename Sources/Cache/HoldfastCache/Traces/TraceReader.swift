@@ -40,15 +40,11 @@ public struct TraceReader {
     /// Creates a reader of a file descriptor, which stays open.
     public init(format: TraceFormat, fileDescriptor: Int32) {
         self.init(format: format) { () throws(TraceError) -> [UInt8]? in
-            while true {
-                var failure: Int32 = 0
-                let bytes = [UInt8](unsafeUninitializedCapacity: 1 << 16) { buffer, count in
-                    let length = read(fileDescriptor, buffer.baseAddress, buffer.count)
-                    count = max(0, length)
-                    if length < 0 { failure = errno }
-                }
-                if failure == 0 { return bytes.isEmpty ? nil : bytes }
-                if failure != EINTR { throw TraceError.unreadable(failure) }
+            do throws(FileError) {
+                let bytes = try FileDescriptor(borrowing: fileDescriptor).readAvailable()
+                return bytes.isEmpty ? nil : bytes
+            } catch {
+                throw TraceError.unreadable(error.code)
             }
         }
     }

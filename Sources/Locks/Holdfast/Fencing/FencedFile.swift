@@ -80,7 +80,7 @@ public final class FencedFile: FencedStore {
             throw LockError(.invalidArgument, "a value of \(value.count) bytes; the limit is \(Self.maximumSize)")
         }
         let end = ContinuousClock.now.advanced(by: Self.lockTimeout)
-        while try await !self.tryWrite(value, fencedBy: token) {
+        while try await !self.onQueue({ try self.writeNow(value, fencedBy: token) }) {
             guard ContinuousClock.now < end else {
                 throw LockError(
                     .storeUnavailable,
@@ -98,14 +98,6 @@ public final class FencedFile: FencedStore {
     /// The pause between two attempts.
     private static let pause: Duration = .microseconds(500)
 
-    /// - Returns: Whether the write was made; `false` when another process is writing.
-    @concurrent
-    private func tryWrite(_ value: Data, fencedBy token: FencingToken) async throws -> Bool {
-        try await withCheckedThrowingContinuation { continuation in
-            self.queue.async { continuation.resume(with: Result { try self.writeNow(value, fencedBy: token) }) }
-        }
-    }
-
     /// Reads the value and its fencing token.
     ///
     /// The file is not locked, because it is replaced atomically.
@@ -115,19 +107,26 @@ public final class FencedFile: FencedStore {
     ///   or `storeUnavailable` when it cannot be read.
     @concurrent
     public func read() async throws -> Fenced<Data>? {
-        try await withCheckedThrowingContinuation { continuation in
-            self.queue.async { continuation.resume(with: Result { try self.readNow() }) }
+        try await self.onQueue { try self.readNow() }
+    }
+
+    /// Runs blocking work on the queue of the file, and turns its `FileError` into a ``LockError``.
+    private func onQueue<Value: Sendable>(_ work: @escaping @Sendable () throws -> Value) async throws -> Value {
+        do {
+            return try await withCheckedThrowingContinuation { continuation in
+                self.queue.async { continuation.resume(with: Result(catching: work)) }
+            }
+        } catch let error as FileError {
+            throw LockError(error)
         }
     }
 
+    /// - Returns: Whether the write was made; `false` when another process is writing.
     private func writeNow(_ value: Data, fencedBy token: FencingToken) throws -> Bool {
         FileOwnership(for: self.path)?.create(self.path + ".lock")
         let lock = try FileDescriptor(opening: self.path + ".lock", flags: O_RDWR | O_CREAT)
-        while flock(lock.rawValue, LOCK_EX | LOCK_NB) != 0 {
-            if errno == EWOULDBLOCK { return false }
-            guard errno == EINTR else { throw FileDescriptor.failure(to: "lock", path: self.path + ".lock") }
-        }
-        defer { flock(lock.rawValue, LOCK_UN) }
+        guard try lock.tryLock() else { return false }
+        defer { lock.unlock() }
         // If the lock file was removed meanwhile, another file is the lock now.
         guard lock.isStill(at: self.path + ".lock") else { return false }
         var fence = Fence(highest: try self.readNow()?.token ?? .zero)
@@ -144,18 +143,17 @@ public final class FencedFile: FencedStore {
         let draft = self.path + ".new"
         // Remove the remains of a write that crashed. No other process can be writing while the lock is held.
         unlink(draft)
-        let file = try FileDescriptor(opening: draft, flags: O_WRONLY | O_CREAT | O_EXCL)
-        FileOwnership(for: self.path)?.give(to: file.rawValue)
-        try file.write(bytes.prefix(bytes.count / 2))
+        let replacement = try FileReplacement(of: self.path, draft: draft)
+        FileOwnership(for: self.path)?.give(to: replacement.file.rawValue)
+        try replacement.file.write(bytes.prefix(bytes.count / 2))
         try self.interrupt(.torn)
-        try file.write(bytes.dropFirst(bytes.count / 2))
+        try replacement.file.write(bytes.dropFirst(bytes.count / 2))
         try self.interrupt(.written)
-        guard fsync(file.rawValue) == 0 else { throw FileDescriptor.failure(to: "flush", path: draft) }
+        try replacement.file.flush()
         try self.interrupt(.flushed)
-        guard rename(draft, self.path) == 0 else { throw FileDescriptor.failure(to: "rename", path: draft) }
+        try replacement.commit()
         try self.interrupt(.renamed)
-        let directory = try FileDescriptor(opening: self.directory, flags: O_RDONLY | O_DIRECTORY, followsLinks: true)
-        guard fsync(directory.rawValue) == 0 else { throw FileDescriptor.failure(to: "flush", path: self.directory) }
+        try FileReplacement.flushDirectory(of: self.path)
     }
 
     private func readNow() throws -> Fenced<Data>? {
@@ -168,10 +166,5 @@ public final class FencedFile: FencedStore {
             )
         }
         return fenced
-    }
-
-    private var directory: String {
-        guard let slash = self.path.lastIndex(of: "/") else { return "." }
-        return slash == self.path.startIndex ? "/" : String(self.path[..<slash])
     }
 }

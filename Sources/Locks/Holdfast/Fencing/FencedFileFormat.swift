@@ -19,7 +19,7 @@ enum FencedFileFormat {
     }
 
     /// Parses the content of a file; returns `nil` for any other format, such as a truncated file.
-    static func fenced(_ bytes: Data) -> Fenced<Data>? {
+    static func fenced(_ bytes: [UInt8]) -> Fenced<Data>? {
         guard let end = bytes.prefix(Self.maximumHeader).firstIndex(of: UInt8(ascii: "\n")) else { return nil }
         let words = String(decoding: bytes[..<end], as: UTF8.self).split(
             separator: " ",

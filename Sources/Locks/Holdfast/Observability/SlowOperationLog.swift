@@ -27,8 +27,8 @@ public final class SlowOperationLog: StoreCallObserver {
     public static let maximumSize = 1 << 20
     /// The number of operations that may wait to be written.
     private static let maximumWaiting = 200
-    /// The longest text of an error that is recorded.
-    private static let maximumText = 500
+    /// The maximum length of a recorded error message.
+    private static let maximumErrorLength = 500
 
     /// The file.
     public let path: String
@@ -107,7 +107,7 @@ public final class SlowOperationLog: StoreCallObserver {
             operation: operation,
             name: name,
             process: self.process,
-            error: error.map { String("\($0)".prefix(Self.maximumText)) }
+            error: error.map { String("\($0)".prefix(Self.maximumErrorLength)) }
         )
         let isFirst = self.waiting.withLock { waiting in
             guard waiting.count < Self.maximumWaiting else { return false }
@@ -132,15 +132,14 @@ public final class SlowOperationLog: StoreCallObserver {
         try? self.append(lines)
     }
 
-    private func append(_ lines: Data) throws(LockError) {
+    private func append(_ lines: Data) throws(FileError) {
         let flags = O_WRONLY | O_APPEND | O_CREAT
         let ownership = FileOwnership(for: self.path)
         ownership?.create(self.path)
         var file = try FileDescriptor(opening: self.path, flags: flags)
         // The lock of the file keeps two processes from replacing it one after the other.
-        flock(file.rawValue, LOCK_EX)
-        var status = stat()
-        if fstat(file.rawValue, &status) == 0, status.st_size >= Self.maximumSize, file.isStill(at: self.path) {
+        try? file.lock()
+        if let size = try? file.status().st_size, size >= Self.maximumSize, file.isStill(at: self.path) {
             rename(self.path, Self.old(self.path))
             ownership?.create(self.path)
             file = try FileDescriptor(opening: self.path, flags: flags)
@@ -152,4 +151,9 @@ public final class SlowOperationLog: StoreCallObserver {
     package func flush() async {
         await withCheckedContinuation { continuation in self.queue.async { continuation.resume() } }
     }
+}
+
+extension SlowOperation {
+    /// Decodes the lines of a log.
+    package static func all(in bytes: [UInt8]) -> [SlowOperation] { Self.all(in: Data(bytes)) }
 }

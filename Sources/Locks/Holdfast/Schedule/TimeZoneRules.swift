@@ -4,12 +4,6 @@ import HoldfastCore
 import HoldfastSupport
 import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// How far the clocks of a time zone differ from UTC, from the system's time zone database (RFC 8536).
 package struct TimeZoneRules: Sendable, Hashable {
     static let utc = TimeZoneRules(name: "UTC", changes: [], first: 0, later: nil)
@@ -51,14 +45,14 @@ package struct TimeZoneRules: Sendable, Hashable {
             !part.isEmpty && part.utf8.allSatisfy { $0.isLetterOrDigit || "_+-".utf8.contains($0) }
         }
         guard isName else { throw Self.error(name, problem: "has a name such as Europe/Berlin") }
-        let bytes: Data
+        let bytes: [UInt8]
         do {
             let file = try FileDescriptor(opening: "\(Self.directory)/\(name)", flags: O_RDONLY, followsLinks: true)
             bytes = try file.readAll(limit: Self.maximumSize)
         } catch {
             throw Self.error(name, problem: "is not in \(Self.directory); check its name, or install tzdata")
         }
-        guard let rules = Self(name: name, file: [UInt8](bytes)) else {
+        guard let rules = Self(name: name, file: bytes) else {
             throw Self.error(name, problem: "has a file in \(Self.directory) that cannot be read")
         }
         self = rules

@@ -18,13 +18,12 @@ package final class AuditLineReader {
         package let isComplete: Bool
     }
 
-    private static let chunk = 1 << 16
     private static let newline = UInt8(ascii: "\n")
     private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
 
     /// The file.
     package let path: String
-    private let descriptor: Int32
+    private let file: FileDescriptor
     private var buffer: [UInt8] = []
     private var start = 0
     private var number = 0
@@ -36,20 +35,20 @@ package final class AuditLineReader {
     /// - Parameter path: The file.
     /// - Throws: ``AuditError`` if it cannot be read, or is compressed or UTF-16.
     package init(path: String) throws(AuditError) {
+        self.file = try Self.openFile(path)
         self.path = path
-        self.descriptor = Glibc.open(path, O_RDONLY | O_CLOEXEC)
-        guard self.descriptor >= 0 else { throw AuditFile.failure(to: "read", path: path) }
-        var status = stat()
-        if fstat(self.descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG {
-            self.remaining = Int(status.st_size)
-        }
+        if let status = try? self.file.status(), status.isRegularFile { self.remaining = Int(status.st_size) }
         // The first line is needed to sort files.
         while self.buffer.count <= AuditLine.maximumLength, !self.buffer.contains(Self.newline), try self.fill() {}
         if let problem = Self.problem(with: self.buffer) { throw AuditError("\(path) \(problem)") }
         if self.buffer.starts(with: Self.byteOrderMark) { self.start = Self.byteOrderMark.count }
     }
 
-    deinit { if self.descriptor >= 0 { close(self.descriptor) } }
+    private static func openFile(_ path: String) throws(AuditError) -> FileDescriptor {
+        do { return try FileDescriptor(opening: path, flags: O_RDONLY, followsLinks: true) } catch {
+            throw AuditError(error.reworded(to: "read").message)
+        }
+    }
 
     /// Why a file with this start cannot be read as text.
     private static func problem(with start: [UInt8]) -> String? {
@@ -99,13 +98,14 @@ package final class AuditLineReader {
 
     /// Reads more bytes; returns whether there were any.
     private func fill() throws(AuditError) -> Bool {
-        var bytes = [UInt8](repeating: 0, count: min(Self.chunk, self.remaining))
-        var count = read(self.descriptor, &bytes, bytes.count)
-        while count < 0, errno == EINTR { count = read(self.descriptor, &bytes, bytes.count) }
-        guard count >= 0 else { throw AuditFile.failure(to: "read", path: self.path) }
-        self.buffer += bytes[..<count]
-        self.remaining -= count
-        return count > 0
+        do {
+            let bytes = try self.file.readAvailable(atMost: min(FileDescriptor.chunkSize, self.remaining))
+            self.buffer += bytes
+            self.remaining -= bytes.count
+            return !bytes.isEmpty
+        } catch {
+            throw AuditError(error.message)
+        }
     }
 }
 

@@ -13,97 +13,72 @@ final class AuditFile {
     private static let parts = [1 << 17, 1 << 24]
 
     let path: String
-    private let descriptor: Int32
+    private let file: FileDescriptor
     private let writeBytes: Write
     /// The size in bytes.
     private(set) var size = 0
 
     /// Opens a file, or creates one with mode 0600, and locks it.
     init(path: String, write: @escaping Write) throws(AuditError) {
-        self.path = path
-        self.writeBytes = write
-        self.descriptor = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0o600)
-        guard self.descriptor >= 0 else { throw Self.failure(to: "open", path: path) }
-        var status = stat()
-        guard fstat(self.descriptor, &status) == 0 else { throw Self.failure(to: "read", path: path) }
-        guard status.st_mode & S_IFMT == S_IFREG else {
+        let file: FileDescriptor
+        do { file = try FileDescriptor(opening: path, flags: O_RDWR | O_APPEND | O_CREAT | O_NONBLOCK) } catch {
+            throw AuditError(error.message)
+        }
+        guard try Self.status(of: file).isRegularFile else {
             throw AuditError("\(path) is not a regular file, which an audit log needs")
         }
-        try Self.lock(self.descriptor, path: path)
+        try Self.lock(file, path: path)
         // Another process may have moved or extended the file before it was locked.
-        guard self.isStill(at: path), fstat(self.descriptor, &status) == 0 else { throw Self.inUse(path) }
-        self.size = Int(status.st_size)
+        guard file.isStill(at: path) else { throw Self.inUse(path) }
+        self.size = Int(try Self.status(of: file).st_size)
+        self.path = path
+        self.file = file
+        self.writeBytes = write
     }
-
-    deinit { if self.descriptor >= 0 { close(self.descriptor) } }
 
     /// Creates an empty file with the owner, group and mode of this one at its path, after this one was moved away.
     func createSuccessor() {
-        var status = stat()
-        let next = open(self.path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard next >= 0 else { return }
-        defer { close(next) }
-        // Another group must not get the rights of this one.
-        guard fstat(self.descriptor, &status) == 0, fchown(next, status.st_uid, status.st_gid) == 0 else { return }
-        fchmod(next, status.st_mode & 0o777)
+        guard let next = try? FileDescriptor(opening: self.path, flags: O_WRONLY | O_CREAT | O_EXCL) else { return }
+        _ = try? FileOwnership(of: self.file.status()).giveExactly(to: next)
     }
 
-    private static func lock(_ descriptor: Int32, path: String) throws(AuditError) {
-        while flock(descriptor, LOCK_EX | LOCK_NB) != 0 {
-            if errno == EWOULDBLOCK { throw Self.inUse(path) }
-            guard errno == EINTR else { throw Self.failure(to: "lock", path: path) }
-        }
+    private static func status(of file: borrowing FileDescriptor) throws(AuditError) -> stat {
+        do { return try file.status() } catch { throw AuditError(error.message) }
+    }
+
+    private static func lock(_ file: borrowing FileDescriptor, path: String) throws(AuditError) {
+        do { if try file.tryLock() { return } } catch { throw AuditError(error.message) }
+        throw Self.inUse(path)
     }
 
     private static func inUse(_ path: String) -> AuditError {
         AuditError("another process writes the audit log \(path); give each process a file of its own")
     }
 
-    /// Creates an error from `errno` of the last system call.
-    static func failure(to verb: String, path: String) -> AuditError {
-        let reason = errno == ELOOP ? "it is a symbolic link" : String(cString: strerror(errno))
-        return AuditError("cannot \(verb) \(path): \(reason)")
-    }
-
     /// Whether the path still refers to this file, which `logrotate` and people can move away.
-    func isStill(at path: String) -> Bool {
-        var (own, found) = (stat(), stat())
-        guard fstat(self.descriptor, &own) == 0, lstat(path, &found) == 0 else { return false }
-        return own.st_dev == found.st_dev && own.st_ino == found.st_ino
-    }
+    func isStill(at path: String) -> Bool { self.file.isStill(at: path) }
 
     // MARK: - Writing
 
     /// Appends bytes.
     ///
-    /// A file size limit of the process is an error like a full disk. The system also sends SIGXFSZ, which ends the
-    /// process by default, so the signal is blocked in this thread and removed afterwards.
-    ///
     /// - Parameter bytes: The bytes.
     /// - Returns: The number of bytes that were written, and why it was not all of them.
     func append(_ bytes: [UInt8]) -> (count: Int, error: AuditError?) {
-        var (blocked, before) = (sigset_t(), sigset_t())
-        sigemptyset(&blocked)
-        sigaddset(&blocked, SIGXFSZ)
-        pthread_sigmask(SIG_BLOCK, &blocked, &before)
-        defer { pthread_sigmask(SIG_SETMASK, &before, nil) }
         // `logrotate` can make the file shorter with its option `copytruncate`.
-        var status = stat()
-        if fstat(self.descriptor, &status) == 0 { self.size = Int(status.st_size) }
+        if let status = try? self.file.status() { self.size = Int(status.st_size) }
         var written = 0
-        while written < bytes.count {
-            let count = bytes[written...].withUnsafeBytes { self.writeBytes(self.descriptor, $0) }
-            if count < 0, errno == EINTR { continue }
-            guard count > 0 else {
-                let error = Self.failure(to: "write", path: self.path)
-                var now = timespec()
-                if sigismember(&before, SIGXFSZ) == 0 { sigtimedwait(&blocked, nil, &now) }
-                return (written, error)
+        defer { self.size += written }
+        do {
+            try self.file.write(bytes) { descriptor, rest in
+                let count = self.writeBytes(descriptor, rest)
+                written += max(0, count)
+                return count
             }
-            written += count
-            self.size += count
+            return (written, nil)
+        } catch {
+            return (written, AuditError(error.message))
         }
-        return (written, nil)
     }
 
     /// Removes bytes from the end.
@@ -111,14 +86,16 @@ final class AuditFile {
     /// - Parameter count: The number of bytes.
     /// - Returns: Whether it was possible; not for a file with the attribute `append-only`.
     func removeLast(_ count: Int) -> Bool {
-        guard ftruncate(self.descriptor, off_t(self.size - count)) == 0 else { return false }
+        guard (try? self.file.truncate(to: self.size - count)) != nil else { return false }
         self.size -= count
         return true
     }
 
     /// Waits until everything is on the disk.
     func flush() throws(AuditError) {
-        guard fdatasync(self.descriptor) == 0 else { throw Self.failure(to: "write", path: self.path) }
+        do { try self.file.flush(includingTimes: false) } catch {
+            throw AuditError(error.reworded(to: "write").message)
+        }
     }
 
     // MARK: - Reading the end
@@ -137,7 +114,7 @@ final class AuditFile {
     func end() throws(AuditError) -> End {
         var end = End()
         for length in Self.parts where end.head == nil {
-            let bytes = try Self.lastBytes(length, of: self.descriptor, path: self.path)
+            let bytes = try Self.lastBytes(length, of: self.file)
             end.incomplete = bytes.count - (bytes.lastIndex(of: UInt8(ascii: "\n")).map { $0 + 1 } ?? 0)
             if let link = AuditLine.link(of: bytes.suffix(end.incomplete)), link.isUnchanged {
                 return End(head: link.head, lacksNewline: true)
@@ -154,20 +131,16 @@ final class AuditFile {
     /// Whether the file begins with anything but the start of an entry, and so belongs to another program.
     private var isForeign: Bool {
         let start = Array(AuditLine.start.prefix(self.size))
-        var found = [UInt8](repeating: 0, count: start.count)
-        return pread(self.descriptor, &found, found.count, 0) != found.count || found != start
+        return (try? self.file.read(count: start.count, at: 0)) != start
     }
 
     /// Finds the last entry of a file that another process may use; `nil` if there is none that can be read.
     static func head(ofFile path: String) throws(AuditError) -> AuditHead? {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK)
-        guard descriptor >= 0 else { return nil }
-        defer { close(descriptor) }
-        guard let bytes = try? Self.lastBytes(Self.parts[0], of: descriptor, path: path),
-            let head = Self.lastHead(in: bytes[...])
+        guard let file = try? FileDescriptor(opening: path, flags: O_RDONLY | O_NONBLOCK) else { return nil }
+        guard let bytes = try? Self.lastBytes(Self.parts[0], of: file), let head = Self.lastHead(in: bytes[...])
         else { return nil }
         // A process that is about to begin a new file keeps the lock of the old one until then.
-        try Self.lock(descriptor, path: path)
+        try Self.lock(file, path: path)
         return head
     }
 
@@ -179,19 +152,10 @@ final class AuditFile {
         return nil
     }
 
-    private static func lastBytes(_ count: Int, of descriptor: Int32, path: String) throws(AuditError) -> [UInt8] {
-        var status = stat()
-        guard fstat(descriptor, &status) == 0 else { throw Self.failure(to: "read", path: path) }
-        var place = max(0, status.st_size - off_t(count))
-        var (bytes, chunk) = ([UInt8](), [UInt8](repeating: 0, count: 1 << 16))
-        while bytes.count < count {
-            let found = pread(descriptor, &chunk, min(chunk.count, count - bytes.count), place)
-            if found < 0, errno == EINTR { continue }
-            guard found >= 0 else { throw Self.failure(to: "read", path: path) }
-            if found == 0 { break }
-            bytes += chunk[..<found]
-            place += off_t(found)
+    private static func lastBytes(_ count: Int, of file: borrowing FileDescriptor) throws(AuditError) -> [UInt8] {
+        let size = Int(try Self.status(of: file).st_size)
+        do { return try file.read(count: min(count, size), at: max(0, size - count)) } catch {
+            throw AuditError(error.message)
         }
-        return bytes
     }
 }

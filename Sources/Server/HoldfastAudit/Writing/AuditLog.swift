@@ -49,7 +49,7 @@ public final class AuditLog: Sendable {
         path: String,
         configuration: AuditLogConfiguration = AuditLogConfiguration()
     ) async throws(AuditError) {
-        try await self.init(path: path, configuration: configuration) { Glibc.write($0, $1.baseAddress, $1.count) }
+        try await self.init(path: path, configuration: configuration, write: FileSizeLimit.write)
     }
 
     /// Opens a file that is written with a function of a test.

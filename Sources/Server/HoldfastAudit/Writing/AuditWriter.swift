@@ -133,7 +133,7 @@ struct AuditWriter {
         let target = "\(self.path).\(max(Date.now, latest + 1).formatted(Self.rotationStyle))"
         guard rename(self.path, target) == 0 else {
             // The log goes on in a file that becomes too long, and tries again later.
-            let reason = AuditFile.failure(to: "rename", path: self.path).description
+            let reason = FileError(to: "rename", path: self.path).message
             self.backlog.append(AuditEntry(.continued, by: nil, outcome: .failed(code: "rename"), reason: reason))
             self.sizeLimit = file.size + self.maximumFileSize
             return file

@@ -94,13 +94,14 @@ struct GrantFile: Sendable {
 
     /// Returns the grant in the file; `nil` if there is no file or it contains something else.
     private func read() throws -> SavedGrant? {
-        let descriptor = open(self.path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else {
-            if errno == ENOENT { return nil }
-            throw CommandFailure(ExitStatus.configuration, message: "cannot read \(self.shown): \(Errno.text)")
+        do throws(FileError) {
+            guard let file = try FileDescriptor(ifExists: self.path, flags: O_RDONLY, followsLinks: true) else {
+                return nil
+            }
+            return try? GrantSource.decode(try SecretFile.text(from: file.rawValue, named: self.shown))
+        } catch {
+            throw CommandFailure(error, to: "read", name: self.shown)
         }
-        defer { close(descriptor) }
-        return try? GrantSource.decode(try SecretFile.text(from: descriptor, named: self.shown))
     }
 
     /// Changes the file if it contains the expected grant, while no other command does.
@@ -110,27 +111,23 @@ struct GrantFile: Sendable {
     /// - Returns: Whether the file contained the grant.
     @discardableResult
     private func change(from expected: Grant?, _ change: (SavedGrant?) throws -> Void) async throws -> Bool {
-        var attempts = Self.attempts
-        while true {
-            let descriptor = open(self.path, O_RDONLY | O_CLOEXEC | (expected == nil ? O_CREAT : 0), 0o600)
-            defer { if descriptor >= 0 { close(descriptor) } }
-            attempts -= 1
-            if descriptor < 0 || self.lock(descriptor) || attempts == 0 {
-                let saved = try self.read()
-                guard saved?.grant.id == expected?.id else { return false }
-                try change(saved)
-                return true
+        func compareAndChange() throws -> Bool {
+            let saved = try self.read()
+            guard saved?.grant.id == expected?.id else { return false }
+            try change(saved)
+            return true
+        }
+        let flags = O_RDONLY | (expected == nil ? O_CREAT : 0)
+        for _ in 0..<Self.attempts {
+            guard let file = try? FileDescriptor(opening: self.path, flags: flags, followsLinks: true) else { break }
+            guard let isLocked = try? file.tryLock() else { break }
+            // Another process may have replaced the file before it was locked.
+            if isLocked, file.isStill(at: self.path) {
+                defer { file.unlock() }
+                return try compareAndChange()
             }
             try await Task.sleep(for: Self.pause)
         }
-    }
-
-    /// Locks an open file.
-    ///
-    /// - Returns: `false` if another process has locked or replaced it.
-    private func lock(_ descriptor: Int32) -> Bool {
-        guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else { return errno != EWOULDBLOCK }
-        var (opened, named) = (stat(), stat())
-        return fstat(descriptor, &opened) == 0 && stat(self.path, &named) == 0 && opened.st_ino == named.st_ino
+        return try compareAndChange()
     }
 }

@@ -22,24 +22,18 @@ package enum SecretFile {
     package static func text(of path: String) throws -> String {
         if let text = Self.pipes.withLock({ $0[path] }) { return text }
         let shown = TerminalText.escaped(path)
-        let descriptor = Glibc.open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else {
-            throw CommandFailure(ExitStatus.configuration, message: "cannot read \(shown): \(Errno.text)")
-        }
-        defer { close(descriptor) }
-        var status = stat()
-        guard fstat(descriptor, &status) == 0 else {
-            throw CommandFailure(ExitStatus.configuration, message: "cannot read \(shown): \(Errno.text)")
-        }
-        guard status.st_mode & S_IFMT == S_IFREG else {
-            let text = try Self.text(from: descriptor, named: shown)
-            Self.pipes.withLock { $0[path] = text }
+        do {
+            let file = try FileDescriptor(opening: path, flags: O_RDONLY, followsLinks: true)
+            let status = try file.status()
+            if status.isRegularFile, let problem = Self.problem(with: status, of: path, user: geteuid()) {
+                throw CommandFailure(ExitStatus.configuration, message: "\(shown) \(problem)")
+            }
+            let text = try Self.text(from: file.rawValue, named: shown)
+            if !status.isRegularFile { Self.pipes.withLock { $0[path] = text } }
             return text
+        } catch let error as FileError {
+            throw CommandFailure(error, to: "read", name: shown)
         }
-        if let problem = Self.problem(with: status, of: path, user: geteuid()) {
-            throw CommandFailure(ExitStatus.configuration, message: "\(shown) \(problem)")
-        }
-        return try Self.text(from: descriptor, named: shown)
     }
 
     /// The reason why a file is not safe for a secret, with the command that corrects it; `nil` if it is safe.
@@ -96,19 +90,12 @@ package enum SecretFile {
 
     /// Reads a descriptor to its end.
     package static func text(from descriptor: Int32, named name: String) throws -> String {
-        var bytes: [UInt8] = []
-        var chunk = [UInt8](repeating: 0, count: 4096)
-        while true {
-            let count = read(descriptor, &chunk, chunk.count)
-            if count < 0, errno == EINTR { continue }
-            guard count >= 0 else {
-                throw CommandFailure(ExitStatus.configuration, message: "cannot read \(name): \(Errno.text)")
-            }
-            guard count > 0 else { break }
-            bytes.append(contentsOf: chunk[..<count])
-            guard bytes.count <= Self.maximumLength else {
-                throw CommandFailure(ExitStatus.configuration, message: "\(name) is too long to be a grant or a URL")
-            }
+        let bytes: [UInt8]
+        do { bytes = try FileDescriptor(borrowing: descriptor).readToEnd(limit: Self.maximumLength) } catch {
+            throw CommandFailure(error, to: "read", name: name)
+        }
+        guard bytes.count <= Self.maximumLength else {
+            throw CommandFailure(ExitStatus.configuration, message: "\(name) is too long to be a grant or a URL")
         }
         guard let text = TextEncoding.text(of: bytes) else {
             throw CommandFailure(ExitStatus.configuration, message: "\(name) is not UTF-8 text; save it as UTF-8")
@@ -122,34 +109,30 @@ package enum SecretFile {
     ///
     /// - Throws: ``CommandFailure``; a regular file is then unchanged.
     package static func write(_ text: String, to path: String) throws {
-        switch Self.kind(of: path) {
-        case nil, S_IFREG: try Self.replace(path, with: text)
-        case S_IFLNK:
-            guard let target = realpath(path, nil) else {
-                throw CommandFailure(
-                    ExitStatus.configuration,
-                    message: "cannot write \(TerminalText.escaped(path)): it is a broken symbolic link"
-                )
+        let shown = TerminalText.escaped(path)
+        do {
+            switch Self.kind(of: path) {
+            case nil, S_IFREG: try Self.replace(path, with: text)
+            case S_IFLNK:
+                guard let target = realpath(path, nil) else {
+                    let message = "cannot write \(shown): it is a broken symbolic link"
+                    throw CommandFailure(ExitStatus.configuration, message: message)
+                }
+                defer { free(target) }
+                try Self.write(text, to: String(cString: target))
+            default:
+                let file = try FileDescriptor(opening: path, flags: O_WRONLY, followsLinks: true)
+                try Output.write(text, to: file.rawValue)
             }
-            defer { free(target) }
-            try Self.write(text, to: String(cString: target))
-        default:
-            let descriptor = Glibc.open(path, O_WRONLY | O_CLOEXEC)
-            guard descriptor >= 0 else {
-                throw CommandFailure(
-                    ExitStatus.configuration,
-                    message: "cannot write \(TerminalText.escaped(path)): \(Errno.text)"
-                )
-            }
-            defer { close(descriptor) }
-            try Output.write(text, to: descriptor)
+        } catch let error as FileError {
+            throw CommandFailure(error, to: "write", name: shown)
         }
     }
 
     /// Whether the path is a regular file, which can be replaced.
     package static func isRegular(_ path: String) -> Bool {
         var status = stat()
-        return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
+        return stat(path, &status) == 0 && status.isRegularFile
     }
 
     /// Whether there is a file.
@@ -166,29 +149,14 @@ package enum SecretFile {
     }
 
     private static func replace(_ path: String, with text: String) throws {
-        let temporary = "\(path).\(getpid()).tmp"
-        let shown = TerminalText.escaped(path)
-        let descriptor = Glibc.open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else {
-            throw CommandFailure(ExitStatus.configuration, message: "cannot write \(shown): \(Errno.text)")
+        let replacement = try FileReplacement(of: path)
+        var ownership = FileOwnership(for: path)
+        ownership?.mode &= 0o700
+        if let ownership, !ownership.give(to: replacement.file.rawValue) {
+            let message = "cannot write \(TerminalText.escaped(path)): only its owner and root can replace it"
+            throw CommandFailure(ExitStatus.configuration, message: message)
         }
-        do {
-            defer { close(descriptor) }
-            var ownership = FileOwnership(for: path)
-            ownership?.mode &= 0o700
-            guard ownership?.give(to: descriptor) ?? true else {
-                let message = "cannot write \(shown): only its owner and root can replace it"
-                throw CommandFailure(ExitStatus.configuration, message: message)
-            }
-            try Output.write(text, to: descriptor)
-        } catch {
-            unlink(temporary)
-            throw error
-        }
-        guard rename(temporary, path) == 0 else {
-            let problem = Errno.text
-            unlink(temporary)
-            throw CommandFailure(ExitStatus.configuration, message: "cannot write \(shown): \(problem)")
-        }
+        try Output.write(text, to: replacement.file.rawValue)
+        try replacement.commit()
     }
 }

@@ -15,14 +15,11 @@ package final class InputReader {
         case tooLong
     }
 
-    /// The number of bytes to read at once.
-    private static let chunk = 1 << 16
     /// The pause between two checks for new input.
     private static let pause: Duration = .milliseconds(5)
 
-    private let descriptor: Int32
+    private let file: FileDescriptor
     private let name: String
-    private let isOwned: Bool
     private var buffer: [UInt8] = []
     private var start = 0
     private var isAtEnd = false
@@ -39,17 +36,20 @@ package final class InputReader {
     ///   - isText: Whether to remove a byte order mark and convert UTF-16 to UTF-8.
     /// - Throws: ``CommandFailure``.
     package init(_ path: String, isText: Bool = false) throws {
-        self.name = path == "-" ? "stdin" : TerminalText.escaped(path)
-        self.isOwned = path != "-"
-        self.descriptor = path == "-" ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC)
-        guard self.descriptor >= 0 else {
-            throw CommandFailure(ExitStatus.configuration, message: "cannot read \(self.name): \(Errno.text)")
-        }
+        let name = path == "-" ? "stdin" : TerminalText.escaped(path)
+        let file = try Self.open(path, named: name)
+        let offset = (try? file.status().isRegularFile) == true ? lseek(file.rawValue, 0, SEEK_CUR) : -1
+        self.origin = offset < 0 ? nil : offset
+        self.name = name
+        self.file = file
         self.decoder = isText ? TextDecoder() : nil
-        var status = stat()
-        let isFile = fstat(self.descriptor, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
-        let place = isFile ? lseek(self.descriptor, 0, SEEK_CUR) : -1
-        self.origin = place < 0 ? nil : place
+    }
+
+    private static func open(_ path: String, named name: String) throws -> FileDescriptor {
+        if path == "-" { return FileDescriptor(borrowing: STDIN_FILENO) }
+        do { return try FileDescriptor(opening: path, flags: O_RDONLY, followsLinks: true) } catch {
+            throw CommandFailure(error, to: "read", name: name)
+        }
     }
 
     /// The encoding of the text; `nil` before the first read, and for bytes.
@@ -59,7 +59,7 @@ package final class InputReader {
     ///
     /// - Returns: Whether this is possible; a pipe can be read only once.
     package func rewind() -> Bool {
-        guard let origin, lseek(self.descriptor, origin, SEEK_SET) == origin else { return false }
+        guard let origin, lseek(self.file.rawValue, origin, SEEK_SET) == origin else { return false }
         (self.buffer, self.start, self.isAtEnd) = ([], 0, false)
         if self.decoder != nil { self.decoder = TextDecoder() }
         return true
@@ -89,8 +89,6 @@ package final class InputReader {
             try await self.read()
         }
     }
-
-    deinit { if self.isOwned, self.descriptor >= 0 { close(self.descriptor) } }
 
     /// Reads the whole input.
     ///
@@ -134,23 +132,22 @@ package final class InputReader {
 
     /// Waits for input, and reads it.
     private func read() async throws {
-        var ready = pollfd(fd: self.descriptor, events: Int16(POLLIN), revents: 0)
+        var ready = pollfd(fd: self.file.rawValue, events: Int16(POLLIN), revents: 0)
         while poll(&ready, 1, 0) == 0 { try await Task.sleep(for: Self.pause, clock: .continuous) }
-        var bytes = [UInt8](repeating: 0, count: Self.chunk)
-        let count = Glibc.read(self.descriptor, &bytes, bytes.count)
-        if count < 0, errno == EINTR || errno == EAGAIN { return }
-        guard count >= 0 else {
-            throw CommandFailure(ExitStatus.configuration, message: "cannot read \(self.name): \(Errno.text)")
+        let bytes: [UInt8]
+        do { bytes = try self.file.readAvailable() } catch {
+            if error.code == EAGAIN { return }
+            throw CommandFailure(error, to: "read", name: self.name)
         }
-        self.isAtEnd = count == 0
-        guard let text = self.decoder?.decode(bytes[..<count], isAtEnd: count == 0) else {
+        self.isAtEnd = bytes.isEmpty
+        guard let text = self.decoder?.decode(bytes[...], isAtEnd: bytes.isEmpty) else {
             guard self.decoder == nil else {
                 throw CommandFailure(
                     ExitStatus.dataError,
                     message: "\(self.name) looks like UTF-16, but is damaged or not a text"
                 )
             }
-            self.buffer += bytes[..<count]
+            self.buffer += bytes
             return
         }
         self.buffer += text

@@ -19,7 +19,7 @@ package final class MessageSocket: Sendable {
         self.source = Mutex(DispatchSource.makeReadSource(fileDescriptor: descriptor, queue: Self.queue))
         self.source.withLock { source in
             source?.setEventHandler { onReadable(self) }
-            source?.setCancelHandler { Glibc.close(descriptor) }
+            source?.setCancelHandler { HoldfastSystem.close(descriptor) }
             source?.resume()
         }
     }
@@ -36,7 +36,11 @@ package final class MessageSocket: Sendable {
         onAccept: @escaping @Sendable (MessageSocket) -> Void,
         onEnd: @escaping @Sendable (MessageSocket) -> Void
     ) -> MessageSocket? {
-        guard let descriptor = Self.open(name, with: { bind($0, $1, $2) == 0 && Glibc.listen($0, SOMAXCONN) == 0 })
+        guard
+            let descriptor = Self.open(
+                name,
+                with: { bind($0, $1, $2) == 0 && HoldfastSystem.listen($0, SOMAXCONN) == 0 }
+            )
         else { return nil }
         return MessageSocket(descriptor) { _ in
             let accepted = accept(descriptor, nil, nil)
@@ -55,7 +59,7 @@ package final class MessageSocket: Sendable {
     ///
     /// - Returns: The connection and the numbers that arrive until its peer closes it or dies; `nil` if nobody listens.
     package static func connect(to name: String) -> (socket: MessageSocket, numbers: AsyncStream<Int64>)? {
-        guard let descriptor = Self.open(name, with: { Glibc.connect($0, $1, $2) == 0 }) else { return nil }
+        guard let descriptor = Self.open(name, with: { HoldfastSystem.connect($0, $1, $2) == 0 }) else { return nil }
         let (numbers, continuation) = AsyncStream.makeStream(of: Int64.self)
         let socket = MessageSocket(descriptor) { socket in
             var number: Int64 = 0
@@ -75,7 +79,12 @@ package final class MessageSocket: Sendable {
         self.source.withLock { source in
             guard source != nil else { return }
             var number = number
-            _ = Glibc.send(self.descriptor, &number, MemoryLayout<Int64>.size, Int32(MSG_DONTWAIT | MSG_NOSIGNAL))
+            _ = HoldfastSystem.send(
+                self.descriptor,
+                &number,
+                MemoryLayout<Int64>.size,
+                Int32(MSG_DONTWAIT | MSG_NOSIGNAL)
+            )
         }
     }
 
@@ -110,7 +119,7 @@ package final class MessageSocket: Sendable {
         let isOpen = withUnsafePointer(to: address) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { call(descriptor, $0, length) }
         }
-        if !isOpen { Glibc.close(descriptor) }
+        if !isOpen { HoldfastSystem.close(descriptor) }
         return isOpen ? descriptor : nil
     }
 }

@@ -23,7 +23,7 @@ package enum ScratchDirectory {
 
     private static func remove(_ path: String) {
         for name in Self.entries(of: path) { Self.remove("\(path)/\(name)") }
-        _ = Glibc.remove(path)
+        _ = HoldfastSystem.remove(path)
     }
 
     /// The names in a directory, without `.` and `..`; empty if the path is not a directory.

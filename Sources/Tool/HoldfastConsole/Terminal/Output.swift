@@ -44,15 +44,14 @@ package enum Output {
     ///
     /// - Throws: ``CommandFailure``.
     package static func write(_ bytes: ArraySlice<UInt8>, to descriptor: Int32) throws {
-        var start = bytes.startIndex
-        while start < bytes.endIndex {
-            let count = bytes[start...].withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
-            if count < 0, errno == EINTR { continue }
-            guard count > 0 else {
-                if errno == EPIPE { throw CommandFailure(signal: SIGPIPE) }
-                throw CommandFailure(ExitStatus.inputOutput, message: "cannot write: \(Errno.text)")
+        do {
+            // Plain `write(2)`: output beyond the file size limit ends the program with SIGXFSZ, as it ends others.
+            try FileDescriptor(borrowing: descriptor).write(bytes) {
+                HoldfastSystem.write($0, $1.baseAddress, $1.count)
             }
-            start += count
+        } catch {
+            if error.code == EPIPE { throw CommandFailure(signal: SIGPIPE) }
+            throw CommandFailure(ExitStatus.inputOutput, message: "cannot write: \(error.reason)")
         }
     }
 }

@@ -23,7 +23,7 @@ final class SmallDisk: Sendable {
                     errno = ENOSPC
                     return -1
                 }
-                let count = Glibc.write(descriptor, bytes.baseAddress, min(room, bytes.count))
+                let count = HoldfastSystem.write(descriptor, bytes.baseAddress, min(room, bytes.count))
                 room -= max(0, count)
                 return count
             }

@@ -1,0 +1,11 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import CProcessor
+
+/// The processors of the machine.
+@usableFromInline
+package enum Processor {
+    /// The number of the processor that this thread runs on, or -1; it can change at any time.
+    @inlinable
+    package static var current: Int { Int(holdfast_current_processor()) }
+}
