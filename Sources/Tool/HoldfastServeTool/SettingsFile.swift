@@ -29,23 +29,23 @@ struct SettingsFile {
     private func add(_ mapping: Node.Mapping, prefix: String, to values: inout [String: ServeSettings.Value]) throws {
         for (name, node) in mapping {
             let key = prefix + (name.string ?? "")
-            let place = "\(self.path):\(name.mark?.line ?? 1)"
+            let location = "\(self.path):\(name.mark?.line ?? 1)"
             if let member = ServeSettings.keys.first(where: { $0.hasPrefix("\(key).") }) {
                 guard let group = node.mapping, !group.isEmpty else {
-                    throw CommandFailure(setting: "\(place): \(key) must contain settings, such as \(member)")
+                    throw CommandFailure(setting: "\(location): \(key) must contain settings, such as \(member)")
                 }
                 try self.add(group, prefix: "\(key).", to: &values)
                 continue
             }
             guard ServeSettings.keys.contains(key) else {
                 let known = ServeSettings.keys.sorted().joined(separator: ", ")
-                throw CommandFailure(setting: "\(place): unknown setting \(key); known are \(known)")
+                throw CommandFailure(setting: "\(location): unknown setting \(key); known are \(known)")
             }
             guard let text = node.null == nil ? node.scalar?.string : "" else {
-                throw CommandFailure(setting: "\(place): \(key) must have one value")
+                throw CommandFailure(setting: "\(location): \(key) must have one value")
             }
-            guard values.updateValue(.init(text: text, origin: "\(place): \(key)"), forKey: key) == nil else {
-                throw CommandFailure(setting: "\(place): \(key) is given twice; remove one")
+            guard values.updateValue(.init(text: text, origin: "\(location): \(key)"), forKey: key) == nil else {
+                throw CommandFailure(setting: "\(location): \(key) is given twice; remove one")
             }
         }
     }

@@ -33,7 +33,7 @@ public enum EncryptionAlgorithm: String, Sendable, Hashable, CaseIterable {
 
 /// An algorithm with its key.
 ///
-/// Encrypted values are the nonce, the text and the tag, one after another.
+/// Encrypted values are the nonce, the ciphertext and the tag, one after another.
 enum AuthenticatedCipher: Sendable {
     case xaes256GCM(ExtendedNonceKey)
     case aes256GCM(SymmetricKey)
@@ -56,7 +56,7 @@ enum AuthenticatedCipher: Sendable {
         }
     }
 
-    /// Encrypts a text with a nonce of the algorithm's length that was never used with this key.
+    /// Encrypts bytes with a nonce of the algorithm's length that was never used with this key.
     func seal(_ text: ArraySlice<UInt8>, nonce: [UInt8], authenticating context: [UInt8]) throws -> [UInt8] {
         let last = nonce.suffix(EncryptionAlgorithm.shortNonceLength)
         let (encrypted, tag): (Data, Data)
@@ -90,7 +90,7 @@ enum AuthenticatedCipher: Sendable {
         switch self {
         case .xaes256GCM(let extended):
             let key = try extended.derivedKey(for: value)
-            // The second half of the nonce, the text and the tag are a value of AES-GCM.
+            // The second half of the nonce, the ciphertext and the tag are a value of AES-GCM.
             return try Self.withData(of: value.dropFirst(EncryptionAlgorithm.shortNonceLength)) {
                 try AES.GCM.open(AES.GCM.SealedBox(combined: $0), using: key, authenticating: context)
             }

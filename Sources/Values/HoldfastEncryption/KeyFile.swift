@@ -59,7 +59,7 @@ public struct KeyFile: Sendable {
         "# ID ALGORITHM ROLE TIME KEY, with the time since which the key has its role",
     ]
 
-    /// Reads the text of a file; an empty text is a file without keys.
+    /// Reads the text of a file; an empty string is a file without keys.
     ///
     /// - Parameters:
     ///   - text: The text.

@@ -20,7 +20,7 @@ struct KeyLine: Sendable {
 
     /// Reads a line.
     ///
-    /// - Throws: ``KeyRingError`` without a place. It quotes no words of the line, because each may be a secret.
+    /// - Throws: ``KeyRingError`` without a source and line. It quotes no words of the line, because each may be a secret.
     init(_ text: String) throws(KeyRingError) {
         self.text = text
         let content = text.unicodeScalars.prefix { $0 != "#" }

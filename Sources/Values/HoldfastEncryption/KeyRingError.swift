@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Encryption
-/// A problem with keys, with the place where they are configured and a step that corrects it.
+/// A problem with keys, with the file or variable that has them and a step that corrects it.
 ///
 /// It never contains a part of a secret.
 public struct KeyRingError: Error, Sendable, Hashable {
@@ -22,10 +22,10 @@ public struct KeyRingError: Error, Sendable, Hashable {
 }
 
 extension KeyRingError: CustomStringConvertible {
-    /// The place and the message.
+    /// The source, the line and the message.
     public var description: String {
-        let place = [self.source, self.line.map { "line \($0)" }].compactMap(\.self)
-        return (place + [self.message]).joined(separator: ": ")
+        let location = [self.source, self.line.map { "line \($0)" }].compactMap(\.self)
+        return (location + [self.message]).joined(separator: ": ")
     }
 }
 #endif

@@ -34,10 +34,10 @@ final class ChangeJournal<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         var entries: [Key: Entry] = [:]
         /// The keys whose changes are unreadable.
         var unreadable: Set<Key> = []
-        /// The number of changes whose texts are not keys.
+        /// The number of changes whose strings cannot be converted to keys.
         var foreign = 0
         /// Records that settle or park changes and are not stored yet, in order.
-        var marks: [JournalRecord] = []
+        var statusRecords: [JournalRecord] = []
         /// The form that all readable values have; `nil` if some may have another one.
         var form: [UInt8]?
         /// The error of the last call of the journal.
@@ -47,7 +47,7 @@ final class ChangeJournal<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         mutating func replace(_ key: Key, with entry: Entry) {
             // A journal compares bytes, and equal keys can have different ones.
             if let old = self.entries[key]?.record, !old.key.utf8.elementsEqual(entry.record.key.utf8) {
-                self.marks.append(JournalRecord(.settled, version: old.version))
+                self.statusRecords.append(JournalRecord(.settled, version: old.version))
             }
             self.entries[key] = entry
             if entry.action == nil { self.unreadable.insert(key) } else { self.unreadable.remove(key) }
@@ -157,11 +157,11 @@ final class ChangeJournal<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             do {
                 try await self.append([record])
             } catch {
-                // Only this error promises that nothing was stored. One mark is enough to find out when it is over.
+                // Only this error promises that nothing was stored. One record detects the end of the outage.
                 let isCertain = (error as? CacheError)?.code == .storage
                 self.state.withLock { state in
-                    if !isCertain || state.marks.isEmpty {
-                        state.marks.append(JournalRecord(.settled, version: version))
+                    if !isCertain || state.statusRecords.isEmpty {
+                        state.statusRecords.append(JournalRecord(.settled, version: version))
                     }
                     guard !isCertain else { return }
                     state.entries[key]?.isInDoubt = true
@@ -176,19 +176,19 @@ final class ChangeJournal<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Notes that a change is settled or a dead letter; ``flush()`` stores that.
     func mark(_ key: Key, version: UInt64, as kind: JournalRecord.Kind) {
         self.state.withLock { state in
-            state.marks.append(JournalRecord(kind, version: version))
+            state.statusRecords.append(JournalRecord(kind, version: version))
             guard state.entries[key]?.record.version == version else { return }
             if kind == .settled { state.entries[key] = nil } else { state.entries[key]?.isParked = true }
         }
     }
 
-    /// Stores the marks, and writes values again that the next run might not be able to read.
+    /// Stores the status records, and writes values again that the next run might not be able to read.
     ///
     /// Calls must not overlap. The next call repeats what has failed.
     func flush() async throws {
-        let marks = self.state.withLock { $0.marks }
-        if !marks.isEmpty { try await self.append(marks) }
-        self.state.withLock { $0.marks.removeFirst(marks.count) }
+        let statusRecords = self.state.withLock { $0.statusRecords }
+        if !statusRecords.isEmpty { try await self.append(statusRecords) }
+        self.state.withLock { $0.statusRecords.removeFirst(statusRecords.count) }
         do {
             try await self.rewriteOutdated()
         } catch {
@@ -213,7 +213,7 @@ final class ChangeJournal<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 try await group.waitForAll()
             }
         }
-        self.state.withLock { if $0.marks.isEmpty { $0.error = nil } }
+        self.state.withLock { if $0.statusRecords.isEmpty { $0.error = nil } }
     }
 
     private func rewrite(_ key: Key) async throws {

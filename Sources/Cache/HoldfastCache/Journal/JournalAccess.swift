@@ -15,9 +15,9 @@ struct JournalAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     let journal: any WriteJournal
     let codec: any CacheCodec<Value>
-    /// The text of a key.
+    /// Converts a key to a string.
     let text: @Sendable (Key) -> String
-    /// The key with a text.
+    /// Converts a string to a key.
     let key: @Sendable (String) -> Key?
     var conversion: Conversion?
     /// The name of the cache.
@@ -111,11 +111,11 @@ struct JournalAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// What the encryption authenticates before the head of a value.
-    private static func context(_ texts: [String], version: UInt64) -> [UInt8] {
+    private static func context(_ strings: [String], version: UInt64) -> [UInt8] {
         var bytes: [UInt8] = []
-        for text in ["journal"] + texts {
-            bytes.append(UInt64(text.utf8.count), width: 4)
-            bytes += text.utf8
+        for string in ["journal"] + strings {
+            bytes.append(UInt64(string.utf8.count), width: 4)
+            bytes += string.utf8
         }
         bytes.append(version, width: 8)
         return bytes

@@ -105,7 +105,8 @@ package enum JournalFormat {
 
     /// Decodes a record at a position of a file; returns `nil` when the bytes are not one record.
     package static func record(_ bytes: [UInt8], id: UInt64, offset: Int) -> JournalRecord? {
-        guard case .whole(let line) = Self.read(bytes, id: id, at: 0, placed: offset), line.length == bytes.count else {
+        guard case .whole(let line) = Self.read(bytes, id: id, at: 0, fileOffset: offset), line.length == bytes.count
+        else {
             return nil
         }
         return line.record
@@ -127,10 +128,10 @@ package enum JournalFormat {
     ///   - bytes: The bytes.
     ///   - id: The id of the file.
     ///   - offset: The offset in the bytes.
-    ///   - place: The position in the file; `nil` if it is the offset.
+    ///   - fileOffset: The offset in the file; `nil` if it is the same.
     /// - Returns: The record, or why there is none.
-    private static func read(_ bytes: [UInt8], id: UInt64, at offset: Int, placed place: Int? = nil) -> Finding {
-        let place = place ?? offset
+    private static func read(_ bytes: [UInt8], id: UInt64, at offset: Int, fileOffset: Int? = nil) -> Finding {
+        let fileOffset = fileOffset ?? offset
         let head = bytes[offset..<min(offset + Self.recordHead, bytes.count)]
         guard head.count == Self.recordHead else {
             return head.first == Self.marker ? .unfinished : .damaged(next: offset + 1)
@@ -138,7 +139,7 @@ package enum JournalFormat {
         var reader = ByteReader(head.dropFirst())
         guard head.first == Self.marker, let kind = reader.number(1), let version = reader.number(8),
             let keyLength = reader.number(2), let payloadLength = reader.number(4), let headSum = reader.number(8),
-            headSum == Self.sum(id, offset: place, bytes: head.dropLast(8))
+            headSum == Self.sum(id, offset: fileOffset, bytes: head.dropLast(8))
         else { return .damaged(next: offset + 1) }
         let length = Self.overhead + Int(keyLength) + Int(payloadLength)
         guard offset + length <= bytes.count else { return .unfinished }
@@ -146,7 +147,7 @@ package enum JournalFormat {
         var body = ByteReader(whole.dropFirst(Self.recordHead))
         guard let kind = JournalRecord.Kind(rawValue: UInt8(kind)), let key = body.text(Int(keyLength)),
             let payload = body.bytes(Int(payloadLength)),
-            body.number(8) == Self.sum(id, offset: place, bytes: whole.dropLast(8))
+            body.number(8) == Self.sum(id, offset: fileOffset, bytes: whole.dropLast(8))
         else { return .damaged(next: offset + length) }
         let record = JournalRecord(kind, version: version, key: key, payload: Array(payload))
         return .whole(Line(record: record, offset: offset, length: length))
@@ -155,8 +156,8 @@ package enum JournalFormat {
     /// Whether a complete record begins at a position or later.
     private static func hasWhole(_ bytes: [UInt8], id: UInt64, from start: Int) -> Bool {
         guard start < bytes.count else { return false }
-        return (start..<bytes.count).contains { place in
-            guard bytes[place] == Self.marker, case .whole = Self.read(bytes, id: id, at: place) else { return false }
+        return (start..<bytes.count).contains { offset in
+            guard bytes[offset] == Self.marker, case .whole = Self.read(bytes, id: id, at: offset) else { return false }
             return true
         }
     }

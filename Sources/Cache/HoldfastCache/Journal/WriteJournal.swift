@@ -54,7 +54,7 @@ public struct JournalRecord: Sendable, Hashable {
     public let kind: Kind
     /// The version of the change; no other change in the journal has it.
     public let version: UInt64
-    /// The text of the key; empty unless the record is a change.
+    /// The key as a string; empty unless the record is a change.
     public let key: String
     /// The bytes of the value; empty unless the key gets one.
     public let payload: [UInt8]

@@ -49,8 +49,8 @@ final class PerCPUReaderLock: @unchecked Sendable {
         mutating func record(_ slot: Int32) -> Bool {
             // Reads are dropped between the one that fills the buffer and the writer that empties it.
             guard self.count < PerCPUReaderLock.batch else { return true }
-            let place = Int(self.count) &* MemoryLayout<Int32>.stride
-            withUnsafeMutableBytes(of: &self.reads) { $0.storeBytes(of: slot, toByteOffset: place, as: Int32.self) }
+            let offset = Int(self.count) &* MemoryLayout<Int32>.stride
+            withUnsafeMutableBytes(of: &self.reads) { $0.storeBytes(of: slot, toByteOffset: offset, as: Int32.self) }
             self.count &+= 1
             return self.count >= PerCPUReaderLock.batch
         }

@@ -153,16 +153,16 @@ package struct TimeZoneRules: Sendable, Hashable {
     /// Reads big-endian numbers.
     private struct ByteReader {
         let bytes: [UInt8]
-        private var place = 0
+        private var offset = 0
 
         init(bytes: [UInt8]) { self.bytes = bytes }
 
-        mutating func skip(_ count: Int) { self.place += count }
+        mutating func skip(_ count: Int) { self.offset += count }
 
         mutating func take(_ count: Int) -> ArraySlice<UInt8>? {
-            guard self.place + count <= self.bytes.count else { return nil }
-            defer { self.place += count }
-            return self.bytes[self.place..<self.place + count]
+            guard self.offset + count <= self.bytes.count else { return nil }
+            defer { self.offset += count }
+            return self.bytes[self.offset..<self.offset + count]
         }
 
         mutating func integer(bytes count: Int) -> Int64? {
@@ -174,9 +174,9 @@ package struct TimeZoneRules: Sendable, Hashable {
         /// The text between two line feeds.
         mutating func line() -> String? {
             guard let first = self.take(1), first.first == 0x0A,
-                let end = self.bytes[self.place...].firstIndex(of: 0x0A)
+                let end = self.bytes[self.offset...].firstIndex(of: 0x0A)
             else { return nil }
-            return String(decoding: self.bytes[self.place..<end], as: UTF8.self)
+            return String(decoding: self.bytes[self.offset..<end], as: UTF8.self)
         }
     }
 }

@@ -90,7 +90,7 @@ package final class AuditLineReader {
 
     private func line(to end: Int, skipped: Int, isComplete: Bool) -> Line {
         self.number += 1
-        // Some programs end lines with CR LF when they copy a text.
+        // Some programs end lines with CR LF when they copy a file.
         let hasReturn = isComplete && end > self.start && self.buffer[end - 1] == UInt8(ascii: "\r")
         let bytes = self.buffer[self.start..<(hasReturn ? end - 1 : end)]
         return Line(number: self.number, bytes: Array(bytes), length: bytes.count + skipped, isComplete: isComplete)
@@ -118,12 +118,12 @@ extension AuditLineReader {
     /// - Returns: The open files, oldest first.
     /// - Throws: ``AuditError`` if one cannot be read.
     package static func open(_ paths: [String]) throws(AuditError) -> [AuditLineReader] {
-        var files: [(first: UInt64, place: Int, reader: AuditLineReader)] = []
+        var files: [(first: UInt64, index: Int, reader: AuditLineReader)] = []
         for path in paths {
             let reader = try AuditLineReader(path: path)
             files.append((reader.firstSequence ?? 0, files.count, reader))
         }
-        return files.sorted { ($0.first, $0.place) < ($1.first, $1.place) }.map(\.reader)
+        return files.sorted { ($0.first, $0.index) < ($1.first, $1.index) }.map(\.reader)
     }
 
     /// The number of the first entry near the start of the file.

@@ -12,7 +12,7 @@ import Foundation
 package struct AuditRecord: Sendable, Hashable, Decodable {
     /// The number of the entry.
     package let sequence: UInt64
-    /// The time, such as `2026-01-31T14:03:07.250Z`; these texts sort by time.
+    /// The time, such as `2026-01-31T14:03:07.250Z`; these strings sort by time.
     package let time: String
     /// What was done, such as `lock.revoke`.
     package let action: String

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The first place at which an audit log is not as it was written.
+/// The first line at which an audit log is not as it was written.
 public struct AuditFault: Sendable, Hashable, CustomStringConvertible {
     /// What is wrong.
     public enum Problem: String, Sendable, Hashable, CaseIterable {
@@ -39,7 +39,7 @@ public struct AuditFault: Sendable, Hashable, CustomStringConvertible {
     /// What is wrong, in a few words that name the entries.
     public let message: String
 
-    /// The place and the message.
+    /// The file, the line and the message.
     public var description: String { "\(self.file), line \(self.line): \(self.message)" }
 }
 

@@ -17,7 +17,7 @@ public struct AuditVerification: Sendable {
     ///
     /// - Parameters:
     ///   - keys: The keys with which the log was signed; none to check hashes only.
-    ///   - heads: Heads that were noted in another place.
+    ///   - heads: Heads that were noted elsewhere.
     public init(keys: [AuditKey] = [], heads: [AuditHead] = []) {
         self.keys = keys
         self.heads = heads
@@ -45,15 +45,15 @@ public struct AuditVerification: Sendable {
 
 /// Follows a chain line by line.
 struct AuditChainCheck {
-    private typealias Place = (file: String, line: Int)
+    private typealias Location = (file: String, line: Int)
 
     private let keys: [String: AuditKey]
     /// The noted heads that are not found yet.
     private var heads: [AuditHead]
     private var report = AuditReport()
-    private var place: Place = ("", 0)
+    private var location: Location = ("", 0)
     /// A line that is no entry, which is fine if the next entry notes that it is incomplete.
-    private var foreign: (place: Place, length: Int, isComplete: Bool)?
+    private var foreign: (location: Location, length: Int, isComplete: Bool)?
     /// The entries that are missing; if they come later, they were moved.
     private var missing: Range<UInt64>?
     private var lastLine: [UInt8] = []
@@ -76,14 +76,14 @@ struct AuditChainCheck {
 
     /// Begins with the lines of a file.
     mutating func begin(file: String) {
-        if self.report.fault == nil { self.place = (file, 1) }
+        if self.report.fault == nil { self.location = (file, 1) }
     }
 
     /// Checks the next line.
     mutating func add(_ line: AuditLineReader.Line) {
         guard self.report.fault == nil else { return self.searchMissing(in: line) }
         guard !line.bytes.isEmpty else { return }
-        self.place.line = line.number
+        self.location.line = line.number
         guard let link = AuditLine.link(of: line.bytes[...]) else { return self.addForeign(line) }
         guard self.acceptForeign(before: line) else { return }
         self.checkChain(link)
@@ -109,7 +109,7 @@ struct AuditChainCheck {
     /// Ends the check after the last line.
     mutating func finish() -> AuditReport {
         if let foreign = self.foreign {
-            if foreign.isComplete { self.fail(.foreign, because: "this line is not an entry", at: foreign.place) }
+            if foreign.isComplete { self.fail(.foreign, because: "this line is not an entry", at: foreign.location) }
             self.report.incompleteCount += 1
         }
         self.report.lastTime = AuditRecord(line: self.lastLine)?.time
@@ -202,9 +202,9 @@ struct AuditChainCheck {
             return self.fail(.unknownVersion, because: "this entry needs a newer version of holdfast")
         }
         if let foreign = self.foreign {
-            return self.fail(.foreign, because: "this line is not an entry", at: foreign.place)
+            return self.fail(.foreign, because: "this line is not an entry", at: foreign.location)
         }
-        self.foreign = (self.place, line.length, line.isComplete)
+        self.foreign = (self.location, line.length, line.isComplete)
     }
 
     /// Returns whether an entry explains the foreign line before it, if there is one.
@@ -213,7 +213,7 @@ struct AuditChainCheck {
         self.foreign = nil
         let record = AuditRecord(line: line.bytes)
         guard record?.action == AuditAction.repaired.name, record?.details?["bytes"] == "\(foreign.length)" else {
-            self.fail(.foreign, because: "this line is not an entry", at: foreign.place)
+            self.fail(.foreign, because: "this line is not an entry", at: foreign.location)
             return false
         }
         self.report.incompleteCount += 1
@@ -235,9 +235,9 @@ struct AuditChainCheck {
     }
 
     /// Reports a fault, if it is the first one.
-    private mutating func fail(_ problem: AuditFault.Problem, because message: String, at place: Place? = nil) {
+    private mutating func fail(_ problem: AuditFault.Problem, because message: String, at location: Location? = nil) {
         guard self.report.fault == nil else { return }
-        let (file, line) = place ?? self.place
+        let (file, line) = location ?? self.location
         self.report.fault = AuditFault(problem: problem, file: file, line: line, message: message)
     }
 }

@@ -28,7 +28,7 @@ public struct AuditLogConfiguration: Sendable {
     public var capacity = 10_000
     /// Whether ``AuditLog/canRecord`` is `false` while the file cannot be written.
     public var isStrict = false
-    /// Receives each new head, to keep it in another place, such as the log of the system.
+    /// Receives each new head, to keep it elsewhere, such as the log of the system.
     ///
     /// It is called on the thread of the log and must return soon.
     public var onHead: @Sendable (AuditHead) -> Void = { _ in }

@@ -48,7 +48,7 @@ struct AuditQueue {
     /// Is told how many of the taken entries are not written.
     mutating func finish(remaining: Int) { self.taken = remaining }
 
-    /// Adds an entry with the number of dropped ones at their place.
+    /// Adds an entry with the number of dropped ones where they would have been.
     private mutating func noteDrops() {
         guard !self.drops.isEmpty else { return }
         var entry = AuditEntry(.dropped, by: nil, reason: "the log was not written in time")

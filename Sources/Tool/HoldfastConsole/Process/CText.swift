@@ -7,7 +7,7 @@ package struct CText: Sendable, Hashable {
     /// The bytes, without the NUL at the end.
     package let bytes: [UInt8]
 
-    /// Creates a C string from the bytes of a text up to the first NUL.
+    /// Creates a C string from the bytes of a string up to the first NUL.
     package init(_ text: String) { self.bytes = Array(text.utf8.prefix { $0 != 0 }) }
 
     /// Copies a C string.

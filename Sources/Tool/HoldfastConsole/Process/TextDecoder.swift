@@ -4,7 +4,7 @@
 ///
 /// It accepts UTF-16, which Windows programs write, and removes a byte order mark.
 package struct TextDecoder: Sendable {
-    /// The encoding of a text.
+    /// The encoding of the input.
     package enum Encoding: String, Sendable, Hashable {
         case utf8 = "UTF-8"
         case utf16LittleEndian = "UTF-16 (little-endian)"
@@ -22,7 +22,7 @@ package struct TextDecoder: Sendable {
     /// Detects the encoding by the first bytes, and the length of the byte order mark.
     ///
     /// Without a mark, a zero in the first two bytes means UTF-16, because no text begins with U+0000.
-    package static func detect(_ start: some Collection<UInt8>) -> (encoding: Encoding, mark: Int) {
+    package static func detect(_ start: some Collection<UInt8>) -> (encoding: Encoding, markLength: Int) {
         let start = Array(start.prefix(3))
         if start == [0xEF, 0xBB, 0xBF] { return (.utf8, 3) }
         guard start.count >= 2 else { return (.utf8, 0) }
@@ -45,9 +45,9 @@ package struct TextDecoder: Sendable {
         self.rest += bytes
         if self.encoding == nil {
             guard self.rest.count >= 3 || isAtEnd else { return [] }
-            let (encoding, mark) = Self.detect(self.rest)
+            let (encoding, markLength) = Self.detect(self.rest)
             self.encoding = encoding
-            self.rest.removeFirst(mark)
+            self.rest.removeFirst(markLength)
         }
         guard let encoding, encoding != .utf8 else {
             defer { self.rest = [] }

@@ -33,14 +33,14 @@ package enum Output {
         if isatty(STDOUT_FILENO) == 1 { Self.note(try text()) }
     }
 
-    /// Writes all of a text to a descriptor.
+    /// Writes all of a string to a descriptor.
     ///
     /// - Throws: ``CommandFailure``.
     package static func write(_ text: String, to descriptor: Int32) throws {
         try Self.write(Array(text.utf8)[...], to: descriptor)
     }
 
-    /// Writes all of some bytes to a descriptor.
+    /// Writes all bytes to a descriptor.
     ///
     /// - Throws: ``CommandFailure``.
     package static func write(_ bytes: ArraySlice<UInt8>, to descriptor: Int32) throws {
