@@ -144,7 +144,7 @@ package final class InputReader {
             guard self.decoder == nil else {
                 throw CommandFailure(
                     ExitStatus.dataError,
-                    message: "\(self.name) looks like UTF-16, but is damaged or not a text"
+                    message: "\(self.name) looks like UTF-16, but is damaged or not text"
                 )
             }
             self.buffer += bytes
