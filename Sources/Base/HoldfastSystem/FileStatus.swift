@@ -11,7 +11,7 @@ extension stat {
         #endif
     }
 
-    /// The device of the file system. Darwin's number can be negative.
+    /// The device of the file system, whose number can be negative on Darwin.
     package var device: UInt64 { UInt64(truncatingIfNeeded: self.st_dev) }
 
     /// Whether this is a regular file, and not a directory, link, pipe, socket or device.
