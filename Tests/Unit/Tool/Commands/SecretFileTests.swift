@@ -14,7 +14,7 @@ struct SecretFileTests {
     private static func write(_ bytes: [UInt8], to path: String) {
         let descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC, 0o600)
         defer { close(descriptor) }
-        #expect(Glibc.write(descriptor, bytes, bytes.count) == bytes.count)
+        #expect(HoldfastSystem.write(descriptor, bytes, bytes.count) == bytes.count)
     }
 
     @Test(arguments: [
@@ -54,7 +54,7 @@ struct SecretFileTests {
         var ends: [Int32] = [-1, -1]
         #expect(pipe(&ends) == 0)
         defer { close(ends[0]) }
-        #expect(Glibc.write(ends[1], Self.url, Self.url.utf8.count) == Self.url.utf8.count)
+        #expect(HoldfastSystem.write(ends[1], Self.url, Self.url.utf8.count) == Self.url.utf8.count)
         close(ends[1])
         for _ in 0..<2 { #expect(try SecretFile.url(of: "/dev/fd/\(ends[0])") == Self.url) }
     }
