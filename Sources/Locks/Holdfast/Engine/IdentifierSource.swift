@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSystem
 import Synchronization
 
 /// Creates the ids of requests and the serial numbers of owners.

@@ -152,8 +152,3 @@ public final class SlowOperationLog: StoreCallObserver {
         await withCheckedContinuation { continuation in self.queue.async { continuation.resume() } }
     }
 }
-
-extension SlowOperation {
-    /// Decodes the lines of a log.
-    package static func all(in bytes: [UInt8]) -> [SlowOperation] { Self.all(in: Data(bytes)) }
-}

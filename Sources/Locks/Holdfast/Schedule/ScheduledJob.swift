@@ -28,11 +28,7 @@ struct ScheduledJob: Sendable {
     let clock: @Sendable () -> Double
 
     /// The time of day of this machine.
-    static let systemClock: @Sendable () -> Double = {
-        var now = timespec()
-        clock_gettime(CLOCK_REALTIME, &now)
-        return Double(now.tv_sec) + Double(now.tv_nsec) / 1e9
-    }
+    static let systemClock: @Sendable () -> Double = { WallClock.sinceEpoch.inSeconds }
 
     /// The longest sleep, because the clock can be set in the meantime.
     private static let longestSleep = 30.0

@@ -123,12 +123,10 @@ extension RedisLockStore: DiagnosableStore {
     private func clockOffset(roundTrip: Duration) async -> Finding {
         do {
             let parts = try ScriptReplies.elements(try await self.client.run(["TIME"]), atLeast: 2)
-            var now = timespec()
-            unsafe clock_gettime(CLOCK_REALTIME, &now)
+            let own = WallClock.sinceEpoch
             let seconds = try ScriptReplies.number(parts[0])
             let micros = try ScriptReplies.number(parts[1])
             let server = Duration.seconds(seconds) + .microseconds(micros) + roundTrip / 2
-            let own = Duration.seconds(Int64(now.tv_sec)) + .nanoseconds(Int64(now.tv_nsec))
             let offset = server - own
             let isFar = offset > Self.largestClockOffset || offset < .zero - Self.largestClockOffset
             return Finding(

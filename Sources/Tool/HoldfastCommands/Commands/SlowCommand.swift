@@ -77,7 +77,7 @@ package struct SlowCommand: ParsableCommand {
         for path in [SlowOperationLog.old(path), path] {
             do {
                 guard let file = try FileDescriptor(ifExists: path, flags: O_RDONLY) else { continue }
-                operations += SlowOperation.all(in: try file.readAll(limit: 4 * SlowOperationLog.maximumSize))
+                operations += SlowOperation.all(in: Data(try file.readAll(limit: 4 * SlowOperationLog.maximumSize)))
             } catch {
                 throw CommandFailure(ExitStatus.inputOutput, message: error.message)
             }
