@@ -169,7 +169,7 @@ area("Tool") {
     let serverPackages = hummingbird + httpClient + tls + use("Yams", from: "Yams", if: "Hummingbird")
     module("HoldfastConsole", uses: ["CHoldfastProcess"])
     module("HoldfastDemo", uses: cache + ["HoldfastConsole"])
-    module("HoldfastBench", uses: cache + terminal + ["HoldfastCodec", "CZlib", "CLzma"])
+    module("HoldfastBench", uses: cache + ["HoldfastConsole", "HoldfastCodec", "CZlib", "CLzma"])
     module("HoldfastCommands", uses: stores + tiers + values + operations + terminal + ["HoldfastBench"] + arguments)
     program("HoldfastTool", uses: ["HoldfastCommands"])
     program("HoldfastServeTool", uses: ["HoldfastConsole"] + served + serverPackages + arguments)

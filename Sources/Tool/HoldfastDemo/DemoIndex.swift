@@ -20,14 +20,12 @@ package enum DemoIndex {
         paths.sort()
         var (text, sum, lines) = ("", 0, 0)
         for (index, path) in paths.enumerated() {
-            let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW)
-            if descriptor >= 0, let bytes = try? Self.bytes(from: descriptor) {
+            if let bytes = try? FileDescriptor(opening: path, flags: O_RDONLY).readAll(limit: .max) {
                 let count = bytes.reduce(0) { $1 == UInt8(ascii: "\n") ? $0 + 1 : $0 }
                 text += "\(path) \(bytes.count) \(count)\n"
                 sum += bytes.count
                 lines += count
             }
-            if descriptor >= 0 { close(descriptor) }
             await pace(index + 1, paths.count)
         }
         return "\(paths.count) files, \(sum) bytes, \(lines) lines\n\(text)"
@@ -41,22 +39,6 @@ package enum DemoIndex {
             guard lstat(path, &status) == 0 else { continue }
             if status.st_mode & S_IFMT == S_IFDIR { Self.collect(path, into: &paths) }
             if status.st_mode & S_IFMT == S_IFREG { paths.append(path) }
-        }
-    }
-
-    /// All bytes of an open file.
-    package static func bytes(from descriptor: Int32) throws -> [UInt8] {
-        var status = stat()
-        guard fstat(descriptor, &status) == 0 else {
-            throw CommandFailure(ExitStatus.unavailable, message: "cannot read a file: \(Errno.text)")
-        }
-        // If the file grows in the meantime, the new part is ignored; if it shrinks, reading ends early.
-        return [UInt8](unsafeUninitializedCapacity: Int(status.st_size)) { buffer, count in
-            while count < buffer.count {
-                let more = read(descriptor, buffer.baseAddress?.advanced(by: count), buffer.count - count)
-                if more <= 0 { break }
-                count += more
-            }
         }
     }
 }

@@ -29,10 +29,7 @@ package struct DemoLog: Sendable {
     /// - Parameter offset: The position in bytes, which is moved to the end of the last complete line.
     /// - Returns: The events in the order of the log.
     package func events(after offset: inout Int) -> [DemoEvent] {
-        let descriptor = open(self.path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { return [] }
-        defer { close(descriptor) }
-        guard let bytes = try? DemoIndex.bytes(from: descriptor), bytes.count > offset,
+        guard let bytes = try? FileDescriptor(opening: self.path, flags: O_RDONLY).readAll(limit: .max), bytes.count > offset,
             let end = bytes.lastIndex(of: UInt8(ascii: "\n")), end >= offset
         else { return [] }
         let text = String(decoding: bytes[offset...end], as: UTF8.self)

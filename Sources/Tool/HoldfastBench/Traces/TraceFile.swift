@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastConsole
-import HoldfastDemo
 import HoldfastSystem
 
 /// A file of keys as 32-bit little-endian numbers.
@@ -12,12 +11,12 @@ package enum TraceFile {
     /// - Returns: The keys, at least one.
     /// - Throws: ``CommandFailure`` if the file cannot be read or has another format.
     package static func keys(of path: String) throws -> [UInt32] {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else {
-            throw CommandFailure(ExitStatus.configuration, message: "cannot read \(path): \(Errno.text)")
+        let bytes: [UInt8]
+        do {
+            bytes = try FileDescriptor(opening: path, flags: O_RDONLY, followsLinks: true).readAll(limit: .max)
+        } catch {
+            throw CommandFailure(error, to: "read", name: path)
         }
-        defer { close(descriptor) }
-        let bytes = try DemoIndex.bytes(from: descriptor)
         guard !bytes.isEmpty, bytes.count.isMultiple(of: 4) else {
             throw CommandFailure(ExitStatus.configuration, message: "\(path) is not a list of keys of 32 bits each")
         }

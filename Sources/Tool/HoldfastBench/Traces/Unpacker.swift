@@ -22,7 +22,7 @@ package final class Unpacker {
     private static let memoryLimit: UInt64 = 128 << 20
 
     private let path: String
-    private let descriptor: Int32
+    private let file: FileDescriptor
     private var form = Form.plain
     private var packed: [UInt8] = []
     private var position = 0
@@ -35,9 +35,8 @@ package final class Unpacker {
     /// - Throws: ``CommandFailure`` if the file cannot be read.
     package init(path: String) throws {
         self.path = path
-        self.descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard self.descriptor >= 0 else {
-            throw CommandFailure(ExitStatus.configuration, message: "\(path): \(Errno.text)")
+        do { self.file = try FileDescriptor(opening: path, flags: O_RDONLY, followsLinks: true) } catch {
+            throw CommandFailure(ExitStatus.configuration, message: "\(path): \(error.reason)")
         }
         try self.refill()
         if self.packed.starts(with: [0x1F, 0x8B]) {
@@ -65,7 +64,6 @@ package final class Unpacker {
             lzma_end(stream)
             stream.deallocate()
         }
-        if self.descriptor >= 0 { close(self.descriptor) }
     }
 
     /// The next bytes.
@@ -82,14 +80,11 @@ package final class Unpacker {
     }
 
     private func refill() throws {
-        var count = 0
-        self.packed = [UInt8](unsafeUninitializedCapacity: Self.chunk) { buffer, filled in
-            count = read(self.descriptor, buffer.baseAddress, buffer.count)
-            filled = max(0, count)
+        do { self.packed = try self.file.readAvailable(atMost: Self.chunk) } catch {
+            throw self.failure("cannot read: \(error.reason)")
         }
-        guard count >= 0 else { throw self.failure("cannot read: \(Errno.text)") }
         self.position = 0
-        self.isAtEnd = count == 0
+        self.isAtEnd = self.packed.isEmpty
     }
 
     private func unpack() throws -> [UInt8] {

@@ -129,11 +129,6 @@ package struct StartProblem: Sendable {
     }
 
     private static func start(of path: String) -> [UInt8] {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { return [] }
-        defer { close(descriptor) }
-        var bytes = [UInt8](repeating: 0, count: 256)
-        let count = read(descriptor, &bytes, bytes.count)
-        return Array(bytes.prefix(max(0, count)))
+        (try? FileDescriptor(opening: path, flags: O_RDONLY, followsLinks: true).read(count: 256)) ?? []
     }
 }

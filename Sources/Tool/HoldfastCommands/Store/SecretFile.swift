@@ -157,6 +157,8 @@ package enum SecretFile {
             throw CommandFailure(ExitStatus.configuration, message: message)
         }
         try Output.write(text, to: replacement.file.rawValue)
+        // After a power cut, an empty file in place of the keys would lose every encrypted value.
+        try replacement.file.flush()
         try replacement.commit()
     }
 }
