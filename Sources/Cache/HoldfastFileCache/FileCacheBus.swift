@@ -18,6 +18,8 @@ public final class FileCacheBus: CacheBus {
     private static let toleratedFailures = 3
     /// How many messages are read at once, and how many old ones are removed with each new one.
     private static let batch = 64
+    /// The datagram that announces a message. Older programs ignore one with other bytes.
+    private static let wakeUp: [UInt8] = [6] + repeatElement(0, count: 24)
 
     private struct State {
         var socket: SignalSocket?
@@ -104,7 +106,7 @@ public final class FileCacheBus: CacheBus {
         try await self.database.withRoom { try await self.store(message) }
         // Subscribers that get no signal look for messages themselves, but later.
         guard let socket = try? self.openSocket() else { return }
-        for channel in socket.channels { socket.send([.doubted], to: channel) }
+        for channel in socket.channels { socket.send(Self.wakeUp, to: channel) }
     }
 
     private func store(_ message: [UInt8]) async throws {

@@ -14,7 +14,7 @@ final class BootGuard: Sendable {
     init(database: String) throws(LockError) {
         self.path = database + "-boot"
         self.descriptor = open(self.path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
-        guard self.descriptor >= 0 else { throw StoreFailure.systemError(errno, path: self.path) }
+        guard self.descriptor >= 0 else { throw PathFailure.error(errno, path: self.path) }
         StorePath.letIn(self.descriptor, like: database)
     }
 

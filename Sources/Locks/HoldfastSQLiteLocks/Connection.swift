@@ -56,7 +56,7 @@ final class Connection: Sendable {
     /// The default limit for how long one transaction waits for other processes.
     static let busyLimit: Duration = .seconds(5)
 
-    let path: StorePath
+    let path: LockFilePath
     /// The name to which other store objects send their signals for this one.
     let channel: String
     /// The name of this connection's socket, which is ``channel`` for the connection that receives signals.
@@ -73,7 +73,7 @@ final class Connection: Sendable {
     ///   - hub: The receiver of signals.
     ///   - busyLimit: How long one transaction may wait for other processes.
     ///   - main: The connection that receives signals, or `nil` if it is this one.
-    init(path: StorePath, hub: SignalHub, busyLimit: Duration, beside main: Connection? = nil) {
+    init(path: LockFilePath, hub: SignalHub, busyLimit: Duration, beside main: Connection? = nil) {
         var generator = SystemRandomNumberGenerator()
         self.path = path
         self.hub = hub
@@ -176,8 +176,8 @@ final class Connection: Sendable {
         for (channel, group) in Dictionary(grouping: signals, by: \.channel) {
             if channel == self.channel {
                 for addressed in group { self.hub.deliver(addressed.signal) }
-            } else {
-                self.socket()?.send(group.map(\.signal), to: channel)
+            } else if let socket = self.socket() {
+                for datagram in SignalCode.datagrams(of: group.map(\.signal)) { socket.send(datagram, to: channel) }
             }
         }
     }
@@ -265,7 +265,9 @@ final class Connection: Sendable {
         if let socket = self.state.withLock({ $0.socket }) { return socket }
         guard let open = self.state.withLock({ $0.open }) else { return nil }
         let hub = self.hub
-        let socket = try? SignalSocket(database: open.path, name: self.socketName) { hub.deliver($0) }
+        let socket = try? SignalSocket(database: open.path, name: self.socketName) { datagram in
+            for signal in SignalCode.signals(in: datagram) { hub.deliver(signal) }
+        }
         self.state.withLock { $0.socket = socket }
         return socket
     }

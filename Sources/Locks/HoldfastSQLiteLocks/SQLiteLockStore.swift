@@ -68,7 +68,7 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
 
     /// Creates a store with a limit for how long a transaction waits for other processes that lock the file.
     package init(path: String?, busyLimit: Duration, offersExecutor: Bool = false) {
-        let connection = Connection(path: StorePath(path), hub: self.hub, busyLimit: busyLimit)
+        let connection = Connection(path: LockFilePath(path), hub: self.hub, busyLimit: busyLimit)
         self.connection = connection
         self.commands = CommandQueue(spins: ProcessInfo.processInfo.activeProcessorCount > 1) {
             connection.run($0, on: $1)

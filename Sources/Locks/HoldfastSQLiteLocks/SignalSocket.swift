@@ -14,8 +14,8 @@ import Synchronization
 package final class SignalSocket: Sendable {
     /// The suffix of the directory's name.
     static let suffix = "-signals"
-    /// The maximum number of signals in one datagram, which fits into the smallest socket buffer.
-    private static let maximumBatch = 64
+    /// The maximum length of a datagram in bytes, which fits into the smallest socket buffer.
+    package static let maximumLength = 1600
     /// The age in seconds at which an unused socket file can be removed.
     ///
     /// A younger file can belong to a process that is about to use it.
@@ -31,14 +31,15 @@ package final class SignalSocket: Sendable {
     /// - Parameters:
     ///   - database: The database file.
     ///   - name: The name of this store object, without slashes.
-    ///   - onSignal: The function that receives each signal, on a queue of its own.
+    ///   - onDatagram: The function that receives each datagram, on a queue of its own.
     /// - Throws: `LockError` if the socket cannot be created.
-    package init(database: String, name: String, onSignal: @escaping @Sendable (StoreSignal) -> Void) throws(LockError)
+    package init(database: String, name: String, onDatagram: @escaping @Sendable (ArraySlice<UInt8>) -> Void)
+        throws(LockError)
     {
         let path = database + Self.suffix
         mkdir(path, 0o700)
         let directory = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
-        guard directory >= 0 else { throw StoreFailure.systemError(errno, path: path) }
+        guard directory >= 0 else { throw PathFailure.error(errno, path: path) }
         StorePath.letIn(directory, like: database)
         guard Self.isTrusted(directory, beside: database) else {
             close(directory)
@@ -54,7 +55,7 @@ package final class SignalSocket: Sendable {
         else {
             let reason = errno
             for descriptor in [receiver, sender, directory] where descriptor >= 0 { close(descriptor) }
-            throw StoreFailure.systemError(reason, path: path)
+            throw PathFailure.error(reason, path: path)
         }
         Self.letIn(file, in: directory, like: database)
         self.directory = directory
@@ -64,7 +65,7 @@ package final class SignalSocket: Sendable {
             fileDescriptor: receiver,
             queue: DispatchQueue(label: "holdfast.sqlite.signals", qos: .userInitiated)
         )
-        source.setEventHandler { Self.receive(from: receiver, onSignal) }
+        source.setEventHandler { Self.receive(from: receiver, onDatagram) }
         source.setCancelHandler { close(receiver) }
         source.activate()
         self.source = Mutex(source)
@@ -77,17 +78,12 @@ package final class SignalSocket: Sendable {
         close(self.directory)
     }
 
-    /// Sends signals to another store object in as few datagrams as possible.
-    package func send(_ signals: [StoreSignal], to channel: String) {
+    /// Sends a datagram to the socket with a name.
+    package func send(_ datagram: [UInt8], to channel: String) {
         // The name comes from the file. The check keeps the path inside the directory.
         guard !channel.isEmpty, channel.utf8.allSatisfy({ Self.isNameByte($0) }) else { return }
-        var rest = signals[...]
-        while !rest.isEmpty {
-            let bytes = rest.prefix(Self.maximumBatch).flatMap { SignalCode.bytes(of: $0) }
-            rest = rest.dropFirst(Self.maximumBatch)
-            _ = Self.withAddress(of: channel + ".sock", in: self.directory) { address, length in
-                Int32(sendto(self.sender, bytes, bytes.count, Int32(MSG_NOSIGNAL), address, length))
-            }
+        _ = Self.withAddress(of: channel + ".sock", in: self.directory) { address, length in
+            Int32(sendto(self.sender, datagram, datagram.count, Int32(MSG_NOSIGNAL), address, length))
         }
     }
 
@@ -187,63 +183,14 @@ package final class SignalSocket: Sendable {
         }
     }
 
-    private static func receive(from descriptor: Int32, _ onSignal: (StoreSignal) -> Void) {
-        var bytes = [UInt8](repeating: 0, count: Self.maximumBatch * SignalCode.length)
+    private static func receive(from descriptor: Int32, _ onDatagram: (ArraySlice<UInt8>) -> Void) {
+        var bytes = [UInt8](repeating: 0, count: Self.maximumLength)
         while true {
             let count = recv(descriptor, &bytes, bytes.count, 0)
             // An empty datagram is only a test of whether this socket is in use.
             if count == 0 { continue }
             guard count > 0 else { return }
-            for start in stride(from: 0, to: count - SignalCode.length + 1, by: SignalCode.length) {
-                if let signal = SignalCode.signal(bytes[start..<start + SignalCode.length]) { onSignal(signal) }
-            }
+            onDatagram(bytes[..<count])
         }
-    }
-}
-
-/// The binary format of signals: a kind, an ID and a number, 25 bytes in total.
-enum SignalCode {
-    /// The length of a signal in bytes.
-    static let length = 25
-
-    /// Encodes a signal.
-    static func bytes(of signal: StoreSignal) -> [UInt8] {
-        switch signal {
-        // The details of a grant are not sent; the receiver asks the store for them.
-        case .granted(let id), .handedOver(let id, _, since: _): Self.bytes(kind: 1, id: id, number: 0)
-        case .check(let id, let delay): Self.bytes(kind: 2, id: id, number: UInt64(clamping: delay.nanoseconds))
-        case .lost(let id, .forced): Self.bytes(kind: 3, id: id, number: 1)
-        // These reasons are known only to the holder itself. To other processes, the grant has just ended.
-        case .lost(let id, .expired), .lost(let id, .deadline), .lost(let id, .stopped):
-            Self.bytes(kind: 3, id: id, number: 0)
-        case .revokeRequested(let id): Self.bytes(kind: 4, id: id, number: 0)
-        case .interrupted: Self.bytes(kind: 5, id: RequestID(high: 0, low: 0), number: 0)
-        case .doubted: Self.bytes(kind: 6, id: RequestID(high: 0, low: 0), number: 0)
-        }
-    }
-
-    /// Decodes a signal; returns `nil` if the bytes are invalid.
-    static func signal(_ bytes: ArraySlice<UInt8>) -> StoreSignal? {
-        guard bytes.count == Self.length, let kind = bytes.first else { return nil }
-        let words = (0..<3).map { index in
-            bytes.dropFirst(1 + 8 * index).prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
-        }
-        let id = RequestID(high: words[0], low: words[1])
-        return switch kind {
-        case 1: .granted(id)
-        case 2: .check(id, after: .nanoseconds(Int64(clamping: words[2])))
-        case 3: words[2] == 1 ? .lost(id, .forced) : .lost(id, .expired)
-        case 4: .revokeRequested(id)
-        case 5: .interrupted
-        case 6: .doubted
-        default: nil
-        }
-    }
-
-    private static func bytes(kind: UInt8, id: RequestID, number: UInt64) -> [UInt8] {
-        [kind]
-            + [id.high, id.low, number].flatMap { word in
-                (0..<8).map { UInt8(truncatingIfNeeded: word >> (56 - 8 * $0)) }
-            }
     }
 }

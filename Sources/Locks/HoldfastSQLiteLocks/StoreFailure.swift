@@ -3,7 +3,7 @@
 import HoldfastCore
 import HoldfastSystem
 
-/// The conversion of errors of SQLite and of system calls to ``LockError``.
+/// The conversion of errors of SQLite to ``LockError``.
 enum StoreFailure {
     /// Converts an error of the database to an error for the caller.
     ///
@@ -58,46 +58,12 @@ enum StoreFailure {
         // The check must not open the file, because closing it would drop the locks that this process has on it.
         guard access(path, R_OK | W_OK) != 0 else {
             let directory = StorePath.directory(of: path)
-            if access(directory, W_OK) != 0 { return Self.explanation(ofErrno: errno, path: directory) }
+            if access(directory, W_OK) != 0 { return PathFailure.explanation(ofErrno: errno, path: directory) }
             return (
                 .storeUnavailable,
                 "the lock file \(path) or its -wal file cannot be opened; check the directory's mode and free descriptors"
             )
         }
-        return Self.explanation(ofErrno: errno, path: path)
-    }
-
-    /// Explains a failed system call on the file or its directory.
-    static func explanation(ofErrno reason: Int32, path: String) -> (LockError.Code, String) {
-        switch reason {
-        case EMFILE, ENFILE:
-            return (
-                .storeUnavailable, "no file descriptor is free for the lock file \(path); raise the limit (ulimit -n)"
-            )
-        case ELOOP:
-            return (
-                .storeRefused, "the lock file \(path) is a symbolic link, which is not followed; name the file itself"
-            )
-        case EACCES, EPERM:
-            return (
-                .storeRefused, "no permission to use \(path); check the owner and mode of the file and its directory"
-            )
-        case EROFS:
-            return (.storeRefused, "\(path) is on a read-only file system; choose another path")
-        case ENOSPC, EDQUOT:
-            return (.storeRefused, "the disk that holds \(path) is full; make room")
-        case EINTR, EAGAIN, EBUSY, ENOMEM, EIO:
-            return (.storeUnavailable, "\(path) cannot be opened: \(String(cString: strerror(reason)))")
-        default:
-            return (
-                .storeRefused, "\(path) cannot be used: \(String(cString: strerror(reason))); choose another path"
-            )
-        }
-    }
-
-    /// Returns the error for a failed system call.
-    static func systemError(_ reason: Int32, path: String) -> LockError {
-        let (code, message) = Self.explanation(ofErrno: reason, path: path)
-        return LockError(code, message)
+        return PathFailure.explanation(ofErrno: errno, path: path)
     }
 }

@@ -10,76 +10,37 @@ import HoldfastSystem
 /// file must belong to this user, or be shared with this user through a group, and no other user may be able to replace
 /// it in its directory. Root can use the files of all users and does not change their owners.
 package struct StorePath: Sendable {
-    /// The absolute path, or `nil` if there is none.
-    ///
-    /// There is none if neither `XDG_STATE_HOME` nor `HOME` is an absolute path, or if the given path is relative and
-    /// the working directory was deleted.
+    /// The absolute path, or `nil` if the given path is relative and the working directory was deleted.
     package let file: String?
-    /// The two directories of the default file, if the environment has two.
-    private let directories: StateDirectories?
-    private let isDefault: Bool
-    /// The home directory that contains the default file.
-    private let home: String?
 
-    /// Creates a store path from a given path, or finds the default file.
-    ///
-    /// - Parameter path: The path, or `nil` for the default. Relative paths start at the current working directory.
-    package init(_ path: String?) {
-        guard let path, !path.isEmpty else {
-            let environment = ProcessInfo.processInfo.environment
-            let file = Self.defaultFile(environment)
-            self.file = file
-            self.directories = StateDirectories(environment)
-            self.isDefault = true
-            self.home = environment["HOME"].flatMap { file?.hasPrefix($0 + "/") == true ? $0 : nil }
-            return
-        }
-        self.home = nil
+    /// Creates a store path; a relative one starts at the current working directory.
+    package init(_ path: String) {
         let current = path.hasPrefix("/") ? "/" : FileManager.default.currentDirectoryPath
         self.file = path.hasPrefix("/") ? path : current.isEmpty ? nil : current + "/" + path
-        self.directories = nil
-        self.isDefault = false
-    }
-
-    /// Returns `$XDG_STATE_HOME/holdfast/locks.db`, or else `~/.local/state/holdfast/locks.db`.
-    ///
-    /// Both paths lead to the same file; see ``StateDirectories``. A relative `XDG_STATE_HOME` is ignored, as the XDG Base
-    /// Directory Specification demands.
-    package static func defaultFile(_ environment: [String: String]) -> String? {
-        if let state = environment["XDG_STATE_HOME"], state.hasPrefix("/") { return state + "/holdfast/locks.db" }
-        guard let home = environment["HOME"], home.hasPrefix("/") else { return nil }
-        return home + "/.local/state/holdfast/locks.db"
     }
 
     /// Creates the directory (mode 0700) and the file (mode 0600) if they are missing, and checks existing ones.
     ///
+    /// - Parameter mayCreateForOthers: Whether root may create the file in the directory of another user.
     /// - Returns: The path of the file.
     /// - Throws: `LockError`.
-    package func prepared() throws(LockError) -> String {
-        guard var file = self.file else {
+    package func prepared(mayCreateForOthers: Bool = false) throws(LockError) -> String {
+        guard let file = self.file else {
             throw LockError(
                 .storeRefused,
-                self.isDefault
-                    ? "neither XDG_STATE_HOME nor HOME is an absolute path; give the store a path or set one of them"
-                    : "the path of the store is relative, and the current directory was deleted; use an absolute path"
+                "the path of the store is relative, and the current directory was deleted; use an absolute path"
             )
         }
-        // Users such as `nobody` have a home directory that does not exist, which must not be created.
-        if let home = self.home, access(home, F_OK) != 0, errno == ENOENT {
-            throw LockError(.storeRefused, "the home directory \(home) does not exist; give the store a path")
-        }
-        if let directories = self.directories { file = try directories.united() + "/locks.db" }
         let directory = Self.directory(of: file)
-        if self.isDefault { StateDirectories.removeDeadLink(directory) }
         try Self.makeDirectory(directory)
         let isThere = Self.identity(of: file) != nil
-        let isShared = try Self.checkDirectory(directory, mayBeOfOthers: isThere || self.isDefault)
+        let isShared = try Self.checkDirectory(directory, mayBeOfOthers: isThere || mayCreateForOthers)
         for sibling in [file + "-wal", file + "-shm"] { try Self.checkFile(sibling, mayBeMissing: true) }
         // An existing file is not opened: closing it would drop all locks that this process has on it, including those
         // of other store objects (see fcntl(2)).
         if !isThere {
             let descriptor = open(file, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0o600)
-            guard descriptor >= 0 || errno == EEXIST else { throw StoreFailure.systemError(errno, path: file) }
+            guard descriptor >= 0 || errno == EEXIST else { throw PathFailure.error(errno, path: file) }
             if descriptor >= 0 {
                 if isShared { fchmod(descriptor, 0o660) }
                 Self.leave(descriptor, toOwnerOf: directory)
@@ -114,7 +75,7 @@ package struct StorePath: Sendable {
         if parent != path { try Self.makeDirectory(parent) }
         guard mkdir(path, 0o700) == 0 else {
             if errno == EEXIST { return }
-            throw StoreFailure.systemError(errno, path: path)
+            throw PathFailure.error(errno, path: path)
         }
         let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
         guard descriptor >= 0 else { return }
@@ -170,7 +131,7 @@ package struct StorePath: Sendable {
     /// - Returns: Whether a group shares the directory of another user. A new file is then shared with the group too.
     private static func checkDirectory(_ path: String, mayBeOfOthers: Bool) throws(LockError) -> Bool {
         var info = stat()
-        guard stat(path, &info) == 0 else { throw StoreFailure.systemError(errno, path: path) }
+        guard stat(path, &info) == 0 else { throw PathFailure.error(errno, path: path) }
         guard info.st_mode & S_IFMT == S_IFDIR else {
             throw LockError(.storeRefused, "\(path) is not a directory; choose another path")
         }
@@ -213,7 +174,7 @@ package struct StorePath: Sendable {
         var info = stat()
         guard lstat(path, &info) == 0 else {
             if mayBeMissing, errno == ENOENT { return }
-            throw StoreFailure.systemError(errno, path: path)
+            throw PathFailure.error(errno, path: path)
         }
         guard info.st_mode & S_IFMT == S_IFREG else {
             throw LockError(

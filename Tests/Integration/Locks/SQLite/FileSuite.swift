@@ -39,10 +39,10 @@ struct FileSuite {
     }
 
     @Test func `the default path follows the XDG specification`() {
-        #expect(StorePath.defaultFile(["XDG_STATE_HOME": "/x", "HOME": "/h"]) == "/x/holdfast/locks.db")
-        #expect(StorePath.defaultFile(["HOME": "/h"]) == "/h/.local/state/holdfast/locks.db")
-        #expect(StorePath.defaultFile(["XDG_STATE_HOME": "x", "HOME": "/h"]) == "/h/.local/state/holdfast/locks.db")
-        #expect(StorePath.defaultFile([:]) == nil)
+        #expect(LockFilePath.defaultFile(["XDG_STATE_HOME": "/x", "HOME": "/h"]) == "/x/holdfast/locks.db")
+        #expect(LockFilePath.defaultFile(["HOME": "/h"]) == "/h/.local/state/holdfast/locks.db")
+        #expect(LockFilePath.defaultFile(["XDG_STATE_HOME": "x", "HOME": "/h"]) == "/h/.local/state/holdfast/locks.db")
+        #expect(LockFilePath.defaultFile([:]) == nil)
     }
 
     /// The two places of the default file below this test's directory, and a store in each.
