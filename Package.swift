@@ -123,10 +123,11 @@ area("Base") {
 area("Clients") {
     module("HoldfastRedisClient", uses: ["CHiredisReader"] + deque + nio + tls + metrics, marksUnsafeCode: true)
     module("HoldfastMemcachedClient", uses: deque + nio)
+    module("HoldfastSQLiteClient", uses: ["CHoldfastSQLite"])
 }
 area("Locks") {
     module("Holdfast", uses: deque + telemetry)
-    module("HoldfastSQLiteLocks", uses: ["CHoldfastSQLite"])
+    module("HoldfastSQLiteLocks", uses: ["HoldfastSQLiteClient"])
     module("HoldfastSQLite", uses: locks + ["HoldfastSQLiteLocks"] + grdb)
     module("HoldfastRedis", uses: ["HoldfastRedisClient"] + nio, embeds: "Scripts", marksUnsafeCode: true)
     module("HoldfastZooKeeper", uses: ["CZooKeeper"] + logging, marksUnsafeCode: true)
@@ -134,7 +135,7 @@ area("Locks") {
 area("Cache") {
     module("HoldfastCache", uses: locks + ["CProcessor"] + heap + telemetry)
     module("HoldfastRedisCache", uses: cache + ["HoldfastRedisClient"] + nio, embeds: "Scripts")
-    module("HoldfastFileCache", uses: cache + ["HoldfastSQLiteLocks"])
+    module("HoldfastFileCache", uses: cache + ["HoldfastSQLiteClient"])
     module("HoldfastMemcached", uses: cache + ["HoldfastMemcachedClient"] + nio)
     module("HoldfastKeyValue", uses: cache + nio)
     module("HoldfastNATS", uses: cache + ["HoldfastKeyValue"] + deque + nio)
@@ -207,7 +208,7 @@ tests("Locks/ZooKeeper", .unit, .integration, uses: ["ZooKeeperTestSupport"] + r
 tests("Locks/ZooKeeper", .fault, uses: ["ZooKeeperTestSupport"] + recorders, scripts: ["Partners"])
 tests("Cache/Cache", .unit, .fault, uses: ["CacheTestSupport"] + recorders)
 tests("Cache/RedisCache", .integration, .fault, uses: ["RedisTestSupport"])
-tests("Cache/FileCache", .integration, uses: ["HoldfastFileCache"])
+tests("Cache/FileCache", .integration, uses: ["HoldfastFileCache", "HoldfastSQLiteLocks"])
 tests("Cache/Memcached", .unit, uses: ["HoldfastMemcached"])
 tests("Cache/Memcached", .integration, uses: ["HoldfastMemcached"], scripts: ["Partners"])
 tests("Cache/NATS", .unit, .integration, .trait, uses: ["HoldfastNATS"] + tls)

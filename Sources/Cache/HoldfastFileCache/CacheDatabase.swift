@@ -2,7 +2,7 @@
 
 import HoldfastCache
 import HoldfastCore
-import HoldfastSQLiteLocks
+import HoldfastSQLiteClient
 import Synchronization
 
 /// The database of a cache directory, as one queue of transactions.

@@ -2,7 +2,7 @@
 
 import HoldfastCache
 import HoldfastCore
-import HoldfastSQLiteLocks
+import HoldfastSQLiteClient
 
 /// The kinds of marks in the table `marks`.
 enum MarkKind: Int64 {

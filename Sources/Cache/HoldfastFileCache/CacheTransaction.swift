@@ -2,7 +2,7 @@
 
 import HoldfastCache
 import HoldfastCore
-import HoldfastSQLiteLocks
+import HoldfastSQLiteClient
 
 /// The rules of a tier on the tables of a cache directory, in one transaction.
 struct CacheTransaction {

@@ -2,7 +2,7 @@
 
 import HoldfastCache
 import HoldfastCore
-import HoldfastSQLiteLocks
+import HoldfastSQLiteClient
 import HoldfastSystem
 import Synchronization
 

@@ -2,7 +2,7 @@
 
 public import HoldfastCache
 public import HoldfastCore
-import HoldfastSQLiteLocks
+import HoldfastSQLiteClient
 import Synchronization
 
 /// A bus for all processes of a machine, in the directory of a ``FileCacheTier``.

@@ -2,7 +2,7 @@
 
 import HoldfastCache
 import HoldfastCore
-import HoldfastSQLiteLocks
+import HoldfastSQLiteClient
 
 /// The cause of an error when the file system has no room.
 struct DiskFull: Error {}

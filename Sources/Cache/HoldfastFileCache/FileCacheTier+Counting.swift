@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCache
-import HoldfastSQLiteLocks
+import HoldfastSQLiteClient
 
 extension FileCacheTier: CountingTier {
     /// Counts all entries, tombstones and marks in one page.

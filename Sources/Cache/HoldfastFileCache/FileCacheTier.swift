@@ -2,7 +2,7 @@
 
 public import HoldfastCache
 import HoldfastCore
-import HoldfastSQLiteLocks
+import HoldfastSQLiteClient
 import Synchronization
 
 /// A cache tier in a directory, which all processes of a machine share.

@@ -4,7 +4,7 @@ import Dispatch
 import FoundationEssentials
 import HoldfastCache
 import HoldfastCore
-import HoldfastSQLiteLocks
+import HoldfastSQLiteClient
 import HoldfastSystem
 
 /// The large values of a cache, each in a file with a random name.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSQLiteClient
 import HoldfastSystem
 
 /// A lock that marks the database as in use: a shared `flock(2)` on `PATH-boot` while the database is open.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSQLiteClient
 import Synchronization
 
 /// The connection to the database file, with the state that belongs to it.

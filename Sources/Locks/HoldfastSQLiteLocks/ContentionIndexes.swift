@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSQLiteClient
+
 /// Indexes and counters for locks with many holders or waiters.
 ///
 /// With them, only the commands of operators read all holders and waiters of a lock. They are part of the file and not

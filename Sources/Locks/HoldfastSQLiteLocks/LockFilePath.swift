@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSQLiteClient
 import HoldfastSystem
 
 #if canImport(FoundationEssentials)

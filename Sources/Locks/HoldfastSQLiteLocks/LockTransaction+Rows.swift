@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSQLiteClient
 
 /// The SQL statements, each of which is prepared once per connection.
 extension LockTransaction {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSQLiteClient
 
 /// The removal of expired entries whose resources are no longer requested, such as the records of `once`.
 ///

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSQLiteClient
 
 /// The commands of `LockStore` inside one transaction: the rules of ``LockTable`` in SQL.
 ///

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSQLiteClient
 
 /// The owner of a row, the process that it depends on, and the channel for its signals.
 struct LockClient: Sendable {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
+import HoldfastSQLiteClient
 import HoldfastSystem
 
 /// The checks of `holdfast doctor`.

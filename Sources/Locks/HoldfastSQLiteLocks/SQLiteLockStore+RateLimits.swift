@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
+import HoldfastSQLiteClient
 
 extension SQLiteLockStore: RateLimitingStore {
     /// Takes permits of a rate limit by the machine's time since boot; see `RateLimitingStore`.

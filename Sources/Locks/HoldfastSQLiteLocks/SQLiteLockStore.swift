@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 public import HoldfastCore
+import HoldfastSQLiteClient
 import Synchronization
 
 /// A store that keeps the locks of all processes of one machine in an SQLite file, without any setup.

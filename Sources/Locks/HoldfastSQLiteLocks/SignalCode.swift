@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSQLiteClient
 
 /// The binary format of signals: a kind, an ID and a number, 25 bytes in total.
 enum SignalCode {

@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 package import HoldfastCore
+import HoldfastSQLiteClient
 import HoldfastSystem
 
 /// The two directories in which the programs of one user look for the default lock file.
@@ -67,9 +68,7 @@ package struct StateDirectories: Sendable {
 
     /// Returns the identity of the directory that a path leads to, or `nil`; follows symbolic links.
     private static func target(of path: String) -> FileIdentity? {
-        var info = stat()
-        guard stat(path, &info) == 0 else { return nil }
-        return FileIdentity(device: UInt64(info.st_dev), inode: UInt64(info.st_ino))
+        StorePath.identity(of: path, followingLinks: true)
     }
 
     private static func isUsable(_ path: String) -> Bool {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSQLiteClient
 import HoldfastSystem
 
 /// The conversion of errors of SQLite to ``LockError``.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSQLiteClient
 
 /// The processes ahead of waiting requests, which are read again only when the file has changed.
 ///

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSQLiteClient
+
 /// An executor that runs tasks on the store's own thread, between transactions.
 ///
 /// It saves two thread switches per command, which take most of the time of a single command.

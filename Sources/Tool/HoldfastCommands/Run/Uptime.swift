@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastSQLiteLocks
 import HoldfastSupport
 import HoldfastSystem
 

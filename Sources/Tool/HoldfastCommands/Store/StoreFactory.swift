@@ -4,6 +4,7 @@ import Holdfast
 import HoldfastConsole
 package import HoldfastCore
 import HoldfastRedis
+import HoldfastSQLiteClient
 import HoldfastSQLiteLocks
 import HoldfastSystem
 import HoldfastZooKeeper

@@ -3,7 +3,7 @@
 import FoundationEssentials
 import HoldfastCache
 import HoldfastFileCache
-import HoldfastSQLiteLocks
+import HoldfastSQLiteClient
 import HoldfastTesting
 import Testing
 

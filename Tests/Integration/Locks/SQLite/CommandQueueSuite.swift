@@ -5,7 +5,7 @@ import HoldfastTestSupport
 import Synchronization
 import Testing
 
-@testable import HoldfastSQLiteLocks
+@testable import HoldfastSQLiteClient
 
 /// Where and in which order the jobs of a queue run.
 @Suite(.timeLimit(.minutes(15)))

@@ -5,6 +5,7 @@ import GRDB
 import Holdfast
 import HoldfastCore
 import HoldfastSQLite
+import HoldfastSystem
 import HoldfastTestSupport
 import Testing
 

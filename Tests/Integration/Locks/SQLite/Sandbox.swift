@@ -4,6 +4,7 @@ import Foundation
 import GRDB
 import HoldfastCore
 import HoldfastSQLite
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastSQLiteLocks
 import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting

@@ -13,7 +13,7 @@ import Synchronization
 /// because they are too short for long paths.
 package final class SignalSocket: Sendable {
     /// The suffix of the directory's name.
-    static let suffix = "-signals"
+    package static let suffix = "-signals"
     /// The maximum length of a datagram in bytes, which fits into the smallest socket buffer.
     package static let maximumLength = 1600
     /// The age in seconds at which an unused socket file can be removed.
@@ -107,7 +107,7 @@ package final class SignalSocket: Sendable {
     package var isReachable: Bool { self.reaches(String(self.name.dropLast(5))) }
 
     /// Returns whether a store object receives signals under a name.
-    func reaches(_ channel: String) -> Bool {
+    package func reaches(_ channel: String) -> Bool {
         guard !channel.isEmpty, channel.utf8.allSatisfy({ Self.isNameByte($0) }) else { return false }
         // An empty datagram carries no signal; sending it fails if there is no receiver.
         return Self.withAddress(of: channel + ".sock", in: self.directory) { address, length in
@@ -116,7 +116,7 @@ package final class SignalSocket: Sendable {
     }
 
     /// Returns the names of socket files that no process uses any more.
-    static func stale(in path: String) -> [String] {
+    package static func stale(in path: String) -> [String] {
         let directory = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
         guard directory >= 0 else { return [] }
         defer { close(directory) }

@@ -89,7 +89,7 @@ package final class SQLiteDatabase: @unchecked Sendable {
     }
 
     /// Runs a statement whose parameters a closure binds one after the other, which is faster for many of them.
-    func run(_ sql: String, bind: (inout Parameters) -> Void) throws {
+    package func run(_ sql: String, bind: (inout Parameters) -> Void) throws {
         try self.forEachRow(of: sql, bind: bind) { _ in true }
     }
 
@@ -294,7 +294,7 @@ package struct Parameter {
 }
 
 /// The parameters of a prepared statement, which are bound in their order.
-struct Parameters {
+package struct Parameters {
     fileprivate let statement: OpaquePointer
     private var count: Int32 = 0
     /// Whether SQLite has accepted all values.
@@ -303,7 +303,7 @@ struct Parameters {
     fileprivate init(of statement: OpaquePointer) { self.statement = statement }
 
     /// Binds the next parameter.
-    mutating func append(_ value: (some SQLiteValue)?) {
+    package mutating func append(_ value: (some SQLiteValue)?) {
         self.bindNext { parameter in value?.bind(to: parameter) }
     }
 

@@ -3,12 +3,12 @@
 import HoldfastSystem
 
 /// The type of the file system of a path, as in `/proc/self/mountinfo` (see proc(5)).
-struct FileSystemKind: Sendable {
+package struct FileSystemKind: Sendable {
     /// The name of the type, such as `ext4`.
-    let name: String
+    package let name: String
 
     /// Finds the file system of a path; `nil` if it cannot be determined.
-    init?(of path: String) {
+    package init?(of path: String) {
         var info = stat()
         guard stat(path, &info) == 0, let mounts = SmallFile.text("/proc/self/mountinfo", limit: 1 << 20) else {
             return nil
@@ -32,7 +32,7 @@ struct FileSystemKind: Sendable {
     }
 
     /// Whether other machines can use the same files.
-    var isNetwork: Bool {
+    package var isNetwork: Bool {
         [
             "nfs", "nfs4", "cifs", "smb3", "smbfs", "ceph", "glusterfs", "fuse.glusterfs", "fuse.sshfs", "fuse.s3fs",
             "fuse.rclone", "afs", "lustre", "9p", "virtiofs", "vboxsf", "fuse.vmhgfs-fuse", "gfs2", "ocfs2", "beegfs",

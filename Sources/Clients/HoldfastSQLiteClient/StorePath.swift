@@ -53,15 +53,15 @@ package struct StorePath: Sendable {
     }
 
     /// Returns the directory part of an absolute path.
-    static func directory(of file: String) -> String {
+    package static func directory(of file: String) -> String {
         guard let slash = file.lastIndex(of: "/"), slash != file.startIndex else { return "/" }
         return String(file[..<slash])
     }
 
     /// Returns the identity of a file, which changes when another file replaces it.
-    package static func identity(of path: String) -> FileIdentity? {
+    package static func identity(of path: String, followingLinks: Bool = false) -> FileIdentity? {
         var info = stat()
-        guard lstat(path, &info) == 0 else { return nil }
+        guard (followingLinks ? stat(path, &info) : lstat(path, &info)) == 0 else { return nil }
         return FileIdentity(device: UInt64(info.st_dev), inode: UInt64(info.st_ino))
     }
 
@@ -93,7 +93,7 @@ package struct StorePath: Sendable {
     }
 
     /// Gives a file or directory beside the database the same owner, group and permissions as the database.
-    static func letIn(_ descriptor: Int32, like database: String) {
+    package static func letIn(_ descriptor: Int32, like database: String) {
         var wanted = stat()
         var found = stat()
         guard stat(database, &wanted) == 0, fstat(descriptor, &found) == 0 else { return }

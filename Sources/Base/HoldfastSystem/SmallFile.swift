@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastSystem
-
 /// Functions that read small files of `/proc`.
 package enum SmallFile {
     /// Returns the beginning of a file, or `nil` if it cannot be read.

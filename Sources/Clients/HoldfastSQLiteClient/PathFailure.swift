@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCore
+package import HoldfastCore
 import HoldfastSystem
 
 /// The conversion of errors of system calls on a database file to `LockError`.
-enum PathFailure {
+package enum PathFailure {
     /// Explains a failed system call on the file or its directory.
-    static func explanation(ofErrno reason: Int32, path: String) -> (LockError.Code, String) {
+    package static func explanation(ofErrno reason: Int32, path: String) -> (LockError.Code, String) {
         switch reason {
         case EMFILE, ENFILE:
             return (
@@ -34,7 +34,7 @@ enum PathFailure {
     }
 
     /// Returns the error for a failed system call.
-    static func error(_ reason: Int32, path: String) -> LockError {
+    package static func error(_ reason: Int32, path: String) -> LockError {
         let (code, message) = Self.explanation(ofErrno: reason, path: path)
         return LockError(code, message)
     }
