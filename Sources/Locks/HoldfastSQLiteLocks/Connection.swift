@@ -2,6 +2,7 @@
 
 import HoldfastCore
 import HoldfastSQLiteClient
+import HoldfastSystem
 import Synchronization
 
 /// The connection to the database file, with the state that belongs to it.
@@ -63,7 +64,7 @@ final class Connection: Sendable {
     /// The name of this connection's socket, which is ``channel`` for the connection that receives signals.
     private let socketName: String
     private let hub: SignalHub
-    private let process = ProcessMark.current
+    private let process = ProcessKey.current
     private let busyTimeout: BusyTimeout
     private let state = Mutex(State())
 

@@ -2,6 +2,7 @@
 
 import HoldfastCore
 import HoldfastSQLiteClient
+import HoldfastSystem
 
 /// The commands of operators.
 extension LockTransaction {

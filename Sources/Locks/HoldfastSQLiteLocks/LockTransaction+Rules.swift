@@ -2,6 +2,7 @@
 
 import HoldfastCore
 import HoldfastSQLiteClient
+import HoldfastSystem
 
 /// The removal of expired entries, and the grants that follow from it.
 extension LockTransaction {
@@ -64,7 +65,7 @@ extension LockTransaction {
         entry.restUntil = try self.database.integer("SELECT until FROM rests WHERE resource = ?", binding: [resource])
             .map { Timestamp(nanoseconds: $0) }
         var isChanged = false
-        var deaths: [ProcessMark: Bool] = [:]
+        var deaths: [ProcessKey: Bool] = [:]
         var isComplete = false
         while !isComplete {
             entry.grants = try self.decidingGrants(of: resource)
@@ -159,7 +160,7 @@ extension LockTransaction {
 
     /// Returns whether a fair request of a living process is ahead of a position in the queue.
     func hasFairWaiter(of resource: String, before rank: Int64, _ place: Int64) throws -> Bool {
-        var deaths: [ProcessMark: Bool] = [:]
+        var deaths: [ProcessKey: Bool] = [:]
         while let first = try self.firstFairWaiter(of: resource, before: rank, place) {
             guard self.isDead(first.client.process, known: &deaths) else { return true }
             try self.delete(first, of: resource)
@@ -184,7 +185,7 @@ extension LockTransaction {
     }
 
     private func firstLivingWaiter(of resource: String) throws -> WaiterRow? {
-        var deaths: [ProcessMark: Bool] = [:]
+        var deaths: [ProcessKey: Bool] = [:]
         while let next = try self.firstWaiter(of: resource) {
             guard self.isDead(next.client.process, known: &deaths) else { return next }
             try self.delete(next, of: resource)
@@ -193,7 +194,7 @@ extension LockTransaction {
     }
 
     /// Returns whether a process is dead, and checks each process only once.
-    private func isDead(_ process: ProcessMark, known: inout [ProcessMark: Bool]) -> Bool {
+    private func isDead(_ process: ProcessKey, known: inout [ProcessKey: Bool]) -> Bool {
         if process == self.process { return false }
         if let isDead = known[process] { return isDead }
         let isDead = process.isDead

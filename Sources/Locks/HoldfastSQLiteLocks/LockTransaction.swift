@@ -2,6 +2,7 @@
 
 import HoldfastCore
 import HoldfastSQLiteClient
+import HoldfastSystem
 
 /// The commands of `LockStore` inside one transaction: the rules of ``LockTable`` in SQL.
 ///
@@ -15,13 +16,13 @@ final class LockTransaction {
 
     let database: SQLiteDatabase
     let now: Timestamp
-    let process: ProcessMark
+    let process: ProcessKey
     let channel: String
     var signals: [Addressed] = []
     /// Whether the transaction should end with a ``sweep()``.
     var isSweepDue = false
 
-    init(database: SQLiteDatabase, now: Timestamp, process: ProcessMark, channel: String) {
+    init(database: SQLiteDatabase, now: Timestamp, process: ProcessKey, channel: String) {
         self.database = database
         self.now = now
         self.process = process

@@ -2,11 +2,12 @@
 
 import HoldfastCore
 import HoldfastSQLiteClient
+import HoldfastSystem
 
 /// The owner of a row, the process that it depends on, and the channel for its signals.
 struct LockClient: Sendable {
     var owner: OwnerID
-    var process: ProcessMark
+    var process: ProcessKey
     /// The name of the store object that receives signals for this row.
     var channel: String
 
@@ -30,7 +31,7 @@ struct LockClient: Sendable {
         parameters.append(self.channel)
     }
 
-    init(owner: OwnerID, process: ProcessMark, channel: String) {
+    init(owner: OwnerID, process: ProcessKey, channel: String) {
         self.owner = owner
         self.process = process
         self.channel = channel
@@ -49,7 +50,7 @@ struct LockClient: Sendable {
             serial: UInt64(bitPattern: row.integer(index + 1)),
             label: row.optionalText(index + 6)
         )
-        self.process = ProcessMark(
+        self.process = ProcessKey(
             pid: row.integer(index + 7),
             started: row.integer(index + 8),
             namespace: row.text(index + 9)

@@ -125,7 +125,7 @@ extension SQLiteLockStore: DiagnosableStore {
     }
 
     private func processes() -> Finding {
-        let isJudged = !ProcessMark.current.namespace.isEmpty
+        let isJudged = !ProcessKey.current.namespace.isEmpty
         return Finding(
             name: "dead processes",
             value: isJudged ? "detected at once" : "detected when their leases expire",
@@ -167,7 +167,7 @@ extension SQLiteLockStore: DiagnosableStore {
 
     private func probe(_ resource: Resource) async throws -> Bool {
         var generator = SystemRandomNumberGenerator()
-        let mark = ProcessMark.current
+        let mark = ProcessKey.current
         let process = ProcessIdentity(
             instance: generator.next(),
             host: "",

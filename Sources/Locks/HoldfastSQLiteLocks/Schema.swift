@@ -2,6 +2,7 @@
 
 import HoldfastCore
 import HoldfastSQLiteClient
+import HoldfastSystem
 
 /// The tables of the lock file, and the steps to open it.
 ///
@@ -121,7 +122,7 @@ enum Schema {
             let holders = try database.rows(
                 "SELECT pid, started, namespace FROM grants WHERE expires > ?",
                 binding: [clock.now.nanoseconds]
-            ) { ProcessMark(pid: $0.integer(0), started: $0.integer(1), namespace: $0.text(2)) }
+            ) { ProcessKey(pid: $0.integer(0), started: $0.integer(1), namespace: $0.text(2)) }
             guard holders.allSatisfy(\.isDead) else { return nil }
         }
         return try database.integer("SELECT token FROM meta")

@@ -2,6 +2,7 @@
 
 import HoldfastCore
 import HoldfastSQLiteClient
+import HoldfastSystem
 
 /// The processes ahead of waiting requests, which are read again only when the file has changed.
 ///
@@ -15,7 +16,7 @@ struct WatchedProcesses: Sendable {
     private var version: Int64 = -1
     private var changes = -1
     private var resources: Set<Resource> = []
-    private var processes: [ProcessMark: Set<String>] = [:]
+    private var processes: [ProcessKey: Set<String>] = [:]
 
     /// Reads the processes ahead of the waiting requests, if the file has changed since the last call.
     ///
@@ -43,7 +44,7 @@ struct WatchedProcesses: Sendable {
                 row in
                 (
                     id: RequestID(high: UInt64(bitPattern: row.integer(0)), low: UInt64(bitPattern: row.integer(1))),
-                    process: ProcessMark(pid: row.integer(2), started: row.integer(3), namespace: row.text(4)),
+                    process: ProcessKey(pid: row.integer(2), started: row.integer(3), namespace: row.text(4)),
                     isHandedOver: row.integer(5) != 0
                 )
             }

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastSystem
-
 /// The type of the file system of a path, as in `/proc/self/mountinfo` (see proc(5)).
 package struct FileSystemKind: Sendable {
     /// The name of the type, such as `ext4`.

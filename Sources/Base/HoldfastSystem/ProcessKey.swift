@@ -1,36 +1,39 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastSystem
-
 /// The identity of a process within one boot: its PID, its start time, and the namespaces in which both are valid.
-struct ProcessMark: Sendable, Hashable {
+package struct ProcessKey: Sendable, Hashable {
     /// The process ID.
-    var pid: Int64
+    package var pid: Int64
     /// The start time in clock ticks since boot, from field 22 of `/proc/PID/stat`.
-    var started: Int64
+    package var started: Int64
     /// The PID and time namespaces, or an empty string if other processes cannot determine whether this one is alive.
     ///
     /// If it is empty, the process's locks end only with their leases.
-    var namespace: String
+    package var namespace: String
+
+    /// Creates a key from stored values.
+    package init(pid: Int64, started: Int64, namespace: String) {
+        (self.pid, self.started, self.namespace) = (pid, started, namespace)
+    }
 
     /// The identity of the current process.
     ///
     /// It has no namespace if `/proc` belongs to another PID namespace and shows other IDs.
-    static let current: ProcessMark = {
+    package static let current: ProcessKey = {
         let pid = Int64(getpid())
         guard let own = Status(pid: "self"), own.pid == pid, let seen = Status(pid: String(pid)),
             seen.started == own.started, let namespace = SmallFile.link("/proc/self/ns/pid")
-        else { return ProcessMark(pid: pid, started: 0, namespace: "") }
+        else { return ProcessKey(pid: pid, started: 0, namespace: "") }
         // The start time of a process differs between time namespaces. Old kernels have no time namespaces.
         let time = SmallFile.link("/proc/self/ns/time") ?? ""
-        return ProcessMark(pid: pid, started: own.started, namespace: namespace + time)
+        return ProcessKey(pid: pid, started: own.started, namespace: namespace + time)
     }()
 
     /// Whether the process has certainly ended.
     ///
     /// Stopped and slow processes have not ended; zombies have. For a process of another namespace the result is always
     /// `false`.
-    var isDead: Bool {
+    package var isDead: Bool {
         let current = Self.current
         guard !self.namespace.isEmpty, self.namespace == current.namespace, self.pid > 0 else { return false }
         if self.pid == current.pid { return self.started != current.started }
