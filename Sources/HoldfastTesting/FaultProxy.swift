@@ -219,7 +219,7 @@ private final class ProxyLoop: Sendable {
                 polls.append(pollfd(fd: pairs[index].server, events: Int16(POLLIN), revents: 0))
             }
             let due = reads ? pairs.filter { !$0.isHeld }.compactMap(\.due).min() : nil
-            guard poll(&polls, nfds_t(polls.count), Self.patience(until: due)) >= 0 else { continue }
+            guard poll(&polls, nfds_t(polls.count), Self.timeout(until: due)) >= 0 else { continue }
             if polls[0].revents != 0 {
                 var bytes = [UInt8](repeating: 0, count: 64)
                 _ = read(self.bell.read, &bytes, bytes.count)
@@ -228,9 +228,9 @@ private final class ProxyLoop: Sendable {
             if polls[1].revents != 0 { self.accept(into: &pairs, behaviour: orders.behaviour) }
             guard reads else { continue }
             var ended: Set<Int> = []
-            for (place, index) in watched.enumerated() {
-                let fromClient = polls[2 + 2 * place].revents != 0
-                let fromServer = polls[3 + 2 * place].revents != 0
+            for (slot, index) in watched.enumerated() {
+                let fromClient = polls[2 + 2 * slot].revents != 0
+                let fromServer = polls[3 + 2 * slot].revents != 0
                 if !self.pump(&pairs[index], fromClient: fromClient, fromServer: fromServer, orders: orders) {
                     pairs[index].isOver = true
                 }
@@ -244,7 +244,7 @@ private final class ProxyLoop: Sendable {
     }
 
     /// Returns the timeout for `poll` in milliseconds.
-    private static func patience(until due: ContinuousClock.Instant?) -> Int32 {
+    private static func timeout(until due: ContinuousClock.Instant?) -> Int32 {
         guard let due else { return -1 }
         return Int32(clamping: max(.zero, ContinuousClock.now.duration(to: due)).millisecondsRoundedUp)
     }

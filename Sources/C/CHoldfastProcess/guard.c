@@ -28,13 +28,13 @@ static const int64_t leftover_grace = 100 * millisecond;
 /// dies at once.
 static const int64_t cleanup_time = 10000 * millisecond;
 /// How often to look for what is left, whose leaving the group is no event.
-static const int64_t leftover_look = 10 * millisecond;
+static const int64_t leftover_interval = 10 * millisecond;
 /// How often to kill again, for members that were being forked meanwhile; and when somebody refuses to be killed.
 static const int64_t kill_again = 20 * millisecond, refused_again = 500 * millisecond;
 /// After how long holdfast counts as not stopped together with the command.
 static const int64_t stop_delay = 50 * millisecond;
-/// How often to look at the deadline while exec is under way, in milliseconds.
-static const int exec_look = 20;
+/// How often to look at the deadline while exec is in flight, in milliseconds.
+static const int exec_interval = 20;
 
 /// Which processes of the command a signal is for.
 enum reach { IN_GROUP = 1, OUTSIDE = 2, EVERYWHERE = 3 };
@@ -208,7 +208,7 @@ static int start(struct guard *guard, const struct hf_plan *plan) {
     ssize_t count;
     // exec may hang on a file system that does not answer: the deadline and the end of holdfast hold meanwhile, too.
     struct pollfd waits[2] = {{report[0], POLLIN, 0}, {guard->control, 0, 0}};
-    while (poll(waits, 2, exec_look) >= 0 || errno == EINTR) {
+    while (poll(waits, 2, exec_interval) >= 0 || errno == EINTR) {
         if (waits[0].revents) break;
         int is_over = hf_boot_time() >= atomic_load(&guard->shared->deadline);
         if (is_over || (waits[1].revents & (POLLHUP | POLLERR))) kill(guard->child, SIGKILL);
@@ -239,7 +239,7 @@ static void arm(const struct guard *guard) {
     int64_t passing = hf_passing_next(&guard->passing);
     if (passing < at) at = passing;
     if (guard->stopped_since != 0 && guard->stopped_since + stop_delay < at) at = guard->stopped_since + stop_delay;
-    if (guard->ended && now + leftover_look < at) at = now + leftover_look;
+    if (guard->ended && now + leftover_interval < at) at = now + leftover_interval;
     if (guard->killing) at = now + (guard->refused != 0 ? refused_again : kill_again);
     struct itimerspec when = {{0, 0}, {0, 0}};
     if (at != INT64_MAX) {

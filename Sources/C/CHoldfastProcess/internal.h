@@ -59,5 +59,5 @@ int hf_is_stopped(pid_t pid);
 /// The signals that a process has not taken yet: bit n - 1 for signal n.
 uint64_t hf_pending_signals(pid_t pid);
 
-/// The guard's whole life. Calls only what is safe after a fork of a process with threads.
+/// The guard's main function. Calls only what is safe after a fork of a process with threads.
 _Noreturn void hf_guard_main(const struct hf_plan *plan, struct hf_shared *shared, int control);

@@ -39,7 +39,7 @@ ssize_t hf_read_proc(pid_t pid, const char *name, char *text, size_t size) {
     return length;
 }
 
-/// Reads a process' place and returns its state, such as 'T' for stopped; 0 when there is none.
+/// Reads a process' parent, group and session, and returns its state, such as 'T' for stopped; 0 when there is none.
 static char read_process(pid_t pid, struct hf_process *process) {
     char text[512];
     if (hf_read_proc(pid, "stat", text, sizeof text) <= 0) return 0;

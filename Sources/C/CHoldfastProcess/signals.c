@@ -115,7 +115,7 @@ void hf_signals_prepare(void) {
     // waitpid() answers nothing while SIGCHLD is ignored.
     struct sigaction standard = {.sa_handler = SIG_DFL};
     sigaction(SIGCHLD, &standard, NULL);
-    // A reader that is gone must not cost the command its life.
+    // A reader that is gone must not end the command.
     struct sigaction ignored = {.sa_handler = SIG_IGN};
     sigaction(SIGPIPE, &ignored, NULL);
 }
@@ -133,7 +133,7 @@ int hf_signals_start(hf_signal_callback callback, void *context) {
     signal_callback = callback;
     signal_context = context;
     if (pipe2(channel, O_CLOEXEC) != 0) return errno;
-    // A handler must not wait: when the pipe is full, thousands of signals are under way already.
+    // A handler must not wait: when the pipe is full, thousands of signals are in flight already.
     fcntl(channel[1], F_SETFL, O_NONBLOCK);
     pthread_t thread;
     int problem = pthread_create(&thread, NULL, wait_for_signals, NULL);

@@ -28,7 +28,7 @@ void hf_sqlite_watch_log(sqlite3 *connection, hf_sqlite_log *log) {
 }
 
 int hf_sqlite_bind_text(sqlite3_stmt *statement, int index, const char *bytes, int length) {
-    // An empty text of Swift may have no address, which would mean null to SQLite.
+    // An empty string of Swift may have no address, which would mean null to SQLite.
     return sqlite3_bind_text(statement, index, bytes ? bytes : "", length, SQLITE_TRANSIENT);
 }
 

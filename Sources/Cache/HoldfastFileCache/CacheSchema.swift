@@ -9,7 +9,7 @@ import HoldfastSQLiteClient
 /// - `meta`: one row with the ID of the boot to which all times belong, the last version, and the size of all entries.
 /// - `entries`: one row for each entry and tombstone. `ends` is the time at which the entry ends, and `blocked` that of the
 ///   tombstone. The value is in `payload`, or in the file `file`.
-/// - `marks`: the generations of invalidations; see ``MarkKind``.
+/// - `marks`: the generations of invalidations; see ``GenerationKind``.
 /// - `messages`: the last messages of the bus.
 enum CacheSchema {
     /// The version of the tables, which must be raised with every change that older programs cannot read.
@@ -60,7 +60,7 @@ enum CacheSchema {
             }
             guard try database.text("SELECT boot FROM meta") != clock.bootID else { return }
             for table in ["entries", "marks", "messages"] { try database.run("DELETE FROM \(table)") }
-            // Versions and marks grow, whatever was lost: they are higher than the time at which they are given.
+            // Versions and generations grow, whatever was lost: they are higher than the time at which they are given.
             try database.run(
                 "UPDATE meta SET boot = ?, size = 0, last = max(last, ?)",
                 binding: [clock.bootID, BootClock.wallMicroseconds]

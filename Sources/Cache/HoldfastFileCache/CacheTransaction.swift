@@ -9,7 +9,7 @@ struct CacheTransaction {
     let database: SQLiteDatabase
     /// The time since boot, in nanoseconds.
     let now: Int64
-    /// The database file; another one has none of the entries, marks and messages of this one.
+    /// The database file; another one has none of the entries, generations and messages of this one.
     let file: FileIdentity?
 
     // MARK: - Reading
@@ -164,16 +164,16 @@ struct CacheTransaction {
         return outcome
     }
 
-    /// Returns a version or mark that is higher than all before.
+    /// Returns a version or generation that is higher than all before.
     func nextVersion() throws -> UInt64 {
         let last = try self.database.integer("UPDATE meta SET last = last + 1 RETURNING last")
         return UInt64(bitPattern: last ?? 0)
     }
 
     /// Returns the end of a time that begins now.
-    func end(after life: Duration) -> Int64 {
+    func end(after timeToLive: Duration) -> Int64 {
         // A time of 30 years stands for all longer ones.
-        self.now + min(max(life, .milliseconds(1)), .seconds(1_000_000_000)).nanoseconds
+        self.now + min(max(timeToLive, .milliseconds(1)), .seconds(1_000_000_000)).nanoseconds
     }
 
     /// What decides about a change of an entry or tombstone.

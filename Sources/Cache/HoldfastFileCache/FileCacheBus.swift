@@ -11,7 +11,7 @@ import Synchronization
 /// reaches other processes within about a millisecond, or within a second if they cannot be signalled.
 public final class FileCacheBus: CacheBus {
     /// How long messages are kept.
-    private static let messageLife: Duration = .seconds(60)
+    private static let retention: Duration = .seconds(60)
     /// How often to look for messages without a signal.
     private static let interval: Duration = .seconds(1)
     /// After how many failures in a row the bus stops listening, and reports the error.
@@ -33,8 +33,8 @@ public final class FileCacheBus: CacheBus {
         let number: Int64
     }
 
-    /// What a look at the messages has found.
-    private struct Look: Sendable {
+    /// The result of one read of the messages.
+    private struct PollResult: Sendable {
         var messages: [[UInt8]] = []
         var last: Position
         /// Whether there may be more.
@@ -110,14 +110,14 @@ public final class FileCacheBus: CacheBus {
     }
 
     private func store(_ message: [UInt8]) async throws {
-        let life = Self.messageLife.nanoseconds
+        let retention = Self.retention.nanoseconds
         try await self.database.change { transaction in
             try transaction.database.run(
                 """
                 DELETE FROM messages WHERE id IN
                 (SELECT id FROM (SELECT id, sent FROM messages ORDER BY id LIMIT \(Self.batch)) WHERE sent <= ?)
                 """,
-                binding: [transaction.now - life]
+                binding: [transaction.now - retention]
             )
             try transaction.database.run(
                 "INSERT INTO messages (body, sent) VALUES (?, ?)",
@@ -143,35 +143,35 @@ public final class FileCacheBus: CacheBus {
         var position = last
         while true {
             let start = position
-            let look = try await self.database.read { try Self.look(at: $0, after: start) }
-            if last != nil, look.hasGap { self.subscribers.tell(.interrupted) }
-            for message in look.messages { self.subscribers.tell(.message(message)) }
-            position = look.last
-            if look.isComplete {
-                self.subscribers.welcome(everybody: last == nil || look.hasGap)
-                return look.last
+            let result = try await self.database.read { try Self.poll($0, after: start) }
+            if last != nil, result.hasGap { self.subscribers.tell(.interrupted) }
+            for message in result.messages { self.subscribers.tell(.message(message)) }
+            position = result.last
+            if result.isComplete {
+                self.subscribers.welcome(everybody: last == nil || result.hasGap)
+                return result.last
             }
         }
     }
 
     /// Reads the messages after one; without one, only the number of the last.
-    private static func look(at transaction: CacheTransaction, after position: Position?) throws -> Look {
+    private static func poll(_ transaction: CacheTransaction, after position: Position?) throws -> PollResult {
         let database = transaction.database
         let end = try database.integer("SELECT seq FROM sqlite_sequence WHERE name = 'messages'") ?? 0
         let newest = Position(file: transaction.file, number: end)
         guard let start = position?.number, start <= end, position?.file == transaction.file else {
-            return Look(last: newest, hasGap: position != nil)
+            return PollResult(last: newest, hasGap: position != nil)
         }
-        guard start < end else { return Look(last: newest) }
+        guard start < end else { return PollResult(last: newest) }
         let found = try database.rows(
             "SELECT id, body FROM messages WHERE id > ? ORDER BY id LIMIT \(Self.batch)",
             binding: [start]
         ) { (id: $0.integer(0), body: $0.optionalBytes(1) ?? []) }
         guard let first = found.first, let last = found.last, first.id == start + 1 else {
-            return Look(last: newest, hasGap: true)
+            return PollResult(last: newest, hasGap: true)
         }
         let reached = Position(file: transaction.file, number: last.id)
-        return Look(messages: found.map(\.body), last: reached, isComplete: last.id >= end)
+        return PollResult(messages: found.map(\.body), last: reached, isComplete: last.id >= end)
     }
 
     // MARK: - Signals

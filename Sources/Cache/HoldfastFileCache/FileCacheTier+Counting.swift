@@ -4,7 +4,7 @@ package import HoldfastCache
 import HoldfastSQLiteClient
 
 extension FileCacheTier: CountingTier {
-    /// Counts all entries, tombstones and marks in one page.
+    /// Counts all entries, tombstones and generations in one page.
     package func countKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage {
         let counts = try await self.reader.read { try $0.counts() }
         return KeyCountPage(counts: counts.filter { namespace?.utf8.elementsEqual($0.key) ?? true }, next: nil)
@@ -21,7 +21,7 @@ extension CacheTransaction {
             UNION ALL
             SELECT namespace, 0, 0, 0, count(*) FROM marks WHERE ends > ?1 AND kind != ?2 GROUP BY namespace
             """
-        try self.database.forEachRow(of: query, binding: [self.now, MarkKind.current.rawValue]) { row in
+        try self.database.forEachRow(of: query, binding: [self.now, GenerationKind.current.rawValue]) { row in
             var part = KeyCounts()
             (part.entries, part.bytes) = (row.integer(1), row.integer(2))
             (part.tombstones, part.marks) = (row.integer(3), row.integer(4))

@@ -130,24 +130,24 @@ public final class FileCacheTier: CacheTier {
     /// - Parameters:
     ///   - keys: The keys.
     ///   - namespace: The namespace.
-    /// - Returns: An entry for each key, in order, and the marks at the same moment.
+    /// - Returns: An entry for each key, in order, and the generations at the same moment.
     /// - Throws: `CacheError`.
     public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
         try CacheLimits.check(keys, in: namespace)
         let space = Array(namespace.utf8)
-        func look() async throws -> (
-            entries: [CacheTransaction.StoredEntry?], marks: TierMarks, values: [String: [UInt8]]
+        func snapshot() async throws -> (
+            entries: [CacheTransaction.StoredEntry?], generations: TierMarks, values: [String: [UInt8]]
         ) {
-            let (entries, marks) = try await self.read(space) { transaction in
-                (try keys.map { try transaction.entry($0, in: space) }, try transaction.marks(of: space))
+            let (entries, generations) = try await self.read(space) { transaction in
+                (try keys.map { try transaction.entry($0, in: space) }, try transaction.generations(of: space))
             }
             let names = entries.compactMap { $0?.file }
-            return (entries, marks, names.isEmpty ? [:] : await self.files.read(names))
+            return (entries, generations, names.isEmpty ? [:] : await self.files.read(names))
         }
-        var found = try await look()
+        var found = try await snapshot()
         // The file of an entry is missing if the entry was replaced after the transaction.
         if found.entries.contains(where: { $0?.file.map { found.values[$0] == nil } ?? false }) {
-            found = try await look()
+            found = try await snapshot()
         }
         self.note(found.entries)
         let entries = found.entries.map { entry in
@@ -155,21 +155,23 @@ public final class FileCacheTier: CacheTier {
             let payload = entry.payload ?? entry.file.flatMap { found.values[$0] }
             return TierEntry(payload: payload, version: entry.version, age: entry.age)
         }
-        return TierReading(entries: entries, marks: found.marks)
+        return TierReading(entries: entries, marks: found.generations)
     }
 
-    /// Reads the marks of tags; see ``CacheTier/marks(of:in:)``.
+    /// Reads the generations of tags; see ``CacheTier/marks(of:in:)``.
     ///
     /// - Parameters:
     ///   - tags: The tags.
     ///   - namespace: The namespace.
-    /// - Returns: The mark of each tag, in order.
+    /// - Returns: The generation of each tag, in order.
     /// - Throws: `CacheError`.
     public func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {
         try CacheLimits.check(tags: tags, in: namespace)
         guard !tags.isEmpty else { return [] }
         let space = Array(namespace.utf8)
-        return try await self.read(space) { transaction in try tags.map { try transaction.mark(of: $0, in: space) } }
+        return try await self.read(space) { transaction in
+            try tags.map { try transaction.generation(of: $0, in: space) }
+        }
     }
 
     /// Lists keys in the order of their bytes; see ``CacheTier/keys(in:prefix:after:)``.
@@ -185,7 +187,7 @@ public final class FileCacheTier: CacheTier {
         let last = try cursor.map { cursor throws(CacheError) in
             // `k` and the last key, so that an empty text is no cursor.
             guard cursor.hasPrefix("k"), let key = Hex.bytes(of: cursor.dropFirst()) else {
-                throw CacheError(.invalidArgument, "the cursor is not a place in the list of keys of the file tier")
+                throw CacheError(.invalidArgument, "the cursor is not a position in the list of keys of the file tier")
             }
             return key
         }
@@ -258,8 +260,8 @@ public final class FileCacheTier: CacheTier {
     /// - Parameters:
     ///   - scope: The entries.
     ///   - namespace: The namespace.
-    ///   - keepFor: How long the mark stays.
-    /// - Returns: The new mark.
+    ///   - keepFor: How long the generation is kept.
+    /// - Returns: The new generation.
     /// - Throws: `CacheError`.
     public func invalidate(
         _ scope: InvalidationScope,

@@ -23,7 +23,7 @@ package final class SQLiteDatabase: @unchecked Sendable {
     /// The text of a statement as a key, hashed by its length.
     ///
     /// A program has a few dozen statements, all constants, and equal constants are compared by their address. Hashing
-    /// a whole text would take as long as running a short statement.
+    /// a whole statement would take as long as running a short statement.
     private struct StatementText: Hashable {
         let sql: String
 

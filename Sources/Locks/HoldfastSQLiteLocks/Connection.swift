@@ -24,7 +24,7 @@ final class Connection: Sendable {
         /// A command that runs in a transaction.
         case job(Job)
         /// A check of whether the processes ahead of waiting requests are alive, and a function to call after it.
-        case look(@Sendable () -> Void)
+        case checkProcesses(@Sendable () -> Void)
         /// A part of a task that runs on the store's executor.
         case task(@Sendable () -> Void)
     }
@@ -37,7 +37,7 @@ final class Connection: Sendable {
         var boot: BootGuard
         /// The identities of the write-ahead log and its index, which must not change, and the time of the last check.
         var companions: [FileIdentity?]
-        var looked: Timestamp
+        var checked: Timestamp
         /// Whether no command has run since the file was opened.
         var isFresh = true
     }
@@ -98,8 +98,8 @@ final class Connection: Sendable {
         }
         if thread == .caller { return self.runWithoutSleep(jobs) }
         if !jobs.isEmpty { self.run(jobs) }
-        for case .look(let completion) in batch {
-            self.look()
+        for case .checkProcesses(let completion) in batch {
+            self.checkProcesses()
             completion()
         }
         for case .task(let part) in batch { part() }
@@ -204,14 +204,14 @@ final class Connection: Sendable {
     /// Returns the open file, or `nil` if its write-ahead log was removed or replaced.
     private func withCompanions(_ open: Open) -> Open? {
         let now = open.clock.now
-        guard open.looked.duration(to: now) >= Self.companionInterval else { return open }
+        guard open.checked.duration(to: now) >= Self.companionInterval else { return open }
         let found = Self.companions(of: open.path)
         for (before, after) in zip(open.companions, found) where before != nil && before != after { return nil }
         var open = open
-        (open.companions, open.looked) = (found, now)
+        (open.companions, open.checked) = (found, now)
         self.state.withLock { state in
             state.open?.companions = open.companions
-            state.open?.looked = now
+            state.open?.checked = now
         }
         return open
     }
@@ -235,7 +235,7 @@ final class Connection: Sendable {
             path: path,
             boot: boot,
             companions: Self.companions(of: path),
-            looked: clock.now
+            checked: clock.now
         )
         self.state.withLock { $0.open = open }
         if self.hub.hasHandlers, self.socketName == self.channel { self.listen() }
@@ -277,7 +277,7 @@ final class Connection: Sendable {
     // MARK: - Watching
 
     /// Checks the processes ahead of this store's waiting requests, and frees the locks of dead ones.
-    private func look() {
+    private func checkProcesses() {
         let waiting = self.hub.waiting
         guard !waiting.isEmpty, let open = try? self.opened() else { return }
         var watched = self.state.withLock { $0.watched }

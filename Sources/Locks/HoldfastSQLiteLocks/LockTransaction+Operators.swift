@@ -25,7 +25,7 @@ extension LockTransaction {
             try self.delete(grant, of: resource.name)
             try self.remember(grant.id)
             self.signal(.lost(grant.id, .forced), to: grant.client)
-            if grant.isAccepted { try self.rest(&entry, from: self.now, for: grant.rest) }
+            if grant.isAccepted { try self.startLockDelay(&entry, from: self.now, for: grant.lockDelay) }
         }
         try self.promote(&entry)
         return grants.map { $0.holder(at: self.now) }
@@ -33,25 +33,28 @@ extension LockTransaction {
 
     /// Returns the status of a resource without changing it, and without expired entries and those of dead processes.
     func status(of resource: Resource) throws -> ResourceStatus {
-        let rest = try self.database.integer("SELECT until FROM rests WHERE resource = ?", binding: [resource.name])
-            .map { Timestamp(nanoseconds: $0) }
-        var (grants, rests): ([GrantRow], [Timestamp]) = ([], [])
+        let storedEnd = try self.database.integer(
+            "SELECT until FROM rests WHERE resource = ?",
+            binding: [resource.name]
+        )
+        .map { Timestamp(nanoseconds: $0) }
+        var (grants, delayEnds): ([GrantRow], [Timestamp]) = ([], [])
         for grant in try self.grants(of: resource.name) {
             if grant.expires > self.now, !grant.client.process.isDead {
                 grants.append(grant)
-            } else if grant.isAccepted, grant.rest > 0 {
+            } else if grant.isAccepted, grant.lockDelay > 0 {
                 // The next command finds that this holder vanished, and starts its lock delay.
-                rests.append(min(grant.expires, self.now).advanced(by: .nanoseconds(grant.rest)))
+                delayEnds.append(min(grant.expires, self.now).advanced(by: .nanoseconds(grant.lockDelay)))
             }
         }
-        let restUntil = (rests + [rest].compactMap(\.self)).max()
+        let lockDelayEnd = (delayEnds + [storedEnd].compactMap(\.self)).max()
         return ResourceStatus(
             resource: resource,
             holders: grants.map { $0.holder(at: self.now) },
             waiters: grants.compactMap { $0.upgrader(at: self.now) }
                 + (try self.waiters(of: resource.name))
                 .filter { $0.until > self.now && !$0.client.process.isDead }.map { $0.waiter(at: self.now) },
-            restingFor: restUntil.flatMap { $0 > self.now ? self.now.duration(to: $0) : nil }
+            restingFor: lockDelayEnd.flatMap { $0 > self.now ? self.now.duration(to: $0) : nil }
         )
     }
 

@@ -47,9 +47,9 @@ extension LockTransaction {
     /// The function counts from the nearer end of the queue if one is near. Most calls are for new requests, which are
     /// last, and for those that are next.
     func position(of waiter: WaiterRow, of resource: String) throws -> Int {
-        let before = try self.integer(Self.countBefore, binding: [resource, waiter.rank, waiter.place, Self.nearEnd])
+        let before = try self.integer(Self.countBefore, binding: [resource, waiter.rank, waiter.arrival, Self.nearEnd])
         if before < Self.nearEnd { return Int(before) }
-        let behind = try self.integer(Self.countBehind, binding: [resource, waiter.rank, waiter.place])
+        let behind = try self.integer(Self.countBehind, binding: [resource, waiter.rank, waiter.arrival])
         return try self.counts(of: resource).waiters - 1 - Int(behind)
     }
 
@@ -64,12 +64,12 @@ extension LockTransaction {
         try self.database.first(Self.selectFirstWaiter, binding: [resource]) { try WaiterRow($0) }
     }
 
-    func firstFairWaiter(of resource: String, before rank: Int64, _ place: Int64) throws -> WaiterRow? {
-        try self.database.first(Self.selectFairWaiter, binding: [resource, rank, place]) { try WaiterRow($0) }
+    func firstFairWaiter(of resource: String, before rank: Int64, arrival: Int64) throws -> WaiterRow? {
+        try self.database.first(Self.selectFairWaiter, binding: [resource, rank, arrival]) { try WaiterRow($0) }
     }
 
     func waiter(of resource: String, behind other: WaiterRow) throws -> WaiterRow? {
-        try self.database.first(Self.selectNextWaiter, binding: [resource, other.rank, other.place]) {
+        try self.database.first(Self.selectNextWaiter, binding: [resource, other.rank, other.arrival]) {
             try WaiterRow($0)
         }
     }
@@ -125,7 +125,7 @@ extension LockTransaction {
         }
     }
 
-    /// Returns the token for a request that can be granted without a look at the queue or at expired entries.
+    /// Returns the token for a request that can be granted without reading the queue or at expired entries.
     ///
     /// - Returns: The token; `nil` if the file has an entry for the request, or any for the resource besides compatible
     ///   holders.
@@ -158,7 +158,7 @@ extension LockTransaction {
     func delete(_ waiter: WaiterRow, of resource: String) throws {
         try self.database.run(
             "DELETE FROM waiters WHERE resource = ? AND rank = ? AND place = ?",
-            binding: [resource, waiter.rank, waiter.place]
+            binding: [resource, waiter.rank, waiter.arrival]
         )
     }
 
@@ -286,7 +286,7 @@ extension LockTransaction {
     }
 
     private static func insertion(into table: String, columns: String) -> String {
-        let marks = String(repeating: ", ?", count: columns.split(separator: ",").count)
-        return "INSERT INTO \(table) (resource, \(columns)) VALUES (?\(marks))"
+        let parameters = String(repeating: ", ?", count: columns.split(separator: ",").count)
+        return "INSERT INTO \(table) (resource, \(columns)) VALUES (?\(parameters))"
     }
 }

@@ -18,7 +18,7 @@ extension LockTransaction {
         var grants: [GrantRow] = []
         /// The number of granted permits that are not in ``grants``.
         var otherPermits = 0
-        var restUntil: Timestamp?
+        var lockDelayEnd: Timestamp?
 
         init(resource: String) { self.resource = resource }
 
@@ -27,7 +27,7 @@ extension LockTransaction {
 
         /// Returns whether the holders and the lock delay permit another grant, regardless of the queue.
         func fits(_ mode: LockMode) -> Bool {
-            self.restUntil == nil && self.grants.allSatisfy { $0.upgradingSince == nil } && self.admit(mode)
+            self.lockDelayEnd == nil && self.grants.allSatisfy { $0.upgradingSince == nil } && self.admit(mode)
         }
 
         /// Applies `LockMode.isCompatible(with:)` to the modes of all holders.
@@ -62,8 +62,11 @@ extension LockTransaction {
     /// are not renewed, so it is soon among them.
     func settled(_ resource: String) throws -> Entry {
         var entry = Entry(resource: resource)
-        entry.restUntil = try self.database.integer("SELECT until FROM rests WHERE resource = ?", binding: [resource])
-            .map { Timestamp(nanoseconds: $0) }
+        entry.lockDelayEnd = try self.database.integer(
+            "SELECT until FROM rests WHERE resource = ?",
+            binding: [resource]
+        )
+        .map { Timestamp(nanoseconds: $0) }
         var isChanged = false
         var deaths: [ProcessKey: Bool] = [:]
         var isComplete = false
@@ -75,7 +78,7 @@ extension LockTransaction {
                 try self.delete(grant, of: resource)
                 // A grant that was never claimed protected no work, so no lock delay follows it.
                 if grant.isAccepted {
-                    try self.rest(&entry, from: isExpired ? grant.expires : self.now, for: grant.rest)
+                    try self.startLockDelay(&entry, from: isExpired ? grant.expires : self.now, for: grant.lockDelay)
                 }
                 return false
             }
@@ -99,9 +102,9 @@ extension LockTransaction {
             try self.delete(first, of: resource)
             isChanged = true
         }
-        if let restUntil = entry.restUntil, restUntil <= self.now {
+        if let lockDelayEnd = entry.lockDelayEnd, lockDelayEnd <= self.now {
             try self.database.run("DELETE FROM rests WHERE resource = ?", binding: [resource])
-            entry.restUntil = nil
+            entry.lockDelayEnd = nil
             isChanged = true
         }
         if isChanged { try self.promote(&entry) }
@@ -123,7 +126,7 @@ extension LockTransaction {
     /// Completes an upgrade, or else grants the resource to waiters from the front of the queue.
     func promote(_ entry: inout Entry) throws {
         if let index = entry.grants.firstIndex(where: { $0.upgradingSince != nil }) {
-            guard entry.grants.count == 1, entry.restUntil == nil else { return }
+            guard entry.grants.count == 1, entry.lockDelayEnd == nil else { return }
             var grant = entry.grants[index]
             let old = grant.token
             (grant.mode, grant.token, grant.upgradingSince) = (.exclusive, try self.takeToken(), nil)
@@ -159,9 +162,9 @@ extension LockTransaction {
     }
 
     /// Returns whether a fair request of a living process is ahead of a position in the queue.
-    func hasFairWaiter(of resource: String, before rank: Int64, _ place: Int64) throws -> Bool {
+    func hasFairWaiter(of resource: String, before rank: Int64, arrival: Int64) throws -> Bool {
         var deaths: [ProcessKey: Bool] = [:]
-        while let first = try self.firstFairWaiter(of: resource, before: rank, place) {
+        while let first = try self.firstFairWaiter(of: resource, before: rank, arrival: arrival) {
             guard self.isDead(first.client.process, known: &deaths) else { return true }
             try self.delete(first, of: resource)
         }
@@ -169,10 +172,10 @@ extension LockTransaction {
     }
 
     /// Starts a lock delay after a holder ended without releasing the resource.
-    func rest(_ entry: inout Entry, from start: Timestamp, for delay: Int64) throws {
+    func startLockDelay(_ entry: inout Entry, from start: Timestamp, for delay: Int64) throws {
         guard delay > 0 else { return }
-        let until = max(entry.restUntil ?? start, start.advanced(by: .nanoseconds(delay)))
-        entry.restUntil = until
+        let until = max(entry.lockDelayEnd ?? start, start.advanced(by: .nanoseconds(delay)))
+        entry.lockDelayEnd = until
         try self.database.run(
             "INSERT INTO rests (resource, until) VALUES (?1, ?2) ON CONFLICT (resource) DO UPDATE SET until = ?2",
             binding: [entry.resource, until.nanoseconds]

@@ -45,7 +45,7 @@ final class LockTransaction {
         if let waiter = try self.waiter(request.id, of: resource) {
             guard try self.admits(waiter, in: entry) else {
                 try self.limit(waiter, of: resource, to: WaiterRow.end(of: request, from: self.now))
-                return .waiting(try self.place(of: waiter, in: entry))
+                return .waiting(try self.waiting(of: waiter, in: entry))
             }
             try self.delete(waiter, of: resource)
             let grant = try self.grant(request)
@@ -58,7 +58,7 @@ final class LockTransaction {
         guard request.contention == .queue else {
             return .busy(blockers: entry.blockers(at: self.now))
         }
-        return .waiting(try self.place(of: try self.enqueue(request), in: entry))
+        return .waiting(try self.waiting(of: try self.enqueue(request), in: entry))
     }
 
     func renew(_ renewal: Renewal) throws -> RenewReply {
@@ -96,7 +96,7 @@ final class LockTransaction {
         return .withdrawn
     }
 
-    /// Makes a grant or a waiting request independent of the life of its process.
+    /// Makes a grant or a waiting request independent of the lifetime of its process.
     func detach(_ key: GrantKey) throws {
         for table in ["grants", "waiters"] {
             try self.database.run(
@@ -115,7 +115,7 @@ final class LockTransaction {
         grant.upgradingSince = nil
         if grant.mode != conversion.mode {
             // A holder that vanished can still be running, so an upgrade waits for the lock delay like a new request.
-            let mayEnter = conversion.mode != .exclusive || entry.restUntil == nil
+            let mayEnter = conversion.mode != .exclusive || entry.lockDelayEnd == nil
             guard mayEnter, others.admit(conversion.mode) else {
                 guard conversion.contention == .queue, conversion.mode == .exclusive, grant.mode == .update else {
                     return .busy(blockers: others.blockers(at: self.now))
@@ -123,7 +123,7 @@ final class LockTransaction {
                 grant.upgradingSince = since ?? self.now
                 grant.upgradeHolding = conversion.holding
                 try self.update(grant, of: entry.resource, was: old)
-                return .waiting(self.place(0, in: others))
+                return .waiting(self.waiting(at: 0, in: others))
             }
             grant.mode = conversion.mode
             if grant.mode == .exclusive { grant.token = try self.takeToken() }
@@ -150,13 +150,14 @@ final class LockTransaction {
         guard entry.fits(request.mode) else { return false }
         if request.fairness == .barging { return true }
         // Requests of the same rank that are already in the queue come first.
-        return try !self.hasFairWaiter(of: entry.resource, before: WaiterRow.rank(of: request, at: self.now), .max)
+        return try !self.hasFairWaiter(of: entry.resource, before: WaiterRow.rank(of: request, at: self.now), arrival: .max)
     }
 
     /// Returns whether a request in the queue can be granted.
     private func admits(_ waiter: WaiterRow, in entry: Entry) throws -> Bool {
         guard entry.fits(waiter.mode) else { return false }
-        return try waiter.isBarging || !self.hasFairWaiter(of: entry.resource, before: waiter.rank, waiter.place)
+        return try waiter.isBarging
+            || !self.hasFairWaiter(of: entry.resource, before: waiter.rank, arrival: waiter.arrival)
     }
 
     /// Renews a grant in one statement, if no request waits for its resource.
@@ -225,8 +226,8 @@ final class LockTransaction {
             throw LockError(.limitReached, "\(count) requests wait for \(request.resource) already")
         }
         try self.database.run("UPDATE meta SET place = place + 1")
-        let place = try self.integer("SELECT place FROM meta")
-        let waiter = WaiterRow(request: request, place: place, now: self.now, client: self.client(of: request))
+        let arrival = try self.integer("SELECT place FROM meta")
+        let waiter = WaiterRow(request: request, arrival: arrival, now: self.now, client: self.client(of: request))
         try self.insert(waiter, for: resource)
         return waiter
     }
@@ -240,13 +241,13 @@ final class LockTransaction {
         )
     }
 
-    private func place(of waiter: WaiterRow, in entry: Entry) throws -> AcquireReply.Waiting {
-        self.place(try self.position(of: waiter, of: entry.resource), in: entry)
+    private func waiting(of waiter: WaiterRow, in entry: Entry) throws -> AcquireReply.Waiting {
+        self.waiting(at: try self.position(of: waiter, of: entry.resource), in: entry)
     }
 
-    private func place(_ position: Int, in entry: Entry) -> AcquireReply.Waiting {
+    private func waiting(at position: Int, in entry: Entry) -> AcquireReply.Waiting {
         let ends = entry.grants.map(\.expires).min() ?? self.now
-        let change = max(ends, entry.restUntil ?? self.now, self.now)
+        let change = max(ends, entry.lockDelayEnd ?? self.now, self.now)
         let spread = min(Limits.checkSpread * (position + 1), Limits.maximumCheckSpread)
         return AcquireReply.Waiting(
             position: position,

@@ -68,8 +68,8 @@ struct GrantRow: Sendable {
     var expires: Timestamp
     var isAccepted: Bool
     var revokeRequested: Bool
-    /// The lock delay after a grant that ends without a release, in nanoseconds.
-    var rest: Int64
+    /// The lock delay after a grant that ends without a release, in nanoseconds; the column `rest`.
+    var lockDelay: Int64
     var priority: Int64
     var client: LockClient
     /// When the holder asked for an upgrade to exclusive mode, or `nil`.
@@ -93,7 +93,7 @@ struct GrantRow: Sendable {
         parameters.append(self.expires.nanoseconds)
         parameters.append(self.isAccepted ? 1 : 0)
         parameters.append(self.revokeRequested ? 1 : 0)
-        parameters.append(self.rest)
+        parameters.append(self.lockDelay)
         parameters.append(self.priority)
         self.client.bind(to: &parameters)
     }
@@ -111,7 +111,7 @@ struct GrantRow: Sendable {
         self.expires = now.advanced(by: request.lease)
         self.isAccepted = true
         self.revokeRequested = false
-        self.rest = request.lockDelay.nanoseconds
+        self.lockDelay = request.lockDelay.nanoseconds
         self.priority = Int64(request.priority)
         self.client = client
     }
@@ -125,7 +125,7 @@ struct GrantRow: Sendable {
         self.expires = now.advanced(by: .nanoseconds(waiter.claimTimeout))
         self.isAccepted = false
         self.revokeRequested = false
-        self.rest = waiter.rest
+        self.lockDelay = waiter.lockDelay
         self.priority = waiter.priority
         self.client = waiter.client
     }
@@ -142,7 +142,7 @@ struct GrantRow: Sendable {
         self.expires = Timestamp(nanoseconds: row.integer(index + 5))
         self.isAccepted = row.integer(index + 6) != 0
         self.revokeRequested = row.integer(index + 7) != 0
-        self.rest = row.integer(index + 8)
+        self.lockDelay = row.integer(index + 8)
         self.priority = row.integer(index + 9)
         self.client = LockClient(row, from: index + 10)
         self.upgradingSince = row.optionalInteger(index + 21).map { Timestamp(nanoseconds: $0) }
@@ -190,16 +190,16 @@ enum References {
 struct WaiterRow: Sendable {
     /// The position in the queue: the arrival time minus the head start of the priority, in nanoseconds.
     var rank: Int64
-    /// The number of the arrival, which orders requests of equal rank.
-    var place: Int64
+    /// The number of the arrival, which orders requests of equal rank; the column `place`.
+    var arrival: Int64
     var id: RequestID
     var mode: LockMode
     var since: Timestamp
     var until: Timestamp
     /// The claim timeout: the time within which the owner has to claim the grant, in nanoseconds.
     var claimTimeout: Int64
-    /// The lock delay after a grant that ends without a release, in nanoseconds.
-    var rest: Int64
+    /// The lock delay after a grant that ends without a release, in nanoseconds; the column `rest`.
+    var lockDelay: Int64
     var priority: Int64
     var isBarging: Bool
     /// The references of the grants that the owner holds while it waits.
@@ -214,14 +214,14 @@ struct WaiterRow: Sendable {
     /// Binds the values of ``columns``.
     func bind(to parameters: inout Parameters) {
         parameters.append(self.rank)
-        parameters.append(self.place)
+        parameters.append(self.arrival)
         parameters.append(Int64(bitPattern: self.id.high))
         parameters.append(Int64(bitPattern: self.id.low))
         parameters.append(self.mode.description)
         parameters.append(self.since.nanoseconds)
         parameters.append(self.until.nanoseconds)
         parameters.append(self.claimTimeout)
-        parameters.append(self.rest)
+        parameters.append(self.lockDelay)
         parameters.append(self.priority)
         parameters.append(self.isBarging ? 1 : 0)
         parameters.append(References.text(self.holding))
@@ -238,15 +238,15 @@ struct WaiterRow: Sendable {
         request.waitLimit.map { now.advanced(by: $0) } ?? .distantFuture
     }
 
-    init(request: LockRequest, place: Int64, now: Timestamp, client: LockClient) {
+    init(request: LockRequest, arrival: Int64, now: Timestamp, client: LockClient) {
         self.rank = Self.rank(of: request, at: now)
-        self.place = place
+        self.arrival = arrival
         self.id = request.id
         self.mode = request.mode
         self.since = now
         self.until = Self.end(of: request, from: now)
         self.claimTimeout = request.claimTimeout.nanoseconds
-        self.rest = request.lockDelay.nanoseconds
+        self.lockDelay = request.lockDelay.nanoseconds
         self.priority = Int64(request.priority)
         self.isBarging = request.fairness == .barging
         self.holding = request.holding
@@ -256,7 +256,7 @@ struct WaiterRow: Sendable {
     /// Reads ``columns``, starting at an index.
     init(_ row: SQLiteRow, from index: Int = 0) throws(LockError) {
         self.rank = row.integer(index)
-        self.place = row.integer(index + 1)
+        self.arrival = row.integer(index + 1)
         self.id = RequestID(
             high: UInt64(bitPattern: row.integer(index + 2)),
             low: UInt64(bitPattern: row.integer(index + 3))
@@ -265,7 +265,7 @@ struct WaiterRow: Sendable {
         self.since = Timestamp(nanoseconds: row.integer(index + 5))
         self.until = Timestamp(nanoseconds: row.integer(index + 6))
         self.claimTimeout = row.integer(index + 7)
-        self.rest = row.integer(index + 8)
+        self.lockDelay = row.integer(index + 8)
         self.priority = row.integer(index + 9)
         self.isBarging = row.integer(index + 10) != 0
         self.holding = References.list(row.text(index + 11))

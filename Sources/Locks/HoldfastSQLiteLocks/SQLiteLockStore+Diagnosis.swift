@@ -167,12 +167,12 @@ extension SQLiteLockStore: DiagnosableStore {
 
     private func probe(_ resource: Resource) async throws -> Bool {
         var generator = SystemRandomNumberGenerator()
-        let mark = ProcessKey.current
+        let key = ProcessKey.current
         let process = ProcessIdentity(
             instance: generator.next(),
             host: "",
-            pid: Int32(truncatingIfNeeded: mark.pid),
-            started: UInt64(bitPattern: mark.started),
+            pid: Int32(truncatingIfNeeded: key.pid),
+            started: UInt64(bitPattern: key.started),
             program: "holdfast-doctor"
         )
         let request = LockRequest(

@@ -2,7 +2,7 @@
 
 package import HoldfastCore
 
-/// A record is granted and detached in one transaction, so that it never depends on the life of its writer.
+/// A record is granted and detached in one transaction, so that it never depends on the lifetime of its writer.
 extension SQLiteLockStore: RecordStore {
     package func record(at resource: Resource) async throws -> Holder? {
         try await self.status(of: resource).holders.first

@@ -42,7 +42,7 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
     /// The interval at which the store checks whether the processes ahead of waiting requests are alive.
     ///
     /// It finds a dead process within 0.1 s.
-    private static let lookInterval: Duration = .milliseconds(60)
+    private static let processCheckInterval: Duration = .milliseconds(60)
     /// How long `run()` waits before it tries again to open a file that other processes keep locked.
     private static let openingPause: Duration = .seconds(1)
 
@@ -159,7 +159,7 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
         return reply
     }
 
-    /// Makes a grant independent of the life of this process; see `DetachableStore`.
+    /// Makes a grant independent of the lifetime of this process; see `DetachableStore`.
     ///
     /// - Throws: `LockError`.
     public func detach(_ grant: GrantKey) async throws { try await self.perform { try $0.detach(grant) } }
@@ -229,8 +229,8 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
             group.addTask { await self.keepSweeping() }
             for await _ in self.hub.beginnings() {
                 while self.hub.hasWaiting, !Task.isCancelled {
-                    try? await Task.sleep(for: Self.lookInterval)
-                    await self.look()
+                    try? await Task.sleep(for: Self.processCheckInterval)
+                    await self.checkProcesses()
                 }
             }
         }
@@ -293,9 +293,9 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
     }
 
     @concurrent
-    private func look() async {
+    private func checkProcesses() async {
         await withCheckedContinuation { continuation in
-            self.commands.submit(.look { continuation.resume() })
+            self.commands.submit(.checkProcesses { continuation.resume() })
         }
     }
 }

@@ -6,7 +6,7 @@ import HoldfastSystem
 
 /// The tables of the lock file, and the steps to open it.
 ///
-/// - `meta`: one row with the boot ID to which all times belong, the last token, and the last place in a queue.
+/// - `meta`: one row with the boot ID to which all times belong, the last token, and the last arrival number (`place`).
 /// - `grants`, `waiters`: one row for each grant and each waiting request; see ``GrantRow`` and ``WaiterRow``.
 /// - `rests`: the end of the lock delay of each resource whose holder vanished.
 /// - `ended`: the IDs of ended requests, so that late copies of their messages have no effect.

@@ -37,7 +37,7 @@ package struct StateDirectories: Sendable {
     /// - Throws: `LockError` if both have a lock file that is in use.
     package func united() throws(LockError) -> String {
         for _ in 0..<Self.attempts {
-            for place in [self.named, self.usual] { Self.removeDeadLink(place) }
+            for path in [self.named, self.usual] { Self.removeDeadLink(path) }
             switch (Self.target(of: self.named), Self.target(of: self.usual)) {
             case (let named?, let usual?):
                 if named == usual {
@@ -97,7 +97,7 @@ package struct StateDirectories: Sendable {
         if Self.isLink(path), Self.target(of: path) == nil { unlink(path) }
     }
 
-    /// Moves the directory in `XDG_STATE_HOME` to the usual place with its lock file, unless the file is in use.
+    /// Moves the directory in `XDG_STATE_HOME` to the usual path with its lock file, unless the file is in use.
     ///
     /// - Returns: Whether the directory was moved and replaced by a link.
     private func moveToUsual() -> Bool {
@@ -108,7 +108,7 @@ package struct StateDirectories: Sendable {
         let wasLink = Self.isLink(self.usual)
         if wasLink { unlink(self.usual) }
         guard rename(self.named, self.usual) == 0 else {
-            // The two places can be on different file systems.
+            // The two paths can be on different file systems.
             if wasLink { _ = Self.link(self.usual, to: self.named) }
             return false
         }

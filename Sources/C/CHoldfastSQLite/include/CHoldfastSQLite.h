@@ -10,7 +10,7 @@
 /// more. Any thread that may use the connection.
 void hf_sqlite_keep_log_apart(sqlite3 *connection);
 
-/// Has a word in double quotation marks be a name, never a text. Any thread that may use the connection.
+/// Has a word in double quotation marks be a name, never a string. Any thread that may use the connection.
 void hf_sqlite_refuse_quoted_texts(sqlite3 *connection);
 
 /// The write-ahead log of a database, as a connection sees it.
@@ -28,7 +28,7 @@ typedef struct {
 /// (https://www.sqlite.org/wal.html#walresetbug). With those versions nobody writes during the copy.
 void hf_sqlite_watch_log(sqlite3 *connection, hf_sqlite_log *log);
 
-/// Binds a text, of which SQLite makes a copy. Any thread that may use the statement's connection.
+/// Binds a string, of which SQLite makes a copy. Any thread that may use the statement's connection.
 int hf_sqlite_bind_text(sqlite3_stmt *statement, int index, const char *bytes, int length);
 
 /// Binds bytes, of which SQLite makes a copy. Any thread that may use the statement's connection.
