@@ -1,0 +1,50 @@
+# SPDX-License-Identifier: Apache-2.0
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  ubuntu:
+    name: Ubuntu 24.04, Swift ${{ matrix.swift }}
+    runs-on: ubuntu-24.04
+    container:
+      image: swift:${{ matrix.swift }}-noble
+      # Tests kill processes, whose orphans process 1 must reap.
+      options: --init
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        swift: ["6.2", "6.3"]
+    steps:
+      - uses: actions/checkout@v5
+      - run: apt-get update -q && apt-get install -y -q make
+      # It installs the libraries and the servers that the tests need.
+      - run: make test
+
+  # On macOS, the manifest leaves out the programs and the tests that need Linux.
+  macos:
+    name: ${{ matrix.runner }}, Xcode ${{ matrix.xcode }}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { runner: macos-15, xcode: "26.3" } # Swift 6.2
+          - { runner: macos-26, xcode: "26.5" } # Swift 6.3
+    env:
+      DEVELOPER_DIR: /Applications/Xcode_${{ matrix.xcode }}.app
+      # ZooKeeper's library has no file for pkg-config.
+      HOMEBREW_PATHS: -Xcc -I/opt/homebrew/include -Xlinker -L/opt/homebrew/lib
+    steps:
+      - uses: actions/checkout@v5
+      - run: brew install hiredis zookeeper redis memcached nats-server
+      - run: swift build --build-tests $HOMEBREW_PATHS
+      - run: ulimit -n 8192 && swift test --skip-build --disable-xctest --experimental-maximum-parallelization-width 4 $HOMEBREW_PATHS
