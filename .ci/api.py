@@ -10,6 +10,7 @@ deprecated if need be, and add the better one. With --write the pages are writte
 not have yet.
 """
 
+import functools
 import json
 import pathlib
 import re
@@ -75,6 +76,13 @@ def digester() -> str:
     return str(swift.with_name("swift-api-digester"))
 
 
+@functools.cache
+def target() -> str:
+    """The triple for which the compiler builds on this machine."""
+    info = subprocess.run(["swift", "-print-target-info"], capture_output=True, text=True, check=True)
+    return json.loads(info.stdout)["target"]["triple"]
+
+
 def declarations(module: str, build: pathlib.Path) -> list[str]:
     """The public declarations of a compiled module."""
     maps = [
@@ -89,7 +97,7 @@ def declarations(module: str, build: pathlib.Path) -> list[str]:
     with tempfile.TemporaryDirectory() as folder:
         page = pathlib.Path(folder, "api.json")
         command = [digester(), "-dump-sdk", "-module", module, "-I", str(build / "Modules"), "-sdk", "/"]
-        options = ["-target", "x86_64-unknown-linux-gnu", "-avoid-location", "-avoid-tool-args", "-o", str(page)]
+        options = ["-target", target(), "-avoid-location", "-avoid-tool-args", "-o", str(page)]
         result = subprocess.run([*command, *options, *shims], capture_output=True, text=True, check=False)
         if not page.exists() or "error:" in result.stderr:
             sys.exit(f"api.py: {module} cannot be read:\n{result.stderr}")
