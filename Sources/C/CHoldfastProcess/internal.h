@@ -2,6 +2,12 @@
 #pragma once
 #include "CHoldfastProcess.h"
 #include <stdatomic.h>
+#include <sys/syscall.h>
+
+// Headers before Linux 5.9 lack the number, which is the same on x86-64 and arm64. Older kernels answer ENOSYS.
+#ifndef SYS_close_range
+#define SYS_close_range 436
+#endif
 
 /// How holdfast found its signals: what its children get back.
 struct hf_inherited {

@@ -3,8 +3,8 @@
 // What /proc says about processes. Called by the guard, too: system calls and plain functions only.
 #define _GNU_SOURCE
 #include "internal.h"
-#include <dirent.h>
 #include <fcntl.h>
+#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -12,6 +12,15 @@
 #include <unistd.h>
 
 enum { table_capacity = 65536 };
+
+/// An entry as the system call getdents64 writes it. musl declares no such type.
+struct directory_entry {
+    uint64_t d_ino;
+    int64_t d_off;
+    unsigned short d_reclen;
+    unsigned char d_type;
+    char d_name[];
+};
 
 struct hf_process *hf_process_table(void) {
     void *table = mmap(NULL, table_capacity * sizeof(struct hf_process), PROT_READ | PROT_WRITE,
@@ -80,11 +89,11 @@ int hf_read_below(struct hf_process *table, pid_t root, pid_t session, pid_t lea
     int folder = open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (folder < 0) return 0;
     int count = 0;
-    _Alignas(struct dirent64) char entries[4096];
+    _Alignas(struct directory_entry) char entries[4096];
     ssize_t length;
     while ((length = syscall(SYS_getdents64, folder, entries, sizeof entries)) > 0) {
         for (ssize_t at = 0; at < length;) {
-            const struct dirent64 *entry = (const struct dirent64 *)(entries + at);
+            const struct directory_entry *entry = (const struct directory_entry *)(entries + at);
             at += entry->d_reclen;
             pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
             if (pid <= 0 || count == table_capacity) continue;
