@@ -103,13 +103,13 @@ let operations: Uses = ["HoldfastAccess", "HoldfastAlerts", "HoldfastAudit", "Ho
 let compressors = ["LZ4", "Snappy", "Zstd"].flatMap { use("C\($0)", if: $0) }
 
 area("C") {
-    system("CHiredis", apt: "libhiredis-dev", brew: "hiredis")
-    system("CZooKeeper", apt: "libzookeeper-mt-dev")
+    system("CHiredis", apt: "libhiredis-dev", brew: "hiredis", pkgConfig: "hiredis")
+    system("CZooKeeper", apt: "libzookeeper-mt-dev", brew: "zookeeper")
     system("CZlib", apt: "zlib1g-dev")
     system("CLzma", apt: "liblzma-dev")
-    system("CLZ4", apt: "liblz4-dev")
-    system("CSnappy", apt: "libsnappy-dev")
-    system("CZstd", apt: "libzstd-dev")
+    system("CLZ4", apt: "liblz4-dev", brew: "lz4", pkgConfig: "liblz4")
+    system("CSnappy", apt: "libsnappy-dev", brew: "snappy")
+    system("CZstd", apt: "libzstd-dev", brew: "zstd", pkgConfig: "libzstd")
     Target.systemLibrary(name: "CProcessor")
     Target.target(name: "CHiredisReader", dependencies: ["CHiredis"], linkerSettings: [.linkedLibrary("hiredis")])
     Target.target(name: "CHoldfastSQLite", linkerSettings: [.linkedLibrary("sqlite3")])
@@ -199,9 +199,11 @@ support("CommandTestSupport", in: "Command", uses: ["HoldfastTestSupport", "Hold
 support("WebTestSupport", in: "Web", uses: ["HoldfastTestSupport", "HoldfastHummingbird"] + web)
 
 tests("Base/Core", .unit)
+tests("Base/Processes", .integration)
 tests("Locks/Engine", .unit, uses: recorders)
 tests("Locks/Stores", .integration, .fault, uses: stores + ["HoldfastSQLite", "HoldfastViews", "RedisTestSupport"])
-tests("Locks/SQLite", .integration, .fault, uses: ["HoldfastSQLite"] + commands)
+tests("Locks/SQLite", .integration, uses: ["HoldfastSQLite"])
+tests("Locks/SQLite", .fault, uses: ["HoldfastSQLite"] + commands)
 tests("Locks/Redis", .unit, .integration, uses: ["RedisTestSupport"])
 tests("Locks/Redis", .fault, uses: ["RedisTestSupport"], scripts: ["Partners"])
 tests("Locks/ZooKeeper", .unit, .integration, uses: ["ZooKeeperTestSupport"] + recorders)
@@ -255,6 +257,8 @@ if kinds.contains("example") {
     example("MixedLanguages", uses: redis, exclude: ["demo.sh", "letters.py"])
 }
 if kinds.contains("trait") { example("CacheGuard", uses: cache + hummingbird) }
+// All of Sources/Tool needs CHoldfastProcess and so Linux. The two test targets start ZooKeeper from Debian's jars.
+if !isLinux() { remove(["CHoldfastProcess", "StoresIntegrationTests", "ZooKeeperIntegrationTests"]) }
 
 // MARK: The functions that the lists above use
 
@@ -289,8 +293,39 @@ func use(_ names: String..., from package: String? = nil, if traits: String...) 
     }
 }
 
-func system(_ name: String, apt: String, brew: String? = nil) -> Target {
-    .systemLibrary(name: name, providers: [.apt([apt])] + (brew.map { [.brew([$0])] } ?? []))
+/// Only Homebrew's libraries need pkg-config.
+///
+/// On Debian, SwiftPM would warn of the flags in `hiredis.pc`.
+func system(_ name: String, apt: String, brew: String? = nil, pkgConfig: String? = nil) -> Target {
+    let providers: [SystemPackageProvider] = [.apt([apt])] + (brew.map { [.brew([$0])] } ?? [])
+    return .systemLibrary(name: name, pkgConfig: isLinux() ? nil : pkgConfig, providers: providers)
+}
+
+func isLinux() -> Bool {
+    #if os(Linux)
+    true
+    #else
+    false
+    #endif
+}
+
+/// Removes targets, with the targets and products that need them.
+@MainActor func remove(_ names: [String]) {
+    package.targets.removeAll { names.contains($0.name) }
+    package.products.removeAll {
+        (($0 as? Product.Library)?.targets ?? ($0 as? Product.Executable)?.targets ?? []).contains(
+            where: names.contains
+        )
+    }
+    let users = package.targets.filter { target in
+        target.dependencies.contains {
+            switch $0 {
+            case .byNameItem(let name, _), .targetItem(let name, _): names.contains(name)
+            default: false
+            }
+        }
+    }
+    if !users.isEmpty { remove(users.map(\.name)) }
 }
 
 /// With `marksUnsafeCode`, every use of a pointer must say `unsafe` (SE-0458).

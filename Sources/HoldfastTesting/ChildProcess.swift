@@ -31,7 +31,7 @@ package final class ChildProcess: Sendable {
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0, fcntl(ends[0], F_SETFD, FD_CLOEXEC) == 0, fcntl(ends[1], F_SETFD, FD_CLOEXEC) == 0
         else {
-            _ = Glibc.kill(self.pid, SIGKILL)
+            _ = HoldfastSystem.kill(self.pid, SIGKILL)
             throw LockError(.storeUnavailable, "no pipe: error \(errno)")
         }
         self.lifeline = ends[1]
@@ -42,7 +42,7 @@ package final class ChildProcess: Sendable {
                 output: nil
             )
         } catch {
-            _ = Glibc.kill(self.pid, SIGKILL)
+            _ = HoldfastSystem.kill(self.pid, SIGKILL)
             throw error
         }
         close(ends[0])
@@ -50,10 +50,11 @@ package final class ChildProcess: Sendable {
 
     deinit { self.kill() }
 
-    /// Finds a program in `PATH` and in the usual directories of Debian servers.
+    /// Finds a program in `PATH` and in the usual directories of Debian and Homebrew.
     package static func find(_ name: String) -> String? {
         let path = getenv("PATH").map { String(cString: $0) } ?? ""
-        let directories = path.split(separator: ":").map(String.init) + ["/usr/bin", "/usr/sbin", "/usr/local/bin"]
+        let usual = ["/usr/bin", "/usr/sbin", "/usr/local/bin", "/opt/homebrew/bin"]
+        let directories = path.split(separator: ":").map(String.init) + usual
         return directories.map { "\($0)/\(name)" }.first { access($0, X_OK) == 0 }
     }
 
@@ -86,7 +87,7 @@ package final class ChildProcess: Sendable {
     /// Sends a signal to the child process if it is still running.
     package func signal(_ signal: Int32) {
         self.reaped.withLock { reaped in
-            if reaped == nil { _ = Glibc.kill(self.pid, signal) }
+            if reaped == nil { _ = HoldfastSystem.kill(self.pid, signal) }
         }
     }
 
@@ -96,7 +97,7 @@ package final class ChildProcess: Sendable {
     package func pause() {
         self.reaped.withLock { reaped in
             guard reaped == nil else { return }
-            _ = Glibc.kill(self.pid, SIGSTOP)
+            _ = HoldfastSystem.kill(self.pid, SIGSTOP)
             var change = siginfo_t()
             while waitid(P_PID, id_t(self.pid), &change, WSTOPPED | WEXITED | WNOWAIT) == -1, errno == EINTR {}
         }
@@ -121,7 +122,7 @@ package final class ChildProcess: Sendable {
 
     private static func killAndReap(_ pid: pid_t) -> Int32 {
         var status: Int32 = 0
-        _ = Glibc.kill(pid, SIGKILL)
+        _ = HoldfastSystem.kill(pid, SIGKILL)
         while waitpid(pid, &status, 0) == -1, errno == EINTR {}
         return status
     }
@@ -136,33 +137,12 @@ package final class ChildProcess: Sendable {
         return String(decoding: bytes.prefix(count), as: UTF8.self).split(separator: "\n").joined(separator: "\n")
     }
 
+    /// Starts a program in a process group of its own, so that Ctrl-C does not reach it before the test stops it.
     private static func spawn(_ command: [String], input: Int32?, output: String?) throws -> pid_t {
-        var actions = posix_spawn_file_actions_t()
-        posix_spawn_file_actions_init(&actions)
-        defer { posix_spawn_file_actions_destroy(&actions) }
-        if let input {
-            posix_spawn_file_actions_adddup2(&actions, input, 0)
-        } else {
-            posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
+        do {
+            return try ProcessLaunch(command, input: input, output: output ?? "/dev/null").start()
+        } catch {
+            throw LockError(.storeUnavailable, "cannot start \(command[0]): error \(error.code)")
         }
-        posix_spawn_file_actions_addopen(&actions, 1, output ?? "/dev/null", O_WRONLY | O_CREAT | O_APPEND, 0o600)
-        posix_spawn_file_actions_adddup2(&actions, 1, 2)
-        // Close the connections of the test process in the child. Otherwise they stay open as long as the child runs,
-        // and servers continue to send messages to stores that no longer exist.
-        for descriptor: Int32 in 3..<1024 { posix_spawn_file_actions_addclose(&actions, descriptor) }
-        var attributes = posix_spawnattr_t()
-        posix_spawnattr_init(&attributes)
-        defer { posix_spawnattr_destroy(&attributes) }
-        // A separate process group, so that Ctrl-C in the terminal does not reach the child before the test stops it.
-        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETPGROUP))
-        posix_spawnattr_setpgroup(&attributes, 0)
-
-        var pointers: [UnsafeMutablePointer<CChar>?] = command.map { strdup($0) }
-        defer { for pointer in pointers { free(pointer) } }
-        pointers.append(nil)
-        var pid: pid_t = 0
-        let result = posix_spawn(&pid, command[0], &actions, &attributes, pointers, environ)
-        guard result == 0 else { throw LockError(.storeUnavailable, "cannot start \(command[0]): error \(result)") }
-        return pid
     }
 }

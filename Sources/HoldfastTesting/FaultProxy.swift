@@ -225,7 +225,7 @@ private final class ProxyLoop: Sendable {
                 _ = read(self.bell.read, &bytes, bytes.count)
                 continue
             }
-            if polls[1].revents != 0 { self.accept(into: &pairs, behaviour: orders.behaviour) }
+            if polls[1].revents != 0 { self.acceptClient(into: &pairs, behaviour: orders.behaviour) }
             guard reads else { continue }
             var ended: Set<Int> = []
             for (slot, index) in watched.enumerated() {
@@ -249,8 +249,8 @@ private final class ProxyLoop: Sendable {
         return Int32(clamping: max(.zero, ContinuousClock.now.duration(to: due)).millisecondsRoundedUp)
     }
 
-    private func accept(into pairs: inout [Pair], behaviour: Behaviour) {
-        let client = Glibc.accept(self.listener, nil, nil)
+    private func acceptClient(into pairs: inout [Pair], behaviour: Behaviour) {
+        let client = accept(self.listener, nil, nil)
         guard client >= 0 else { return }
         guard behaviour != .refuse, let server = try? LoopbackSocket.connection(to: self.target) else {
             close(client)
@@ -269,14 +269,17 @@ private final class ProxyLoop: Sendable {
             if self.isFramed {
                 pair.toServer += bytes
                 guard self.passRequests(&pair) else { return false }
-            } else if !pair.postpone(bytes, isRequest: true, pace: orders.pace), !Self.send(bytes, to: pair.server) {
+            } else if !pair.postpone(bytes, isRequest: true, pace: orders.pace),
+                !SystemSocket.sendAll(bytes, on: pair.server)
+            {
                 return false
             }
         }
         if fromServer {
             guard let bytes = Self.receive(pair.server) else { return false }
             if orders.behaviour == .dropReplies { return true }
-            if !pair.postpone(bytes, isRequest: false, pace: orders.pace), !Self.send(bytes, to: pair.client) {
+            if !pair.postpone(bytes, isRequest: false, pace: orders.pace), !SystemSocket.sendAll(bytes, on: pair.client)
+            {
                 return false
             }
         }
@@ -289,7 +292,7 @@ private final class ProxyLoop: Sendable {
         let due = pair.late.filter { $0.due <= now }
         guard !due.isEmpty else { return true }
         pair.late.removeAll { $0.due <= now }
-        return due.allSatisfy { Self.send($0.bytes, to: $0.isRequest ? pair.server : pair.client) }
+        return due.allSatisfy { SystemSocket.sendAll($0.bytes, on: $0.isRequest ? pair.server : pair.client) }
     }
 
     /// Forwards complete frames and counts the requests among them.
@@ -313,7 +316,7 @@ private final class ProxyLoop: Sendable {
                 orders.requestsLeft = left - 1
                 return true
             }
-            guard mayPass, Self.send(frame, to: pair.server) else { return false }
+            guard mayPass, SystemSocket.sendAll(frame, on: pair.server) else { return false }
             if self.orders.withLock({ $0.requestsLeft == 0 }) {
                 // Wait until the server has handled the request. The client receives no reply.
                 self.orders.withLock { $0.requestsLeft = nil }
@@ -329,18 +332,6 @@ private final class ProxyLoop: Sendable {
         var bytes = [UInt8](repeating: 0, count: 65_536)
         let count = recv(descriptor, &bytes, bytes.count, 0)
         return count > 0 ? Array(bytes[..<count]) : nil
-    }
-
-    private static func send(_ bytes: [UInt8], to descriptor: Int32) -> Bool {
-        var sent = 0
-        while sent < bytes.count {
-            let count = bytes.withUnsafeBytes { buffer in
-                Glibc.send(descriptor, buffer.baseAddress.map { $0 + sent }, buffer.count - sent, Int32(MSG_NOSIGNAL))
-            }
-            guard count > 0 else { return false }
-            sent += count
-        }
-        return true
     }
 
     private static func end(_ pair: Pair) {

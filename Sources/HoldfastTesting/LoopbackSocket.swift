@@ -16,10 +16,10 @@ package struct LoopbackSocket {
 
     /// Returns a connected socket.
     package static func connection(to port: UInt16) throws -> Int32 {
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        let descriptor = SystemSocket.make(.tcp)
         guard descriptor >= 0 else { throw LockError(.storeUnavailable, "no socket: error \(errno)") }
-        guard Self.withLoopback(port: port, { connect(descriptor, $0, $1) }) == 0 else {
-            Glibc.close(descriptor)
+        guard SystemSocket.withAddress(ofLoopbackPort: port, call: { connect(descriptor, $0, $1) }) == 0 else {
+            HoldfastSystem.close(descriptor)
             throw LockError(.storeUnavailable, "no server listens on port \(port)")
         }
         return descriptor
@@ -28,8 +28,8 @@ package struct LoopbackSocket {
     /// Returns a socket that listens on a free port.
     static func listen() throws -> (descriptor: Int32, port: UInt16) {
         let bound = try Self.bind(sharingPort: false)
-        guard Glibc.listen(bound.descriptor, 64) == 0 else {
-            defer { Glibc.close(bound.descriptor) }
+        guard HoldfastSystem.listen(bound.descriptor, 64) == 0 else {
+            defer { HoldfastSystem.close(bound.descriptor) }
             throw LockError(.storeUnavailable, "no socket to listen on: error \(errno)")
         }
         return bound
@@ -37,13 +37,13 @@ package struct LoopbackSocket {
 
     /// Returns a socket that is bound to a free port; with `sharingPort`, another socket can listen on that port.
     static func bind(sharingPort: Bool) throws -> (descriptor: Int32, port: UInt16) {
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        let descriptor = SystemSocket.make(.tcp)
         guard descriptor >= 0 else { throw LockError(.storeUnavailable, "no socket: error \(errno)") }
-        var isShared: Int32 = sharingPort ? 1 : 0
-        guard setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isShared, socklen_t(MemoryLayout<Int32>.size)) == 0,
-            Self.withLoopback(port: 0, { Glibc.bind(descriptor, $0, $1) }) == 0, let port = Self.port(of: descriptor)
+        guard SystemSocket.set(SO_REUSEADDR, to: sharingPort ? 1 : 0, on: descriptor),
+            SystemSocket.withAddress(ofLoopbackPort: 0, call: { HoldfastSystem.bind(descriptor, $0, $1) }) == 0,
+            let port = Self.port(of: descriptor)
         else {
-            defer { Glibc.close(descriptor) }
+            defer { HoldfastSystem.close(descriptor) }
             throw LockError(.storeUnavailable, "no free port: error \(errno)")
         }
         return (descriptor, port)
@@ -58,16 +58,11 @@ package struct LoopbackSocket {
         return result == 0 ? UInt16(bigEndian: address.sin_port) : nil
     }
 
-    func close() { Glibc.close(self.descriptor) }
+    func close() { HoldfastSystem.close(self.descriptor) }
 
     func write(_ bytes: [UInt8]) throws {
-        var sent = 0
-        while sent < bytes.count {
-            let count = bytes.withUnsafeBytes { buffer in
-                send(self.descriptor, buffer.baseAddress.map { $0 + sent }, buffer.count - sent, Int32(MSG_NOSIGNAL))
-            }
-            guard count > 0 else { throw LockError(.storeUnavailable, "the server closed the connection") }
-            sent += count
+        guard SystemSocket.sendAll(bytes, on: self.descriptor) else {
+            throw LockError(.storeUnavailable, "the server closed the connection")
         }
     }
 
@@ -107,20 +102,5 @@ package struct LoopbackSocket {
         guard count >= 0 else { throw LockError(.storeUnavailable, "the server did not answer") }
         self.buffer.append(contentsOf: chunk[..<count])
         return count > 0
-    }
-
-    private static func withLoopback(
-        port: UInt16,
-        _ body: (UnsafePointer<sockaddr>, socklen_t) -> Int32
-    ) -> Int32 {
-        var address = sockaddr_in()
-        address.sin_family = sa_family_t(AF_INET)
-        address.sin_port = port.bigEndian
-        address.sin_addr.s_addr = UInt32(0x7F00_0001).bigEndian
-        return withUnsafePointer(to: &address) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                body($0, socklen_t(MemoryLayout<sockaddr_in>.size))
-            }
-        }
     }
 }

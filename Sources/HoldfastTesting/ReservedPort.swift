@@ -9,17 +9,26 @@ import HoldfastSystem
 /// down. The clients of one test then talk to the server of another. A reservation is a socket that is bound with
 /// `SO_REUSEADDR` and does not listen. Linux skips its port when it chooses one, lets a server with the same option
 /// listen on it, and refuses connections while none does.
+///
+/// macOS would keep the server from binding the port, so there it is merely a port that was free.
 package final class ReservedPort: Sendable {
     /// The number of the port.
     package let number: UInt16
-    private let descriptor: Int32
+    private let descriptor: Int32?
 
     /// Reserves a port.
     ///
     /// - Throws: ``LockError`` when there is none.
     package init() throws {
-        (self.descriptor, self.number) = try LoopbackSocket.bind(sharingPort: true)
+        let (descriptor, port) = try LoopbackSocket.bind(sharingPort: true)
+        self.number = port
+        #if os(Linux)
+        self.descriptor = descriptor
+        #else
+        close(descriptor)
+        self.descriptor = nil
+        #endif
     }
 
-    deinit { close(self.descriptor) }
+    deinit { if let descriptor = self.descriptor { close(descriptor) } }
 }

@@ -24,7 +24,8 @@ package enum TemporaryDirectory {
     /// - Throws: ``LockError`` when the directory cannot be created.
     package static func make(prefix: String, in base: String? = nil) throws -> String {
         let base = base ?? getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
-        var template = Array("\(base)/\(prefix)XXXXXX".utf8CString)
+        // On macOS, TMPDIR ends with a slash.
+        var template = Array("\(base)\(base.hasSuffix("/") ? "" : "/")\(prefix)XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else {
             throw LockError(.storeUnavailable, "no temporary directory in \(base): error \(errno)")
         }
@@ -39,16 +40,12 @@ package enum TemporaryDirectory {
     package static func remove(_ path: String) {
         var facts = stat()
         // A symbolic link is removed itself; its target is kept.
-        if lstat(path, &facts) == 0, facts.st_mode & S_IFMT == S_IFDIR, let directory = opendir(path) {
-            while let entry = readdir(directory) {
-                let name = withUnsafePointer(to: entry.pointee.d_name) { pointer in
-                    pointer.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
-                }
-                if name != ".", name != ".." { Self.remove("\(path)/\(name)") }
-            }
-            closedir(directory)
+        if lstat(path, &facts) == 0, facts.st_mode & S_IFMT == S_IFDIR {
+            for name in DirectoryListing.names(in: path) { Self.remove("\(path)/\(name)") }
+            rmdir(path)
+        } else {
+            unlink(path)
         }
-        _ = Glibc.remove(path)
         self.present.withLock { _ = $0.remove(path) }
     }
 }

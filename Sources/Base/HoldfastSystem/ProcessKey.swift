@@ -4,7 +4,7 @@
 package struct ProcessKey: Sendable, Hashable {
     /// The process ID.
     package var pid: Int64
-    /// The start time in clock ticks since boot, from field 22 of `/proc/PID/stat`.
+    /// The start time; see ``ProcessStatus/started``.
     package var started: Int64
     /// The PID and time namespaces, or an empty string if other processes cannot determine whether this one is alive.
     ///
@@ -21,12 +21,10 @@ package struct ProcessKey: Sendable, Hashable {
     /// It has no namespace if `/proc` belongs to another PID namespace and shows other IDs.
     package static let current: ProcessKey = {
         let pid = Int64(getpid())
-        guard let own = Status(pid: "self"), own.pid == pid, let seen = Status(pid: String(pid)),
-            seen.started == own.started, let namespace = SmallFile.link("/proc/self/ns/pid")
+        guard let own = ProcessStatus.own, own.pid == pid, ProcessStatus(of: getpid())?.started == own.started,
+            let namespace = ProcessStatus.namespace
         else { return ProcessKey(pid: pid, started: 0, namespace: "") }
-        // The start time of a process differs between time namespaces. Old kernels have no time namespaces.
-        let time = SmallFile.link("/proc/self/ns/time") ?? ""
-        return ProcessKey(pid: pid, started: own.started, namespace: namespace + time)
+        return ProcessKey(pid: pid, started: own.started, namespace: namespace)
     }()
 
     /// Whether the process has certainly ended.
@@ -39,32 +37,8 @@ package struct ProcessKey: Sendable, Hashable {
         if self.pid == current.pid { return self.started != current.started }
         guard let pid = pid_t(exactly: self.pid) else { return false }
         if kill(pid, 0) != 0, errno == ESRCH { return true }
-        // With the mount option hidepid, /proc hides living processes of other users.
-        guard let status = Status(pid: String(self.pid)) else { return false }
+        // The system can hide living processes of other users.
+        guard let status = ProcessStatus(of: pid) else { return false }
         return status.started != self.started || status.isZombie
-    }
-
-    /// The required fields of `/proc/PID/stat`.
-    private struct Status {
-        let pid: Int64
-        let started: Int64
-        let isZombie: Bool
-
-        init?(pid: String) {
-            guard let text = SmallFile.text("/proc/\(pid)/stat"),
-                let number = text.split(separator: " ").first.flatMap({ Int64($0) }),
-                // The program's name is in parentheses and can contain any character.
-                let end = text.utf8.lastIndex(of: UInt8(ascii: ")"))
-            else { return nil }
-            let fields = text.utf8[text.utf8.index(after: end)...].split(separator: UInt8(ascii: " "))
-            guard fields.count >= 20, let started = Int64(Substring(fields[19])),
-                let threads = Int64(Substring(fields[17])), let state = fields.first?.first
-            else { return nil }
-            self.pid = number
-            self.started = started
-            // If the main thread ends before other threads, the process looks like a zombie but still has several
-            // threads.
-            self.isZombie = (state == UInt8(ascii: "Z") || state == UInt8(ascii: "X")) && threads <= 1
-        }
     }
 }

@@ -28,8 +28,9 @@ final class CacheDatabase: Sendable {
     /// - Parameters:
     ///   - directory: The cache directory.
     ///   - time: The clock.
-    init(directory: String, time: FileCacheTime) {
-        let connection = CacheConnection(directory: directory, time: time)
+    ///   - host: The system.
+    init(directory: String, time: FileCacheTime, host: HostSystem) {
+        let connection = CacheConnection(directory: directory, time: time, host: host)
         self.connection = connection
         self.files = ValueFiles(directory: directory)
         self.queue = CommandQueue(spins: false) { connection.run($0, on: $1) }
@@ -134,12 +135,14 @@ private final class CacheConnection: Sendable {
     let path: StorePath
     let volumeSize = Atomic(Int64.max)
     private let time: FileCacheTime
+    private let host: HostSystem
     private let busyTimeout = BusyTimeout(limit: CacheDatabase.busyLimit)
     private let open = Mutex<Open?>(nil)
 
-    init(directory: String, time: FileCacheTime) {
+    init(directory: String, time: FileCacheTime, host: HostSystem) {
         self.path = StorePath(directory + "/cache.db")
         self.time = time
+        self.host = host
     }
 
     /// Runs transactions; see `CommandQueue`.
@@ -196,12 +199,13 @@ private final class CacheConnection: Sendable {
     ///
     /// The one before stays open until then, so that the new file cannot get its identity.
     private func reopened() throws -> Open {
+        try self.host.sqlite.checkSupported()
         let files = DatabaseFiles(path: try self.path.file ?? self.path.prepared())
         self.open.withLock { $0?.database }?.keepLogApart()
         return try files.withLock(until: self.busyTimeout) {
             files.discardIfIncomplete()
             let path = try Self.preparing.withLock { _ in try self.path.prepared() }
-            let (clock, volumeSize) = (try BootClock(), files.volumeSize)
+            let (clock, volumeSize) = (try BootClock(of: self.host), files.volumeSize)
             self.volumeSize.store(volumeSize, ordering: .relaxed)
             let database = try CacheSchema.open(path, clock: clock, busyTimeout: self.busyTimeout, room: volumeSize)
             let open = Open(files: .init(files.identities), database: database, clock: clock, checked: clock.now)

@@ -2,7 +2,7 @@
 
 public import HoldfastCache
 public import HoldfastCore
-import HoldfastSQLiteClient
+package import HoldfastSQLiteClient
 import Synchronization
 
 /// A bus for all processes of a machine, in the directory of a ``FileCacheTier``.
@@ -18,7 +18,9 @@ public final class FileCacheBus: CacheBus {
     private static let toleratedFailures = 3
     /// How many messages are read at once, and how many old ones are removed with each new one.
     private static let batch = 64
-    /// The datagram that announces a message. Older programs ignore one with other bytes.
+    /// The datagram that announces a message.
+    ///
+    /// Older programs ignore one with other bytes.
     private static let wakeUp: [UInt8] = [6] + repeatElement(0, count: 24)
 
     private struct State {
@@ -44,6 +46,7 @@ public final class FileCacheBus: CacheBus {
     }
 
     private let database: CacheDatabase
+    private let host: HostSystem
     private let subscribers = BusSubscribers()
     private let state = Mutex(State())
 
@@ -55,10 +58,11 @@ public final class FileCacheBus: CacheBus {
         try self.init(directory: directory, time: FileCacheTime())
     }
 
-    /// Creates a bus with a clock that a test can advance.
-    package init(directory: String, time: FileCacheTime) throws(CacheError) {
+    /// Creates a bus with a clock and a system that a test can change.
+    package init(directory: String, time: FileCacheTime, host: HostSystem = .current) throws(CacheError) {
         try FileCacheConfiguration(directory: directory).check()
-        self.database = CacheDatabase(directory: directory, time: time)
+        self.host = host
+        self.database = CacheDatabase(directory: directory, time: time, host: host)
     }
 
     /// Delivers messages until the task is cancelled; see ``CacheBus/run()``.
@@ -183,8 +187,9 @@ public final class FileCacheBus: CacheBus {
         if let socket, socket.isReachable { return socket }
         let path = self.database.path ?? ""
         var generator = SystemRandomNumberGenerator()
+        let name = Hex.text(of: generator.next())
         do throws(LockError) {
-            let new = try SignalSocket(database: path, name: Hex.text(of: generator.next())) { [weak self] _ in
+            let new = try SignalSocket(database: path, name: name, host: self.host) { [weak self] _ in
                 _ = self?.state.withLock { $0.onSignal }?.yield()
             }
             self.state.withLock { $0.socket = new }

@@ -2,7 +2,7 @@
 
 public import HoldfastCache
 import HoldfastCore
-import HoldfastSQLiteClient
+package import HoldfastSQLiteClient
 import Synchronization
 
 /// A cache tier in a directory, which all processes of a machine share.
@@ -84,13 +84,15 @@ public final class FileCacheTier: CacheTier {
         try self.init(FileCacheConfiguration(directory: directory))
     }
 
-    /// Creates a tier with a clock that a test can advance.
-    package init(_ configuration: FileCacheConfiguration, time: FileCacheTime) throws(CacheError) {
+    /// Creates a tier with a clock and a system that a test can change.
+    package init(_ configuration: FileCacheConfiguration, time: FileCacheTime, host: HostSystem = .current)
+        throws(CacheError)
+    {
         try configuration.check()
         self.configuration = configuration
-        self.keyspace = "file/\((try? BootClock().bootID) ?? "")"
-        self.reader = CacheDatabase(directory: configuration.directory, time: time)
-        self.writer = CacheDatabase(directory: configuration.directory, time: time)
+        self.keyspace = "file/\((try? BootClock(of: host).bootID) ?? "")"
+        self.reader = CacheDatabase(directory: configuration.directory, time: time, host: host)
+        self.writer = CacheDatabase(directory: configuration.directory, time: time, host: host)
     }
 
     /// Removes files that ended processes have left, until the task is cancelled; see ``CacheTier/run()``.

@@ -3,7 +3,7 @@
 import CHoldfastSQLite
 import HoldfastCore
 
-/// A connection to an SQLite file, which wraps the parts of SQLite's C interface that the lock store needs.
+/// A connection to an SQLite file, which wraps the parts of SQLite's C interface that the lock store and the file cache need.
 ///
 /// ```swift
 /// let names = try database.rows("SELECT resource FROM grants WHERE expires > ?", binding: [now]) { $0.text(0) }
@@ -13,7 +13,7 @@ import HoldfastCore
 /// on the file.
 ///
 /// The type is `@unchecked Sendable` because a connection can move between threads, but only one thread may use it at a
-/// time. The store's command queue ensures that.
+/// time. A ``CommandQueue`` ensures that.
 package final class SQLiteDatabase: @unchecked Sendable {
     private let connection: OpaquePointer
     private let busyTimeout: BusyTimeout
@@ -250,9 +250,6 @@ package final class SQLiteDatabase: @unchecked Sendable {
 
     /// The pages that other processes write in a few short transactions, after which they may have copied the log.
     private static let copyMargin: Int32 = 32
-
-    /// The version number of the library, such as `3040001`.
-    package static var libraryVersion: Int { Int(sqlite3_libversion_number()) }
 }
 
 /// The current row of a running statement, which is valid only until the next step.
@@ -302,10 +299,13 @@ package struct Parameters {
 
     fileprivate init(of statement: OpaquePointer) { self.statement = statement }
 
-    /// Binds the next parameter.
-    package mutating func append(_ value: (some SQLiteValue)?) {
-        self.bindNext { parameter in value?.bind(to: parameter) }
-    }
+    // A generic function would not be specialised for callers in other modules.
+
+    /// Binds the next parameter to an integer.
+    package mutating func append(_ value: Int64?) { self.bindNext { value?.bind(to: $0) } }
+
+    /// Binds the next parameter to a string.
+    package mutating func append(_ value: String?) { self.bindNext { value?.bind(to: $0) } }
 
     /// Binds the next parameter to a value whose type is not known.
     fileprivate mutating func append(any value: (any SQLiteValue)?) {
@@ -358,7 +358,7 @@ extension [UInt8]: SQLiteValue {
 
 /// An error that SQLite reports.
 package struct SQLiteError: Error, CustomStringConvertible {
-    /// The kinds of errors that the store treats differently.
+    /// The kinds of errors that callers treat differently.
     package enum Kind: Sendable {
         case busy, corrupt, readOnly, full, forbidden, cannotOpen, outOfMemory, schema, inputOutput, other
     }

@@ -1,16 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Dispatch
-import FoundationEssentials
 package import HoldfastCore
 import HoldfastSystem
 import Synchronization
 
-/// A Unix datagram socket through which other processes send signals to a store object.
+/// A Unix datagram socket through which the processes that share a database wake each other.
 ///
-/// The sockets are in a directory beside the database. Sending never blocks. A signal is dropped if the receiver's
-/// buffer is full, and the periodic check of waiting requests then replaces it. Socket addresses use `/proc/self/fd`,
-/// because they are too short for long paths.
+/// The sockets are in a directory beside the database. Sending never blocks. A datagram is dropped if the receiver's
+/// buffer is full, so receivers must also poll the database.
 package final class SignalSocket: Sendable {
     /// The suffix of the directory's name.
     package static let suffix = "-signals"
@@ -21,7 +19,7 @@ package final class SignalSocket: Sendable {
     /// A younger file can belong to a process that is about to use it.
     private static let staleAge = 10
 
-    private let directory: Int32
+    private let directory: SocketDirectory
     private let sender: Int32
     private let source: Mutex<any DispatchSourceRead>
     private let name: String
@@ -30,37 +28,38 @@ package final class SignalSocket: Sendable {
     ///
     /// - Parameters:
     ///   - database: The database file.
-    ///   - name: The name of this store object, without slashes.
+    ///   - name: The name of the socket, in hexadecimal digits.
+    ///   - host: The system.
     ///   - onDatagram: The function that receives each datagram, on a queue of its own.
     /// - Throws: `LockError` if the socket cannot be created.
-    package init(database: String, name: String, onDatagram: @escaping @Sendable (ArraySlice<UInt8>) -> Void)
-        throws(LockError)
-    {
+    package init(
+        database: String,
+        name: String,
+        host: HostSystem,
+        onDatagram: @escaping @Sendable (ArraySlice<UInt8>) -> Void
+    ) throws(LockError) {
         let path = database + Self.suffix
         mkdir(path, 0o700)
-        let directory = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
-        guard directory >= 0 else { throw PathFailure.error(errno, path: path) }
-        StorePath.letIn(directory, like: database)
-        guard Self.isTrusted(directory, beside: database) else {
-            close(directory)
+        guard let directory = SocketDirectory(path, usesProc: host.usesProc) else {
+            throw PathFailure.error(errno, path: path)
+        }
+        StorePath.letIn(directory.descriptor, like: database)
+        guard Self.isTrusted(directory.descriptor, beside: database) else {
             throw LockError(.storeRefused, "\(path) belongs to another user; remove it or choose another lock file")
         }
-        Self.removeStale(in: path, directory: directory)
-        let receiver = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue), 0)
-        let sender = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue), 0)
+        for stale in Self.staleNames(in: directory) { unlinkat(directory.descriptor, stale, 0) }
+        let (receiver, sender) = (SystemSocket.make(.unixDatagram), SystemSocket.make(.unixDatagram))
         let file = name + ".sock"
-        unlinkat(directory, file, 0)
-        guard receiver >= 0, sender >= 0,
-            Self.withAddress(of: file, in: directory, body: { bind(receiver, $0, $1) }) == 0
-        else {
+        unlinkat(directory.descriptor, file, 0)
+        guard receiver >= 0, sender >= 0, directory.withAddress(of: file, call: { bind(receiver, $0, $1) }) == 0 else {
             let reason = errno
-            for descriptor in [receiver, sender, directory] where descriptor >= 0 { close(descriptor) }
+            for descriptor in [receiver, sender] where descriptor >= 0 { close(descriptor) }
             throw PathFailure.error(reason, path: path)
         }
-        Self.letIn(file, in: directory, like: database)
+        Self.letIn(file, in: directory.descriptor, like: database)
         self.directory = directory
         self.sender = sender
-        self.name = file
+        self.name = name
         let source = DispatchSource.makeReadSource(
             fileDescriptor: receiver,
             queue: DispatchQueue(label: "holdfast.sqlite.signals", qos: .userInitiated)
@@ -73,54 +72,40 @@ package final class SignalSocket: Sendable {
 
     deinit {
         self.source.withLock { $0.cancel() }
-        unlinkat(self.directory, self.name, 0)
+        unlinkat(self.directory.descriptor, self.name + ".sock", 0)
         close(self.sender)
-        close(self.directory)
     }
 
     /// Sends a datagram to the socket with a name.
-    package func send(_ datagram: [UInt8], to channel: String) {
+    ///
+    /// - Returns: Whether the socket is in use, even if its buffer is full.
+    @discardableResult
+    package func send(_ datagram: [UInt8], to channel: String) -> Bool {
         // The name comes from the file. The check keeps the path inside the directory.
-        guard !channel.isEmpty, channel.utf8.allSatisfy({ Self.isNameByte($0) }) else { return }
-        _ = Self.withAddress(of: channel + ".sock", in: self.directory) { address, length in
-            Int32(sendto(self.sender, datagram, datagram.count, Int32(MSG_NOSIGNAL), address, length))
-        }
-    }
-
-    /// The names under which store objects receive signals, including those that have just ended.
-    package var channels: [String] {
-        guard let directory = fdopendir(openat(self.directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC)) else {
-            return []
-        }
-        defer { closedir(directory) }
-        var names: [String] = []
-        while let entry = readdir(directory) {
-            let name = withUnsafeBytes(of: &entry.pointee.d_name) {
-                String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self)
-            }
-            if name.hasSuffix(".sock") { names.append(String(name.dropLast(5))) }
-        }
-        return names
-    }
-
-    /// Whether signals reach this socket: nobody has deleted its file.
-    package var isReachable: Bool { self.reaches(String(self.name.dropLast(5))) }
-
-    /// Returns whether a store object receives signals under a name.
-    package func reaches(_ channel: String) -> Bool {
         guard !channel.isEmpty, channel.utf8.allSatisfy({ Self.isNameByte($0) }) else { return false }
-        // An empty datagram carries no signal; sending it fails if there is no receiver.
-        return Self.withAddress(of: channel + ".sock", in: self.directory) { address, length in
-            sendto(self.sender, nil, 0, Int32(MSG_NOSIGNAL), address, length) == 0 || errno == EAGAIN ? 0 : -1
-        } == 0
+        let count = self.directory.withAddress(of: channel + ".sock") { address, length in
+            Int32(sendto(self.sender, datagram, datagram.count, SystemSocket.sendFlags, address, length))
+        }
+        // A full buffer is EAGAIN on Linux and ENOBUFS on macOS.
+        return count >= 0 || errno == EAGAIN || errno == ENOBUFS
     }
 
-    /// Returns the names of socket files that no process uses any more.
-    package static func stale(in path: String) -> [String] {
-        let directory = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
-        guard directory >= 0 else { return [] }
-        defer { close(directory) }
-        return Self.staleNames(in: path, directory: directory)
+    /// The names of all sockets, including those whose processes have just ended.
+    package var channels: [String] {
+        self.directory.names.filter { $0.hasSuffix(".sock") }.map { String($0.dropLast(".sock".count)) }
+    }
+
+    /// Whether datagrams reach this socket: nobody has deleted its file.
+    package var isReachable: Bool { self.reaches(self.name) }
+
+    /// Returns whether the socket with a name is in use.
+    ///
+    /// Receivers ignore the empty datagram that this sends.
+    package func reaches(_ channel: String) -> Bool { self.send([], to: channel) }
+
+    /// Returns the names of the socket files beside a database that no process uses any more.
+    package static func stale(beside database: String, host: HostSystem) -> [String] {
+        SocketDirectory(database + Self.suffix, usesProc: host.usesProc).map(Self.staleNames) ?? []
     }
 
     /// Returns whether only users of the database can read signals, which contain secret IDs.
@@ -144,42 +129,16 @@ package final class SignalSocket: Sendable {
         (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) || (UInt8(ascii: "a")...UInt8(ascii: "f")).contains(byte)
     }
 
-    private static func removeStale(in path: String, directory: Int32) {
-        for name in Self.staleNames(in: path, directory: directory) { unlinkat(directory, name, 0) }
-    }
-
-    private static func staleNames(in path: String, directory: Int32) -> [String] {
-        let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
-        let probe = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue), 0)
+    private static func staleNames(in directory: SocketDirectory) -> [String] {
+        let probe = SystemSocket.make(.unixDatagram)
         guard probe >= 0 else { return [] }
         defer { close(probe) }
-        return names.filter { name in
+        return directory.names.filter { name in
             var info = stat()
-            guard name.hasSuffix(".sock"), fstatat(directory, name, &info, AT_SYMLINK_NOFOLLOW) == 0,
-                time(nil) - info.st_mtim.tv_sec > Self.staleAge
+            guard name.hasSuffix(".sock"), fstatat(directory.descriptor, name, &info, AT_SYMLINK_NOFOLLOW) == 0,
+                time(nil) - info.modified.tv_sec > Self.staleAge
             else { return false }
-            return Self.withAddress(of: name, in: directory) { connect(probe, $0, $1) } != 0 && errno == ECONNREFUSED
-        }
-    }
-
-    /// Calls the body with the socket address of a file in the directory.
-    private static func withAddress(
-        of name: String,
-        in directory: Int32,
-        body: (UnsafePointer<sockaddr>, socklen_t) -> Int32
-    ) -> Int32 {
-        var address = sockaddr_un()
-        address.sun_family = sa_family_t(AF_UNIX)
-        let path = Array("/proc/self/fd/\(directory)/\(name)".utf8)
-        guard path.count < MemoryLayout.size(ofValue: address.sun_path) else {
-            errno = ENAMETOOLONG
-            return -1
-        }
-        withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: path) }
-        return withUnsafePointer(to: &address) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                body($0, socklen_t(MemoryLayout<sockaddr_un>.size))
-            }
+            return directory.withAddress(of: name) { connect(probe, $0, $1) } != 0 && errno == ECONNREFUSED
         }
     }
 

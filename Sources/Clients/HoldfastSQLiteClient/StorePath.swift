@@ -1,8 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 package import HoldfastCore
 import HoldfastSystem
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// The path of a database file, and the checks of whether it is safe to use.
 ///
@@ -62,7 +67,7 @@ package struct StorePath: Sendable {
     package static func identity(of path: String, followingLinks: Bool = false) -> FileIdentity? {
         var info = stat()
         guard (followingLinks ? stat(path, &info) : lstat(path, &info)) == 0 else { return nil }
-        return FileIdentity(device: UInt64(info.st_dev), inode: UInt64(info.st_ino))
+        return FileIdentity(device: info.device, inode: UInt64(info.st_ino))
     }
 
     // MARK: - Whose files are

@@ -59,6 +59,7 @@ final class Connection: Sendable {
     static let busyLimit: Duration = .seconds(5)
 
     let path: LockFilePath
+    let host: HostSystem
     /// The name to which other store objects send their signals for this one.
     let channel: String
     /// The name of this connection's socket, which is ``channel`` for the connection that receives signals.
@@ -72,12 +73,14 @@ final class Connection: Sendable {
     ///
     /// - Parameters:
     ///   - path: The file.
+    ///   - host: The system.
     ///   - hub: The receiver of signals.
     ///   - busyLimit: How long one transaction may wait for other processes.
     ///   - main: The connection that receives signals, or `nil` if it is this one.
-    init(path: LockFilePath, hub: SignalHub, busyLimit: Duration, beside main: Connection? = nil) {
+    init(path: LockFilePath, host: HostSystem, hub: SignalHub, busyLimit: Duration, beside main: Connection? = nil) {
         var generator = SystemRandomNumberGenerator()
         self.path = path
+        self.host = host
         self.hub = hub
         self.socketName = Hex.text(of: generator.next())
         self.channel = main?.channel ?? self.socketName
@@ -221,9 +224,10 @@ final class Connection: Sendable {
     }
 
     private func open() throws -> Open {
+        try self.host.sqlite.checkSupported()
         let path = try Self.preparing.withLock { _ in try self.path.prepared() }
         let file = StorePath.identity(of: path)
-        let clock = try BootClock()
+        let clock = try BootClock(of: self.host)
         let boot = try BootGuard(database: path)
         let database = try Schema.open(path, bootID: clock.bootID, busyTimeout: self.busyTimeout, boot: boot)
         // The file was replaced while it was opened.
@@ -267,7 +271,7 @@ final class Connection: Sendable {
         if let socket = self.state.withLock({ $0.socket }) { return socket }
         guard let open = self.state.withLock({ $0.open }) else { return nil }
         let hub = self.hub
-        let socket = try? SignalSocket(database: open.path, name: self.socketName) { datagram in
+        let socket = try? SignalSocket(database: open.path, name: self.socketName, host: self.host) { datagram in
             for signal in SignalCode.signals(in: datagram) { hub.deliver(signal) }
         }
         self.state.withLock { $0.socket = socket }

@@ -125,7 +125,7 @@ extension LockTransaction {
         }
     }
 
-    /// Returns the token for a request that can be granted without reading the queue or at expired entries.
+    /// Returns the token for a request that can be granted without reading the queue or expired entries.
     ///
     /// - Returns: The token; `nil` if the file has an entry for the request, or any for the resource besides compatible
     ///   holders.

@@ -150,7 +150,11 @@ final class LockTransaction {
         guard entry.fits(request.mode) else { return false }
         if request.fairness == .barging { return true }
         // Requests of the same rank that are already in the queue come first.
-        return try !self.hasFairWaiter(of: entry.resource, before: WaiterRow.rank(of: request, at: self.now), arrival: .max)
+        return try !self.hasFairWaiter(
+            of: entry.resource,
+            before: WaiterRow.rank(of: request, at: self.now),
+            arrival: .max
+        )
     }
 
     /// Returns whether a request in the queue can be granted.

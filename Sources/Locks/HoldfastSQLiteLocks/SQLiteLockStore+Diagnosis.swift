@@ -114,7 +114,7 @@ extension SQLiteLockStore: DiagnosableStore {
     }
 
     private func sockets(beside path: String) -> Finding {
-        let stale = SignalSocket.stale(in: path + SignalSocket.suffix).count
+        let stale = SignalSocket.stale(beside: path, host: self.connection.host).count
         return Finding(
             name: "sockets of dead processes",
             value: String(stale),
@@ -130,7 +130,7 @@ extension SQLiteLockStore: DiagnosableStore {
             name: "dead processes",
             value: isJudged ? "detected at once" : "detected when their leases expire",
             severity: isJudged ? .ok : .warning,
-            advice: isJudged ? nil : "Mount /proc of this pid namespace."
+            advice: isJudged || !self.connection.host.usesProc ? nil : "Mount /proc of this pid namespace."
         )
     }
 

@@ -1,9 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 public import HoldfastCore
-import HoldfastSQLiteClient
+package import HoldfastSQLiteClient
 import Synchronization
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// A store that keeps the locks of all processes of one machine in an SQLite file, without any setup.
 ///
@@ -21,7 +26,7 @@ import Synchronization
 /// The cost of a request does not depend on the number of holders and waiters. If a lock has more than a hundred
 /// holders, the store may detect a dead process among them only after the others have renewed their leases.
 ///
-/// The store does not coordinate several machines, and refuses a file on a network file system.
+/// The store does not coordinate several machines, and refuses a file on a network file system. It needs SQLite 3.37.
 ///
 /// Commits are written to the file, but not flushed to the disk. A power failure or a kernel crash ends all grants
 /// anyway, and the tokens then skip more numbers than the lost commits can have used.
@@ -68,15 +73,21 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
     }
 
     /// Creates a store with a limit for how long a transaction waits for other processes that lock the file.
-    package init(path: String?, busyLimit: Duration, offersExecutor: Bool = false) {
-        let connection = Connection(path: LockFilePath(path), hub: self.hub, busyLimit: busyLimit)
+    package init(path: String?, busyLimit: Duration, offersExecutor: Bool = false, host: HostSystem = .current) {
+        let connection = Connection(path: LockFilePath(path), host: host, hub: self.hub, busyLimit: busyLimit)
         self.connection = connection
         self.commands = CommandQueue(spins: ProcessInfo.processInfo.activeProcessorCount > 1) {
             connection.run($0, on: $1)
         }
         self.callers = offersExecutor ? CallerExecutor(self.commands) : nil
         if offersExecutor {
-            let other = Connection(path: connection.path, hub: self.hub, busyLimit: busyLimit, beside: connection)
+            let other = Connection(
+                path: connection.path,
+                host: host,
+                hub: self.hub,
+                busyLimit: busyLimit,
+                beside: connection
+            )
             self.renewals = CommandQueue(spins: false) { other.run($0, on: $1) }
         } else {
             self.renewals = self.commands

@@ -1,9 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 package import HoldfastCore
 import HoldfastSQLiteClient
 import HoldfastSystem
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// The two directories in which the programs of one user look for the default lock file.
 ///

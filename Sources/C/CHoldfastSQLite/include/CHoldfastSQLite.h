@@ -6,6 +6,11 @@
 
 #include <sqlite3.h>
 
+// Headers from 3.29 on are enough to compile. The version of the library is checked when a file is opened.
+#if SQLITE_VERSION_NUMBER < 3029000
+#error "Holdfast needs SQLite 3.37 or later"
+#endif
+
 /// Closes a connection later without copying its write-ahead log into the database: for a log that others do not see any
 /// more. Any thread that may use the connection.
 void hf_sqlite_keep_log_apart(sqlite3 *connection);

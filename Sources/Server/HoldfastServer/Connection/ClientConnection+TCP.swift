@@ -25,12 +25,14 @@ extension ClientConnection {
     ///
     /// - Parameter limit: After what time; `nil` for never.
     func closeIfUnreachable(for limit: Duration?) async {
-        #if canImport(Glibc)
+        #if os(Linux)
         guard let socket = self.tcpSocket else { return }
+        // The types of these constants differ between glibc and musl.
+        let (tcp, general) = (SocketOptionLevel(IPPROTO_TCP), SocketOptionLevel(SOL_SOCKET))
         let options = [
-            (IPPROTO_TCP, TCP_KEEPIDLE, 5), (IPPROTO_TCP, TCP_KEEPINTVL, 5),
-            (IPPROTO_TCP, TCP_USER_TIMEOUT, (limit?.nanoseconds ?? 0) / 1_000_000),
-            (Int(SOL_SOCKET), SO_KEEPALIVE, limit == nil ? 0 : 1),
+            (tcp, TCP_KEEPIDLE, 5), (tcp, TCP_KEEPINTVL, 5),
+            (tcp, TCP_USER_TIMEOUT, (limit?.nanoseconds ?? 0) / 1_000_000),
+            (general, SO_KEEPALIVE, limit == nil ? 0 : 1),
         ]
         for (level, name, value) in options {
             // This fails only if the connection is closed, which its handler reports.

@@ -9,7 +9,7 @@ import HoldfastSQLiteLocks
 import HoldfastSystem
 import HoldfastZooKeeper
 
-/// Creates the store for a URL; the only place that knows all stores.
+/// Creates the store for a URL; the only type that knows all stores.
 package enum StoreFactory {
     /// Creates a store.
     ///
@@ -93,7 +93,7 @@ package enum StoreFactory {
     /// The versions of the libraries that the stores use.
     package static var libraries: [(name: String, version: String)] {
         [
-            ("hiredis", HiredisVersion.text), ("SQLite", SQLiteVersion.text),
+            ("hiredis", HiredisVersion.text), ("SQLite", SQLiteVersion.linked.description),
             ("ZooKeeper client", ZooKeeperClientVersion.text),
         ]
     }

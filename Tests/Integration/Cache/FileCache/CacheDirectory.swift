@@ -1,11 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 import HoldfastCache
 import HoldfastFileCache
 import HoldfastSQLiteClient
 import HoldfastTesting
 import Testing
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// The directory of a test's cache, with a clock for its tiers.
 final class CacheDirectory: Sendable {

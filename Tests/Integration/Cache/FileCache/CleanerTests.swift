@@ -1,11 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 import HoldfastCache
 import HoldfastFileCache
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 @Suite("A cleaner deletes files of a cache directory", .timeLimit(.minutes(15)))
 struct CleanerTests {

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 import Holdfast
 import HoldfastCache
 import HoldfastFileCache
@@ -8,6 +7,12 @@ import HoldfastSQLiteLocks
 import HoldfastTestSupport
 import Synchronization
 import Testing
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 @Suite(.timeLimit(.minutes(5)))
 struct FileCacheTierTests {

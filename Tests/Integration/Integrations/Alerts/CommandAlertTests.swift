@@ -2,6 +2,7 @@
 
 import Foundation
 import HoldfastAlerts
+import HoldfastSystem
 import Testing
 
 /// Programs that alerts start.
@@ -28,7 +29,7 @@ struct CommandAlertTests {
     func descriptors() async throws {
         let descriptor = open("/dev/null", O_RDONLY)
         defer { close(descriptor) }
-        try await self.shell("! test -e /proc/$$/fd/\(descriptor)").deliver(self.notification)
+        try await self.shell("! test -e /dev/fd/\(descriptor)").deliver(self.notification)
     }
 
     @Test("a program may leave its input unread, however long it is")
@@ -67,7 +68,7 @@ struct CommandAlertTests {
         let text = try String(contentsOf: file, encoding: .utf8).trimmingCharacters(in: .newlines)
         let child = try #require(pid_t(text))
         // Its new parent reaps it soon.
-        while kill(child, 0) == 0, try String(contentsOfFile: "/proc/\(child)/stat", encoding: .utf8).contains(") S") {
+        while ProcessStatus(of: child)?.isZombie == false {
             try await Task.sleep(for: .milliseconds(5))
         }
     }

@@ -290,6 +290,7 @@ struct FileSuite {
         )
     }
 
+    #if os(Linux)
     @Test func `a second store object does not drop the locks of the first on the file`() async throws {
         let first = self.sandbox.store()
         #expect(await self.failure(of: first) == nil)
@@ -302,6 +303,7 @@ struct FileSuite {
         #expect(own.contains { $0.contains(":\(info.st_ino) ") })
         withExtendedLifetime((first, second)) {}
     }
+    #endif
 
     @Test func `a file that others may write to is refused`() async throws {
         #expect(await self.failure(of: self.sandbox.store()) == nil)

@@ -70,12 +70,7 @@ final class Sleeper: Sendable {
 
     var pid: Int32 { self.process.processIdentifier }
 
-    /// Field 22 of its `stat`.
-    var started: Int64 {
-        let text = SmallFile.text("/proc/\(self.pid)/stat") ?? ""
-        let fields = text.split(separator: ")").last?.split(separator: " ") ?? []
-        return fields.count > 19 ? Int64(fields[19]) ?? 0 : 0
-    }
+    var started: Int64 { ProcessStatus(of: self.pid)?.started ?? 0 }
 
     /// Sends a signal, unless the process has ended and its id may belong to another one.
     func signal(_ number: Int32) {
