@@ -2,6 +2,12 @@
 #pragma once
 #include "CHoldfastProcess.h"
 #include <stdatomic.h>
+#include <sys/syscall.h>
+
+// Headers before Linux 5.9 lack the number, which is the same on x86-64 and arm64. Older kernels answer ENOSYS.
+#ifndef SYS_close_range
+#define SYS_close_range 436
+#endif
 
 /// How holdfast found its signals: what its children get back.
 struct hf_inherited {
@@ -59,5 +65,5 @@ int hf_is_stopped(pid_t pid);
 /// The signals that a process has not taken yet: bit n - 1 for signal n.
 uint64_t hf_pending_signals(pid_t pid);
 
-/// The guard's whole life. Calls only what is safe after a fork of a process with threads.
+/// The guard's main function. Calls only what is safe after a fork of a process with threads.
 _Noreturn void hf_guard_main(const struct hf_plan *plan, struct hf_shared *shared, int control);

@@ -2,7 +2,7 @@
 
 public import HoldfastCache
 public import HoldfastCore
-import HoldfastSQLiteLocks
+package import HoldfastSQLiteClient
 import Synchronization
 
 /// A bus for all processes of a machine, in the directory of a ``FileCacheTier``.
@@ -11,13 +11,17 @@ import Synchronization
 /// reaches other processes within about a millisecond, or within a second if they cannot be signalled.
 public final class FileCacheBus: CacheBus {
     /// How long messages are kept.
-    private static let messageLife: Duration = .seconds(60)
+    private static let retention: Duration = .seconds(60)
     /// How often to look for messages without a signal.
     private static let interval: Duration = .seconds(1)
     /// After how many failures in a row the bus stops listening, and reports the error.
     private static let toleratedFailures = 3
     /// How many messages are read at once, and how many old ones are removed with each new one.
     private static let batch = 64
+    /// The datagram that announces a message.
+    ///
+    /// Older programs ignore one with other bytes.
+    private static let wakeUp: [UInt8] = [6] + repeatElement(0, count: 24)
 
     private struct State {
         var socket: SignalSocket?
@@ -31,8 +35,8 @@ public final class FileCacheBus: CacheBus {
         let number: Int64
     }
 
-    /// What a look at the messages has found.
-    private struct Look: Sendable {
+    /// The result of one read of the messages.
+    private struct PollResult: Sendable {
         var messages: [[UInt8]] = []
         var last: Position
         /// Whether there may be more.
@@ -42,6 +46,7 @@ public final class FileCacheBus: CacheBus {
     }
 
     private let database: CacheDatabase
+    private let host: HostSystem
     private let subscribers = BusSubscribers()
     private let state = Mutex(State())
 
@@ -53,10 +58,11 @@ public final class FileCacheBus: CacheBus {
         try self.init(directory: directory, time: FileCacheTime())
     }
 
-    /// Creates a bus with a clock that a test can advance.
-    package init(directory: String, time: FileCacheTime) throws(CacheError) {
+    /// Creates a bus with a clock and a system that a test can change.
+    package init(directory: String, time: FileCacheTime, host: HostSystem = .current) throws(CacheError) {
         try FileCacheConfiguration(directory: directory).check()
-        self.database = CacheDatabase(directory: directory, time: time)
+        self.host = host
+        self.database = CacheDatabase(directory: directory, time: time, host: host)
     }
 
     /// Delivers messages until the task is cancelled; see ``CacheBus/run()``.
@@ -104,18 +110,18 @@ public final class FileCacheBus: CacheBus {
         try await self.database.withRoom { try await self.store(message) }
         // Subscribers that get no signal look for messages themselves, but later.
         guard let socket = try? self.openSocket() else { return }
-        for channel in socket.channels { socket.send([.doubted], to: channel) }
+        for channel in socket.channels { socket.send(Self.wakeUp, to: channel) }
     }
 
     private func store(_ message: [UInt8]) async throws {
-        let life = Self.messageLife.nanoseconds
+        let retention = Self.retention.nanoseconds
         try await self.database.change { transaction in
             try transaction.database.run(
                 """
                 DELETE FROM messages WHERE id IN
                 (SELECT id FROM (SELECT id, sent FROM messages ORDER BY id LIMIT \(Self.batch)) WHERE sent <= ?)
                 """,
-                binding: [transaction.now - life]
+                binding: [transaction.now - retention]
             )
             try transaction.database.run(
                 "INSERT INTO messages (body, sent) VALUES (?, ?)",
@@ -141,35 +147,35 @@ public final class FileCacheBus: CacheBus {
         var position = last
         while true {
             let start = position
-            let look = try await self.database.read { try Self.look(at: $0, after: start) }
-            if last != nil, look.hasGap { self.subscribers.tell(.interrupted) }
-            for message in look.messages { self.subscribers.tell(.message(message)) }
-            position = look.last
-            if look.isComplete {
-                self.subscribers.welcome(everybody: last == nil || look.hasGap)
-                return look.last
+            let result = try await self.database.read { try Self.poll($0, after: start) }
+            if last != nil, result.hasGap { self.subscribers.tell(.interrupted) }
+            for message in result.messages { self.subscribers.tell(.message(message)) }
+            position = result.last
+            if result.isComplete {
+                self.subscribers.welcome(everybody: last == nil || result.hasGap)
+                return result.last
             }
         }
     }
 
     /// Reads the messages after one; without one, only the number of the last.
-    private static func look(at transaction: CacheTransaction, after position: Position?) throws -> Look {
+    private static func poll(_ transaction: CacheTransaction, after position: Position?) throws -> PollResult {
         let database = transaction.database
         let end = try database.integer("SELECT seq FROM sqlite_sequence WHERE name = 'messages'") ?? 0
         let newest = Position(file: transaction.file, number: end)
         guard let start = position?.number, start <= end, position?.file == transaction.file else {
-            return Look(last: newest, hasGap: position != nil)
+            return PollResult(last: newest, hasGap: position != nil)
         }
-        guard start < end else { return Look(last: newest) }
+        guard start < end else { return PollResult(last: newest) }
         let found = try database.rows(
             "SELECT id, body FROM messages WHERE id > ? ORDER BY id LIMIT \(Self.batch)",
             binding: [start]
         ) { (id: $0.integer(0), body: $0.optionalBytes(1) ?? []) }
         guard let first = found.first, let last = found.last, first.id == start + 1 else {
-            return Look(last: newest, hasGap: true)
+            return PollResult(last: newest, hasGap: true)
         }
         let reached = Position(file: transaction.file, number: last.id)
-        return Look(messages: found.map(\.body), last: reached, isComplete: last.id >= end)
+        return PollResult(messages: found.map(\.body), last: reached, isComplete: last.id >= end)
     }
 
     // MARK: - Signals
@@ -181,8 +187,9 @@ public final class FileCacheBus: CacheBus {
         if let socket, socket.isReachable { return socket }
         let path = self.database.path ?? ""
         var generator = SystemRandomNumberGenerator()
+        let name = Hex.text(of: generator.next())
         do throws(LockError) {
-            let new = try SignalSocket(database: path, name: Hex.text(of: generator.next())) { [weak self] _ in
+            let new = try SignalSocket(database: path, name: name, host: self.host) { [weak self] _ in
                 _ = self?.state.withLock { $0.onSignal }?.yield()
             }
             self.state.withLock { $0.socket = new }

@@ -3,7 +3,7 @@
 import Dispatch
 import HoldfastCache
 import HoldfastCore
-import HoldfastSQLiteLocks
+import HoldfastSQLiteClient
 import HoldfastSystem
 
 #if canImport(FoundationEssentials)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSQLiteClient
 import HoldfastSystem
 
 /// A lock that marks the database as in use: a shared `flock(2)` on `PATH-boot` while the database is open.
@@ -14,7 +15,7 @@ final class BootGuard: Sendable {
     init(database: String) throws(LockError) {
         self.path = database + "-boot"
         self.descriptor = open(self.path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
-        guard self.descriptor >= 0 else { throw StoreFailure.systemError(errno, path: self.path) }
+        guard self.descriptor >= 0 else { throw PathFailure.error(errno, path: self.path) }
         StorePath.letIn(self.descriptor, like: database)
     }
 

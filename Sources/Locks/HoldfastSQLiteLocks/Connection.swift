@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSQLiteClient
+import HoldfastSystem
 import Synchronization
 
 /// The connection to the database file, with the state that belongs to it.
@@ -22,7 +24,7 @@ final class Connection: Sendable {
         /// A command that runs in a transaction.
         case job(Job)
         /// A check of whether the processes ahead of waiting requests are alive, and a function to call after it.
-        case look(@Sendable () -> Void)
+        case checkProcesses(@Sendable () -> Void)
         /// A part of a task that runs on the store's executor.
         case task(@Sendable () -> Void)
     }
@@ -35,7 +37,7 @@ final class Connection: Sendable {
         var boot: BootGuard
         /// The identities of the write-ahead log and its index, which must not change, and the time of the last check.
         var companions: [FileIdentity?]
-        var looked: Timestamp
+        var checked: Timestamp
         /// Whether no command has run since the file was opened.
         var isFresh = true
     }
@@ -56,13 +58,14 @@ final class Connection: Sendable {
     /// The default limit for how long one transaction waits for other processes.
     static let busyLimit: Duration = .seconds(5)
 
-    let path: StorePath
+    let path: LockFilePath
+    let host: HostSystem
     /// The name to which other store objects send their signals for this one.
     let channel: String
     /// The name of this connection's socket, which is ``channel`` for the connection that receives signals.
     private let socketName: String
     private let hub: SignalHub
-    private let process = ProcessMark.current
+    private let process = ProcessKey.current
     private let busyTimeout: BusyTimeout
     private let state = Mutex(State())
 
@@ -70,12 +73,14 @@ final class Connection: Sendable {
     ///
     /// - Parameters:
     ///   - path: The file.
+    ///   - host: The system.
     ///   - hub: The receiver of signals.
     ///   - busyLimit: How long one transaction may wait for other processes.
     ///   - main: The connection that receives signals, or `nil` if it is this one.
-    init(path: StorePath, hub: SignalHub, busyLimit: Duration, beside main: Connection? = nil) {
+    init(path: LockFilePath, host: HostSystem, hub: SignalHub, busyLimit: Duration, beside main: Connection? = nil) {
         var generator = SystemRandomNumberGenerator()
         self.path = path
+        self.host = host
         self.hub = hub
         self.socketName = Hex.text(of: generator.next())
         self.channel = main?.channel ?? self.socketName
@@ -96,8 +101,8 @@ final class Connection: Sendable {
         }
         if thread == .caller { return self.runWithoutSleep(jobs) }
         if !jobs.isEmpty { self.run(jobs) }
-        for case .look(let completion) in batch {
-            self.look()
+        for case .checkProcesses(let completion) in batch {
+            self.checkProcesses()
             completion()
         }
         for case .task(let part) in batch { part() }
@@ -176,8 +181,8 @@ final class Connection: Sendable {
         for (channel, group) in Dictionary(grouping: signals, by: \.channel) {
             if channel == self.channel {
                 for addressed in group { self.hub.deliver(addressed.signal) }
-            } else {
-                self.socket()?.send(group.map(\.signal), to: channel)
+            } else if let socket = self.socket() {
+                for datagram in SignalCode.datagrams(of: group.map(\.signal)) { socket.send(datagram, to: channel) }
             }
         }
     }
@@ -202,14 +207,14 @@ final class Connection: Sendable {
     /// Returns the open file, or `nil` if its write-ahead log was removed or replaced.
     private func withCompanions(_ open: Open) -> Open? {
         let now = open.clock.now
-        guard open.looked.duration(to: now) >= Self.companionInterval else { return open }
+        guard open.checked.duration(to: now) >= Self.companionInterval else { return open }
         let found = Self.companions(of: open.path)
         for (before, after) in zip(open.companions, found) where before != nil && before != after { return nil }
         var open = open
-        (open.companions, open.looked) = (found, now)
+        (open.companions, open.checked) = (found, now)
         self.state.withLock { state in
             state.open?.companions = open.companions
-            state.open?.looked = now
+            state.open?.checked = now
         }
         return open
     }
@@ -219,9 +224,10 @@ final class Connection: Sendable {
     }
 
     private func open() throws -> Open {
+        try self.host.sqlite.checkSupported()
         let path = try Self.preparing.withLock { _ in try self.path.prepared() }
         let file = StorePath.identity(of: path)
-        let clock = try BootClock()
+        let clock = try BootClock(of: self.host)
         let boot = try BootGuard(database: path)
         let database = try Schema.open(path, bootID: clock.bootID, busyTimeout: self.busyTimeout, boot: boot)
         // The file was replaced while it was opened.
@@ -233,7 +239,7 @@ final class Connection: Sendable {
             path: path,
             boot: boot,
             companions: Self.companions(of: path),
-            looked: clock.now
+            checked: clock.now
         )
         self.state.withLock { $0.open = open }
         if self.hub.hasHandlers, self.socketName == self.channel { self.listen() }
@@ -265,7 +271,9 @@ final class Connection: Sendable {
         if let socket = self.state.withLock({ $0.socket }) { return socket }
         guard let open = self.state.withLock({ $0.open }) else { return nil }
         let hub = self.hub
-        let socket = try? SignalSocket(database: open.path, name: self.socketName) { hub.deliver($0) }
+        let socket = try? SignalSocket(database: open.path, name: self.socketName, host: self.host) { datagram in
+            for signal in SignalCode.signals(in: datagram) { hub.deliver(signal) }
+        }
         self.state.withLock { $0.socket = socket }
         return socket
     }
@@ -273,7 +281,7 @@ final class Connection: Sendable {
     // MARK: - Watching
 
     /// Checks the processes ahead of this store's waiting requests, and frees the locks of dead ones.
-    private func look() {
+    private func checkProcesses() {
         let waiting = self.hub.waiting
         guard !waiting.isEmpty, let open = try? self.opened() else { return }
         var watched = self.state.withLock { $0.watched }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
+import HoldfastSQLiteClient
 import HoldfastSystem
 
 /// The checks of `holdfast doctor`.
@@ -113,7 +114,7 @@ extension SQLiteLockStore: DiagnosableStore {
     }
 
     private func sockets(beside path: String) -> Finding {
-        let stale = SignalSocket.stale(in: path + SignalSocket.suffix).count
+        let stale = SignalSocket.stale(beside: path, host: self.connection.host).count
         return Finding(
             name: "sockets of dead processes",
             value: String(stale),
@@ -124,12 +125,12 @@ extension SQLiteLockStore: DiagnosableStore {
     }
 
     private func processes() -> Finding {
-        let isJudged = !ProcessMark.current.namespace.isEmpty
+        let isJudged = !ProcessKey.current.namespace.isEmpty
         return Finding(
             name: "dead processes",
             value: isJudged ? "detected at once" : "detected when their leases expire",
             severity: isJudged ? .ok : .warning,
-            advice: isJudged ? nil : "Mount /proc of this pid namespace."
+            advice: isJudged || !self.connection.host.usesProc ? nil : "Mount /proc of this pid namespace."
         )
     }
 
@@ -166,12 +167,12 @@ extension SQLiteLockStore: DiagnosableStore {
 
     private func probe(_ resource: Resource) async throws -> Bool {
         var generator = SystemRandomNumberGenerator()
-        let mark = ProcessMark.current
+        let key = ProcessKey.current
         let process = ProcessIdentity(
             instance: generator.next(),
             host: "",
-            pid: Int32(truncatingIfNeeded: mark.pid),
-            started: UInt64(bitPattern: mark.started),
+            pid: Int32(truncatingIfNeeded: key.pid),
+            started: UInt64(bitPattern: key.started),
             program: "holdfast-doctor"
         )
         let request = LockRequest(

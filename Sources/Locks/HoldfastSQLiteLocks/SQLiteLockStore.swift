@@ -1,8 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 public import HoldfastCore
+package import HoldfastSQLiteClient
 import Synchronization
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// A store that keeps the locks of all processes of one machine in an SQLite file, without any setup.
 ///
@@ -20,7 +26,7 @@ import Synchronization
 /// The cost of a request does not depend on the number of holders and waiters. If a lock has more than a hundred
 /// holders, the store may detect a dead process among them only after the others have renewed their leases.
 ///
-/// The store does not coordinate several machines, and refuses a file on a network file system.
+/// The store does not coordinate several machines, and refuses a file on a network file system. It needs SQLite 3.37.
 ///
 /// Commits are written to the file, but not flushed to the disk. A power failure or a kernel crash ends all grants
 /// anyway, and the tokens then skip more numbers than the lost commits can have used.
@@ -41,7 +47,7 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
     /// The interval at which the store checks whether the processes ahead of waiting requests are alive.
     ///
     /// It finds a dead process within 0.1 s.
-    private static let lookInterval: Duration = .milliseconds(60)
+    private static let processCheckInterval: Duration = .milliseconds(60)
     /// How long `run()` waits before it tries again to open a file that other processes keep locked.
     private static let openingPause: Duration = .seconds(1)
 
@@ -67,15 +73,21 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
     }
 
     /// Creates a store with a limit for how long a transaction waits for other processes that lock the file.
-    package init(path: String?, busyLimit: Duration, offersExecutor: Bool = false) {
-        let connection = Connection(path: StorePath(path), hub: self.hub, busyLimit: busyLimit)
+    package init(path: String?, busyLimit: Duration, offersExecutor: Bool = false, host: HostSystem = .current) {
+        let connection = Connection(path: LockFilePath(path), host: host, hub: self.hub, busyLimit: busyLimit)
         self.connection = connection
         self.commands = CommandQueue(spins: ProcessInfo.processInfo.activeProcessorCount > 1) {
             connection.run($0, on: $1)
         }
         self.callers = offersExecutor ? CallerExecutor(self.commands) : nil
         if offersExecutor {
-            let other = Connection(path: connection.path, hub: self.hub, busyLimit: busyLimit, beside: connection)
+            let other = Connection(
+                path: connection.path,
+                host: host,
+                hub: self.hub,
+                busyLimit: busyLimit,
+                beside: connection
+            )
             self.renewals = CommandQueue(spins: false) { other.run($0, on: $1) }
         } else {
             self.renewals = self.commands
@@ -158,7 +170,7 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
         return reply
     }
 
-    /// Makes a grant independent of the life of this process; see `DetachableStore`.
+    /// Makes a grant independent of the lifetime of this process; see `DetachableStore`.
     ///
     /// - Throws: `LockError`.
     public func detach(_ grant: GrantKey) async throws { try await self.perform { try $0.detach(grant) } }
@@ -228,8 +240,8 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
             group.addTask { await self.keepSweeping() }
             for await _ in self.hub.beginnings() {
                 while self.hub.hasWaiting, !Task.isCancelled {
-                    try? await Task.sleep(for: Self.lookInterval)
-                    await self.look()
+                    try? await Task.sleep(for: Self.processCheckInterval)
+                    await self.checkProcesses()
                 }
             }
         }
@@ -292,9 +304,9 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
     }
 
     @concurrent
-    private func look() async {
+    private func checkProcesses() async {
         await withCheckedContinuation { continuation in
-            self.commands.submit(.look { continuation.resume() })
+            self.commands.submit(.checkProcesses { continuation.resume() })
         }
     }
 }

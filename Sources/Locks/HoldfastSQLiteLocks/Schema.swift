@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSQLiteClient
+import HoldfastSystem
 
 /// The tables of the lock file, and the steps to open it.
 ///
-/// - `meta`: one row with the boot ID to which all times belong, the last token, and the last place in a queue.
+/// - `meta`: one row with the boot ID to which all times belong, the last token, and the last arrival number (`place`).
 /// - `grants`, `waiters`: one row for each grant and each waiting request; see ``GrantRow`` and ``WaiterRow``.
 /// - `rests`: the end of the lock delay of each resource whose holder vanished.
 /// - `ended`: the IDs of ended requests, so that late copies of their messages have no effect.
@@ -120,7 +122,7 @@ enum Schema {
             let holders = try database.rows(
                 "SELECT pid, started, namespace FROM grants WHERE expires > ?",
                 binding: [clock.now.nanoseconds]
-            ) { ProcessMark(pid: $0.integer(0), started: $0.integer(1), namespace: $0.text(2)) }
+            ) { ProcessKey(pid: $0.integer(0), started: $0.integer(1), namespace: $0.text(2)) }
             guard holders.allSatisfy(\.isDead) else { return nil }
         }
         return try database.integer("SELECT token FROM meta")

@@ -1,8 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 package import HoldfastCore
+import HoldfastSQLiteClient
 import HoldfastSystem
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// The two directories in which the programs of one user look for the default lock file.
 ///
@@ -36,7 +42,7 @@ package struct StateDirectories: Sendable {
     /// - Throws: `LockError` if both have a lock file that is in use.
     package func united() throws(LockError) -> String {
         for _ in 0..<Self.attempts {
-            for place in [self.named, self.usual] { Self.removeDeadLink(place) }
+            for path in [self.named, self.usual] { Self.removeDeadLink(path) }
             switch (Self.target(of: self.named), Self.target(of: self.usual)) {
             case (let named?, let usual?):
                 if named == usual {
@@ -67,9 +73,7 @@ package struct StateDirectories: Sendable {
 
     /// Returns the identity of the directory that a path leads to, or `nil`; follows symbolic links.
     private static func target(of path: String) -> FileIdentity? {
-        var info = stat()
-        guard stat(path, &info) == 0 else { return nil }
-        return FileIdentity(device: UInt64(info.st_dev), inode: UInt64(info.st_ino))
+        StorePath.identity(of: path, followingLinks: true)
     }
 
     private static func isUsable(_ path: String) -> Bool {
@@ -98,7 +102,7 @@ package struct StateDirectories: Sendable {
         if Self.isLink(path), Self.target(of: path) == nil { unlink(path) }
     }
 
-    /// Moves the directory in `XDG_STATE_HOME` to the usual place with its lock file, unless the file is in use.
+    /// Moves the directory in `XDG_STATE_HOME` to the usual path with its lock file, unless the file is in use.
     ///
     /// - Returns: Whether the directory was moved and replaced by a link.
     private func moveToUsual() -> Bool {
@@ -109,7 +113,7 @@ package struct StateDirectories: Sendable {
         let wasLink = Self.isLink(self.usual)
         if wasLink { unlink(self.usual) }
         guard rename(self.named, self.usual) == 0 else {
-            // The two places can be on different file systems.
+            // The two paths can be on different file systems.
             if wasLink { _ = Self.link(self.usual, to: self.named) }
             return false
         }

@@ -5,6 +5,7 @@ import GRDB
 import Holdfast
 import HoldfastCore
 import HoldfastSQLite
+import HoldfastSystem
 import HoldfastTestSupport
 import Testing
 
@@ -39,10 +40,10 @@ struct FileSuite {
     }
 
     @Test func `the default path follows the XDG specification`() {
-        #expect(StorePath.defaultFile(["XDG_STATE_HOME": "/x", "HOME": "/h"]) == "/x/holdfast/locks.db")
-        #expect(StorePath.defaultFile(["HOME": "/h"]) == "/h/.local/state/holdfast/locks.db")
-        #expect(StorePath.defaultFile(["XDG_STATE_HOME": "x", "HOME": "/h"]) == "/h/.local/state/holdfast/locks.db")
-        #expect(StorePath.defaultFile([:]) == nil)
+        #expect(LockFilePath.defaultFile(["XDG_STATE_HOME": "/x", "HOME": "/h"]) == "/x/holdfast/locks.db")
+        #expect(LockFilePath.defaultFile(["HOME": "/h"]) == "/h/.local/state/holdfast/locks.db")
+        #expect(LockFilePath.defaultFile(["XDG_STATE_HOME": "x", "HOME": "/h"]) == "/h/.local/state/holdfast/locks.db")
+        #expect(LockFilePath.defaultFile([:]) == nil)
     }
 
     /// The two places of the default file below this test's directory, and a store in each.
@@ -289,6 +290,7 @@ struct FileSuite {
         )
     }
 
+    #if os(Linux)
     @Test func `a second store object does not drop the locks of the first on the file`() async throws {
         let first = self.sandbox.store()
         #expect(await self.failure(of: first) == nil)
@@ -301,6 +303,7 @@ struct FileSuite {
         #expect(own.contains { $0.contains(":\(info.st_ino) ") })
         withExtendedLifetime((first, second)) {}
     }
+    #endif
 
     @Test func `a file that others may write to is refused`() async throws {
         #expect(await self.failure(of: self.sandbox.store()) == nil)

@@ -3,7 +3,7 @@
 import CHoldfastSQLite
 import HoldfastCore
 
-/// A connection to an SQLite file, which wraps the parts of SQLite's C interface that the lock store needs.
+/// A connection to an SQLite file, which wraps the parts of SQLite's C interface that the lock store and the file cache need.
 ///
 /// ```swift
 /// let names = try database.rows("SELECT resource FROM grants WHERE expires > ?", binding: [now]) { $0.text(0) }
@@ -13,7 +13,7 @@ import HoldfastCore
 /// on the file.
 ///
 /// The type is `@unchecked Sendable` because a connection can move between threads, but only one thread may use it at a
-/// time. The store's command queue ensures that.
+/// time. A ``CommandQueue`` ensures that.
 package final class SQLiteDatabase: @unchecked Sendable {
     private let connection: OpaquePointer
     private let busyTimeout: BusyTimeout
@@ -23,7 +23,7 @@ package final class SQLiteDatabase: @unchecked Sendable {
     /// The text of a statement as a key, hashed by its length.
     ///
     /// A program has a few dozen statements, all constants, and equal constants are compared by their address. Hashing
-    /// a whole text would take as long as running a short statement.
+    /// a whole statement would take as long as running a short statement.
     private struct StatementText: Hashable {
         let sql: String
 
@@ -89,7 +89,7 @@ package final class SQLiteDatabase: @unchecked Sendable {
     }
 
     /// Runs a statement whose parameters a closure binds one after the other, which is faster for many of them.
-    func run(_ sql: String, bind: (inout Parameters) -> Void) throws {
+    package func run(_ sql: String, bind: (inout Parameters) -> Void) throws {
         try self.forEachRow(of: sql, bind: bind) { _ in true }
     }
 
@@ -250,9 +250,6 @@ package final class SQLiteDatabase: @unchecked Sendable {
 
     /// The pages that other processes write in a few short transactions, after which they may have copied the log.
     private static let copyMargin: Int32 = 32
-
-    /// The version number of the library, such as `3040001`.
-    package static var libraryVersion: Int { Int(sqlite3_libversion_number()) }
 }
 
 /// The current row of a running statement, which is valid only until the next step.
@@ -294,7 +291,7 @@ package struct Parameter {
 }
 
 /// The parameters of a prepared statement, which are bound in their order.
-struct Parameters {
+package struct Parameters {
     fileprivate let statement: OpaquePointer
     private var count: Int32 = 0
     /// Whether SQLite has accepted all values.
@@ -302,10 +299,13 @@ struct Parameters {
 
     fileprivate init(of statement: OpaquePointer) { self.statement = statement }
 
-    /// Binds the next parameter.
-    mutating func append(_ value: (some SQLiteValue)?) {
-        self.bindNext { parameter in value?.bind(to: parameter) }
-    }
+    // A generic function would not be specialised for callers in other modules.
+
+    /// Binds the next parameter to an integer.
+    package mutating func append(_ value: Int64?) { self.bindNext { value?.bind(to: $0) } }
+
+    /// Binds the next parameter to a string.
+    package mutating func append(_ value: String?) { self.bindNext { value?.bind(to: $0) } }
 
     /// Binds the next parameter to a value whose type is not known.
     fileprivate mutating func append(any value: (any SQLiteValue)?) {
@@ -358,7 +358,7 @@ extension [UInt8]: SQLiteValue {
 
 /// An error that SQLite reports.
 package struct SQLiteError: Error, CustomStringConvertible {
-    /// The kinds of errors that the store treats differently.
+    /// The kinds of errors that callers treat differently.
     package enum Kind: Sendable {
         case busy, corrupt, readOnly, full, forbidden, cannotOpen, outOfMemory, schema, inputOutput, other
     }
