@@ -53,7 +53,7 @@ COMPRESSIONS := liblz4-dev libsnappy-dev libzstd-dev
 SERVERS := less tmux xz-utils redis-server memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples test traits conformance server-faults faults chaos mutants fuzz sanitize lint api format bench command program install install-server package clean
+.PHONY: help demo examples check-examples test traits conformance server-faults faults chaos mutants fuzz sanitize lint api portability format bench command program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -151,6 +151,11 @@ lint: ## Check format, documentation and house rules
 
 api: ## Compare the public API with the released one, after `make traits`
 	@.ci/api.py "$(TRAITS_BUILD)/debug"
+
+portability: ## Type-check the libraries and their tests with the headers of macOS and musl, after `make traits` (5 minutes)
+	@.ci/bootstrap python3-pip
+	@.ci/portability.py "$(TRAITS_BUILD)/debug"
+	@.ci/portability.py "$(TRAITS_BUILD)/debug" macos tests
 
 format: ## Format the sources in place
 	@$(SWIFT) format --in-place --parallel --recursive Sources Tests Package.swift Examples/Sources Examples/Package.swift

@@ -14,7 +14,7 @@ package struct FileOwnership: Sendable {
 
     /// The ownership for a file that root creates in the directory of another user: that user, with mode 0600.
     ///
-    /// In all other cases the result is `nil`, and the file belongs to its creator.
+    /// With `sudo -E`, that is the home directory. In all other cases the result is `nil`, and the file belongs to its creator.
     package init?(inheritedFrom directory: String) {
         var status = stat()
         guard geteuid() == 0, stat(directory, &status) == 0, status.st_uid != 0 else { return nil }
@@ -47,6 +47,9 @@ package struct FileOwnership: Sendable {
         fchmod(descriptor, mode)
         return status.st_uid == self.user && mode == self.mode
     }
+
+    /// Gives a file that root has just created the owner and the group, and leaves its mode.
+    package func giveOwner(to descriptor: Int32) { _ = fchown(descriptor, self.user, self.group) }
 
     /// Gives a file that this process has just created all of the ownership, or none of it.
     ///

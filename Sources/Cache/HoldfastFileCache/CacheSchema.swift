@@ -3,6 +3,7 @@
 import HoldfastCache
 import HoldfastCore
 import HoldfastSQLiteClient
+import HoldfastSystem
 
 /// The tables of a cache directory.
 ///
@@ -53,7 +54,7 @@ enum CacheSchema {
                 try database.runOnce(Self.tables)
                 try database.run(
                     "INSERT INTO meta (boot, last, size) VALUES (?, ?, 0)",
-                    binding: [clock.bootID, BootClock.wallMicroseconds]
+                    binding: [clock.bootID, WallClock.microseconds]
                 )
                 try database.run("PRAGMA application_id=\(Self.applicationID)")
                 try database.run("PRAGMA user_version=\(Self.version)")
@@ -63,7 +64,7 @@ enum CacheSchema {
             // Versions and generations grow, whatever was lost: they are higher than the time at which they are given.
             try database.run(
                 "UPDATE meta SET boot = ?, size = 0, last = max(last, ?)",
-                binding: [clock.bootID, BootClock.wallMicroseconds]
+                binding: [clock.bootID, WallClock.microseconds]
             )
         }
         return database

@@ -30,15 +30,6 @@ package struct BootClock: Sendable {
     /// Nanoseconds since the machine was booted.
     package var now: Timestamp { Timestamp(nanoseconds: BootTime.now - self.offset) }
 
-    /// The wall clock in microseconds.
-    ///
-    /// It is a lower bound for the tokens of a new boot, and never part of a deadline.
-    package static var wallMicroseconds: Int64 {
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        return Int64(time.tv_sec) * 1_000_000 + Int64(time.tv_nsec) / 1000
-    }
-
     /// Reads the offset of the time namespace in nanoseconds, from the line `boottime SECONDS NANOSECONDS`.
     private static func namespaceOffset() throws(LockError) -> Int64 {
         let offsets = SmallFile.text("/proc/self/timens_offsets")

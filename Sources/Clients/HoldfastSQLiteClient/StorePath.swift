@@ -48,7 +48,7 @@ package struct StorePath: Sendable {
             guard descriptor >= 0 || errno == EEXIST else { throw PathFailure.error(errno, path: file) }
             if descriptor >= 0 {
                 if isShared { fchmod(descriptor, 0o660) }
-                Self.leave(descriptor, toOwnerOf: directory)
+                FileOwnership(inheritedFrom: directory)?.giveOwner(to: descriptor)
                 close(descriptor)
             }
         }
@@ -84,17 +84,8 @@ package struct StorePath: Sendable {
         }
         let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
         guard descriptor >= 0 else { return }
-        Self.leave(descriptor, toOwnerOf: parent)
+        FileOwnership(inheritedFrom: parent)?.giveOwner(to: descriptor)
         close(descriptor)
-    }
-
-    /// Gives a file or directory that root has created to the owner of its parent directory.
-    ///
-    /// With `sudo -E`, the home directory is that of the calling user.
-    package static func leave(_ descriptor: Int32, toOwnerOf directory: String) {
-        var info = stat()
-        guard geteuid() == 0, stat(directory, &info) == 0, info.st_uid != 0 else { return }
-        _ = fchown(descriptor, info.st_uid, info.st_gid)
     }
 
     /// Gives a file or directory beside the database the same owner, group and permissions as the database.

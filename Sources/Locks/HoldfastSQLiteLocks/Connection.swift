@@ -154,7 +154,7 @@ final class Connection: Sendable {
                 channel: self.channel
             )
             if open.isFresh {
-                try transaction.raiseTokens(above: BootClock.wallMicroseconds)
+                try transaction.raiseTokens(above: WallClock.microseconds)
                 transaction.isSweepDue = true
                 self.state.withLock { $0.open?.isFresh = false }
             }

@@ -154,7 +154,7 @@ enum Schema {
         // The wall clock makes the tokens higher than those of a deleted earlier file, unless it was set back.
         try database.run(
             "INSERT INTO meta (boot, token, place) VALUES (?, ?, 0)",
-            binding: [bootID, BootClock.wallMicroseconds]
+            binding: [bootID, WallClock.microseconds]
         )
         try database.run("PRAGMA application_id=\(Self.applicationID)")
         try database.run("PRAGMA user_version=\(Self.version)")
@@ -179,7 +179,7 @@ enum Schema {
         try database.runOnce(Self.tables)
         try database.run(
             "INSERT INTO meta (boot, token, place) VALUES (?, ?, 0)",
-            binding: [bootID, max(token + Self.bootGap, BootClock.wallMicroseconds)]
+            binding: [bootID, max(token + Self.bootGap, WallClock.microseconds)]
         )
         try database.run("PRAGMA user_version=\(Self.version)")
     }
@@ -189,7 +189,7 @@ enum Schema {
         for table in ["grants", "waiters", "rests", "ended"] { try database.run("DELETE FROM \(table)") }
         try database.run(
             "UPDATE meta SET boot = ?, token = max(token + ?, ?)",
-            binding: [bootID, Self.bootGap, BootClock.wallMicroseconds]
+            binding: [bootID, Self.bootGap, WallClock.microseconds]
         )
     }
 

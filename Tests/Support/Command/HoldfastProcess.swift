@@ -107,10 +107,8 @@ package final class TestDirectory: Sendable {
 
     /// The text of a file; empty if the file does not exist.
     package static func bytes(of path: String) -> [UInt8] {
-        let descriptor = open(path, O_RDONLY)
-        guard descriptor >= 0 else { return [] }
-        defer { close(descriptor) }
-        return (try? DemoIndex.bytes(from: descriptor)) ?? []
+        guard let file = try? FileDescriptor(opening: path, flags: O_RDONLY, followsLinks: true) else { return [] }
+        return (try? file.read(count: Int(file.status().st_size))) ?? []
     }
 
     package static func text(of path: String) -> String { String(decoding: Self.bytes(of: path), as: UTF8.self) }

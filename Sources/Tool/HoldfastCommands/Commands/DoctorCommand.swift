@@ -35,21 +35,16 @@ package struct DoctorCommand: AsyncParsableCommand {
     package func run() async throws {
         let url = try self.storage.url()
         var findings = [Finding(name: "store", value: StoreFactory.name(of: url))]
-        if let file = StoreFactory.missingFile(of: url) {
-            findings.append(
-                Finding(
-                    name: "file",
-                    value: "\(file) was made just now",
-                    severity: .warning,
-                    advice: "check the path if locks should be in it"
-                )
-            )
-        }
+        let missingFile = StoreFactory.missingFile(of: url)
         findings += try await WaitNotice(store: try self.storage.name()).awaitingStore {
             switch url {
             case .directory, .cacheServer: [try await Self.checkTier(at: url)]
             case .memory, .sqlite, .redis, .zookeeper: try await Self.checkLocks(at: url)
             }
+        }
+        if let missingFile, StoreFactory.missingFile(of: url) == nil {
+            let (value, advice) = ("\(missingFile) was made just now", "check the path if locks should be in it")
+            findings.insert(Finding(name: "file", value: value, severity: .warning, advice: advice), at: 1)
         }
         if case .cacheServer(let server) = url, server.kind == .hazelcast { findings.append(Self.hazelcastWarning) }
         findings.append(Finding(name: "holdfast", value: HoldfastProgram.version))

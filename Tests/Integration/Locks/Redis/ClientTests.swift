@@ -126,6 +126,7 @@ struct ClientTests {
         }
     }
 
+    #if os(Linux)
     @Test
     func `a silent connection is asked for long before its server is given up`() async throws {
         let redis = try await RedisSandbox()
@@ -149,6 +150,7 @@ struct ClientTests {
         while case let byte = fgetc(file), byte != EOF { bytes.append(UInt8(byte)) }
         return String(decoding: bytes, as: UTF8.self).split(separator: "\n")
     }
+    #endif
 
     @Test
     func `a look at a healthy server finds no problem, and nothing secret`() async throws {
