@@ -2,7 +2,6 @@
 
 import HoldfastCommands
 package import HoldfastConsole
-import HoldfastDemo
 import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
