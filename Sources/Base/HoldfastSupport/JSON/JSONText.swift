@@ -1,11 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// A valid JSON value from another source, which can be printed safely.
 package struct JSONText: Sendable, Hashable {
     /// The original text without white space around it.
@@ -13,23 +7,14 @@ package struct JSONText: Sendable, Hashable {
 
     /// Reads JSON; `nil` if it is not one complete value in UTF-8.
     package init?(_ bytes: some Sequence<UInt8>) {
-        let bytes = Self.trimmed(Array(bytes)[...])
-        // Some parsers accept UTF-16 as JSON, but others that read the value do not.
-        guard !bytes.contains(0), String(validating: bytes, as: UTF8.self) != nil, JSONCheck.isValue(bytes)
-        else { return nil }
+        var bytes = Array(bytes.drop(while: JSONCheck.isSpace))
+        while let last = bytes.last, JSONCheck.isSpace(last) { bytes.removeLast() }
+        guard JSONCheck.isValue(bytes) else { return nil }
         self.bytes = bytes
     }
 
     /// Creates a value from a part of valid JSON.
-    private init(part bytes: ArraySlice<UInt8>) { self.bytes = Self.trimmed(bytes) }
-
-    /// Removes white space around the bytes.
-    private static func trimmed(_ bytes: ArraySlice<UInt8>) -> [UInt8] {
-        func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 || byte == 0x0A || byte == 0x0D }
-        guard let first = bytes.firstIndex(where: { !isSpace($0) }), let last = bytes.lastIndex(where: { !isSpace($0) })
-        else { return [] }
-        return Array(bytes[first...last])
-    }
+    private init(part bytes: ArraySlice<UInt8>) { self.bytes = Array(bytes) }
 
     /// Creates a JSON string.
     package init(string: String) { self.bytes = Array(JSONValue.string(string).text.utf8) }
@@ -51,11 +36,7 @@ package struct JSONText: Sendable, Hashable {
             case "\n" where breaksLines: result.unicodeScalars.append(scalar)
             // These are between values; within strings they are already escaped.
             case "\n", "\r", "\t": result += " "
-            case _ where TerminalText.isUnsafe(scalar):
-                for unit in String(scalar).utf16 {
-                    let digits = String(unit, radix: 16)
-                    result += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-                }
+            case _ where TerminalText.isUnsafe(scalar): result += JSONEscaper.escape(of: scalar)
             default: result.unicodeScalars.append(scalar)
             }
         }
@@ -63,58 +44,29 @@ package struct JSONText: Sendable, Hashable {
     }
 
     /// The value as a string; `nil` if it is not a string.
-    package var string: String? {
-        try? JSONDecoder().decode(String.self, from: Data(self.bytes))
-    }
+    package var string: String? { self.document(startingWith: "\"")?.withView { $0.string(at: 0) } }
 
     /// The value as a list of strings; `nil` if it is not one.
     package var strings: [String]? {
-        try? JSONDecoder().decode([String].self, from: Data(self.bytes))
+        self.document(startingWith: "[")?.withView { view in
+            let elements = view.children(of: 0)
+            return elements.allSatisfy { view[$0].kind == .string } ? elements.map(view.string) : nil
+        }
     }
 
     /// The members of the object, with their values as they are written; `nil` if the value is not an object.
     package var members: [(name: String, value: JSONText)]? {
-        guard self.bytes.first == UInt8(ascii: "{") else { return nil }
-        var members: [(name: String, value: JSONText)] = []
-        var place = 1
-        while true {
-            self.skip(to: &place) { $0 == UInt8(ascii: "\"") || $0 == UInt8(ascii: "}") }
-            guard place < self.bytes.count, self.bytes[place] == UInt8(ascii: "\"") else { return members }
-            let nameStart = place
-            self.skipValue(&place)
-            guard let name = JSONText(part: self.bytes[nameStart..<place]).string else { return nil }
-            self.skip(to: &place) { $0 == UInt8(ascii: ":") }
-            let start = place + 1
-            place = start
-            self.skipValue(&place)
-            members.append((name, JSONText(part: self.bytes[min(start, place)..<place])))
+        guard let document = self.document(startingWith: "{") else { return nil }
+        return document.withView { view in
+            view.children(of: 0).map { (view.string(at: $0), JSONText(part: self.bytes[document.ranges[$0 + 1]])) }
         }
     }
 
-    private func skip(to place: inout Int, _ isThere: (UInt8) -> Bool) {
-        while place < self.bytes.count, !isThere(self.bytes[place]) { place += 1 }
-    }
-
-    /// Skips a value, up to the comma, colon or bracket that ends it.
-    private func skipValue(_ place: inout Int) {
-        var (depth, isString) = (0, false)
-        while place < self.bytes.count {
-            let byte = self.bytes[place]
-            if isString {
-                if byte == UInt8(ascii: "\\") { place += 1 }
-                if byte == UInt8(ascii: "\"") { isString = false }
-            } else {
-                switch byte {
-                case UInt8(ascii: "\""): isString = true
-                case UInt8(ascii: "{"), UInt8(ascii: "["): depth += 1
-                case UInt8(ascii: ","), UInt8(ascii: ":"): if depth == 0 { return }
-                case UInt8(ascii: "}"), UInt8(ascii: "]"):
-                    if depth == 0 { return }
-                    depth -= 1
-                default: break
-                }
-            }
-            place += 1
-        }
+    /// The parsed value; `nil` if it starts with another character.
+    private func document(startingWith first: Unicode.Scalar) -> JSONDocument? {
+        guard self.bytes.first == UInt8(ascii: first) else { return nil }
+        var rules = JSONCheck.rules
+        (rules.numbers, rules.recordsRanges) = (.all, true)
+        return try? JSONDocument(self.bytes, rules: rules)
     }
 }

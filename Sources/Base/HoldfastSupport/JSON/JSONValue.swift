@@ -37,12 +37,12 @@ package indirect enum JSONValue: Sendable, Hashable {
         case .bool(let value): text += value ? "true" : "false"
         case .integer(let number): text += String(number)
         case .decimal(let number, let places): text += Self.decimal(number, places: places)
-        case .string(let string): Self.write(string, to: &text)
+        case .string(let string): text += Self.escaper.quoted(string)
         case .json(let json): text += json.line
         case .array(let values): Self.write(values, between: "[", and: "]", to: &text) { $0.write(to: &$1) }
         case .object(let members):
             Self.write(members.members, between: "{", and: "}", to: &text) { member, text in
-                Self.write(member.name, to: &text)
+                text += Self.escaper.quoted(member.name)
                 text += ":"
                 member.value.write(to: &text)
             }
@@ -64,29 +64,9 @@ package indirect enum JSONValue: Sendable, Hashable {
         text += close
     }
 
-    private static func write(_ string: String, to text: inout String) {
-        text += "\""
-        for scalar in string.unicodeScalars {
-            switch scalar {
-            case "\"": text += "\\\""
-            case "\\": text += "\\\\"
-            case "\n": text += "\\n"
-            case "\t": text += "\\t"
-            default:
-                // JSON requires escapes for C0 control characters. C1 control characters, DEL and characters that
-                // change the direction of text are not safe on a terminal.
-                if scalar.value < 0x20 || (0x7F...0x9F).contains(scalar.value)
-                    || (0x2028...0x202E).contains(scalar.value)
-                    || (0x2066...0x2069).contains(scalar.value)
-                {
-                    let digits = String(scalar.value, radix: 16)
-                    text += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-                } else {
-                    text.unicodeScalars.append(scalar)
-                }
-            }
-        }
-        text += "\""
+    /// DEL, C1 control characters and characters that change the direction of text are not safe on a terminal.
+    private static let escaper = JSONEscaper(shortForms: ["\n", "\t"]) {
+        (0x7F...0x9F).contains($0.value) || (0x2028...0x202E).contains($0.value) || (0x2066...0x2069).contains($0.value)
     }
 
     private static func decimal(_ number: Double, places: Int) -> String {

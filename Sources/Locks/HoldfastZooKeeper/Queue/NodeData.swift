@@ -1,8 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 import HoldfastCore
+import HoldfastSupport
 import Synchronization
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// The data of Holdfast's nodes, which is a JSON object in UTF-8.
 ///
@@ -123,10 +129,10 @@ struct NodeData: Sendable, Hashable, Decodable {
         bytes += ",\"id\":\"".utf8
         bytes += owner.id.utf8
         bytes += "\"".utf8
-        if let label = owner.label { bytes += ",\"label\":\(Self.quoted(label))".utf8 }
+        if let label = owner.label { bytes += ",\"label\":\(Self.escaper.quoted(label))".utf8 }
         if let session = self.session { bytes += ",\"session\":\(session)".utf8 }
         if !self.holding.isEmpty {
-            bytes += ",\"holding\":[\(self.holding.map(Self.quoted).joined(separator: ","))]".utf8
+            bytes += ",\"holding\":[\(self.holding.map(Self.escaper.quoted).joined(separator: ","))]".utf8
         }
         if let token = self.token { bytes += ",\"token\":\(token)".utf8 }
         if self.revoke { bytes += ",\"revoke\":true".utf8 }
@@ -135,19 +141,7 @@ struct NodeData: Sendable, Hashable, Decodable {
         return bytes
     }
 
-    /// Returns a string in JSON format (RFC 8259, section 7).
-    static func quoted(_ text: String) -> String {
-        var result = "\""
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"": result += "\\\""
-            case "\\": result += "\\\\"
-            case _ where scalar.value < 0x20: result += "\\u00" + Hex.text(of: UInt8(scalar.value))
-            default: result.unicodeScalars.append(scalar)
-            }
-        }
-        return result + "\""
-    }
+    fileprivate static let escaper = JSONEscaper(isUppercase: true)
 }
 
 /// A cache for the beginning of the data, which is the same for all nodes of a process.
@@ -159,8 +153,8 @@ final class OwnerCache: Sendable {
         self.last.withLock { last in
             if let last, last.instance == process.instance { return last.start }
             let text =
-                "{\"holdfast\":1,\"host\":\(NodeData.quoted(process.host)),\"pid\":\(process.pid)"
-                + ",\"started\":\(process.started),\"program\":\(NodeData.quoted(process.program))"
+                "{\"holdfast\":1,\"host\":\(NodeData.escaper.quoted(process.host)),\"pid\":\(process.pid)"
+                + ",\"started\":\(process.started),\"program\":\(NodeData.escaper.quoted(process.program))"
             let start = Array(text.utf8)
             last = (process.instance, start)
             return start

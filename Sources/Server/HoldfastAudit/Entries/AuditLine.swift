@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSupport
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials
@@ -33,6 +34,9 @@ enum AuditLine {
     private static let end = Array(#""}"#.utf8)
 
     // MARK: - Writing
+
+    /// Escapes the characters that could harm a terminal or hide text.
+    private static let escaper = JSONEscaper(isUppercase: true, alsoEscapes: TerminalText.isUnsafe)
 
     /// Encodes an entry.
     ///
@@ -84,9 +88,9 @@ enum AuditLine {
         line += #","details":{"#.utf8
         for (index, detail) in details.sorted(by: { $0.key < $1.key }).enumerated() {
             if index > 0 { line.append(UInt8(ascii: ",")) }
-            Self.write(detail.key, to: &line)
+            Self.escaper.write(detail.key, to: &line)
             line.append(UInt8(ascii: ":"))
-            Self.write(detail.value, to: &line)
+            Self.escaper.write(detail.value, to: &line)
         }
         line.append(UInt8(ascii: "}"))
     }
@@ -95,46 +99,9 @@ enum AuditLine {
     private static func write(_ value: String?, as name: String, to line: inout [UInt8]) {
         guard let value else { return }
         line.append(UInt8(ascii: ","))
-        Self.write(name, to: &line)
+        Self.escaper.write(name, to: &line)
         line.append(UInt8(ascii: ":"))
-        Self.write(value, to: &line)
-    }
-
-    /// Writes a string, with escapes for characters that could harm a terminal or hide text.
-    private static func write(_ text: String, to line: inout [UInt8]) {
-        line.append(UInt8(ascii: "\""))
-        defer { line.append(UInt8(ascii: "\"")) }
-        guard !text.utf8.allSatisfy({ Self.isPlain($0) }) else {
-            line += text.utf8
-            return
-        }
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"", "\\":
-                line.append(UInt8(ascii: "\\"))
-                line.append(UInt8(truncatingIfNeeded: scalar.value))
-            case " "..."~": line.append(UInt8(truncatingIfNeeded: scalar.value))
-            case _ where Self.isUnsafe(scalar):
-                for unit in UTF16.encode(scalar) ?? UTF16.encodedReplacementCharacter {
-                    line += "\\u".utf8
-                    line += Hex.text(of: UInt8(unit >> 8)).utf8
-                    line += Hex.text(of: UInt8(unit & 0xFF)).utf8
-                }
-            default: line += UTF8.encode(scalar) ?? UTF8.encodedReplacementCharacter
-            }
-        }
-    }
-
-    /// Whether a byte is an ASCII character that stands for itself in a string.
-    private static func isPlain(_ byte: UInt8) -> Bool {
-        (0x20...0x7E).contains(byte) && byte != UInt8(ascii: "\"") && byte != UInt8(ascii: "\\")
-    }
-
-    private static func isUnsafe(_ scalar: Unicode.Scalar) -> Bool {
-        switch scalar.properties.generalCategory {
-        case .control, .format, .lineSeparator, .paragraphSeparator, .surrogate, .privateUse, .unassigned: true
-        default: false
-        }
+        Self.escaper.write(value, to: &line)
     }
 
     /// A time as `2026-01-31T14:03:07.250Z`.

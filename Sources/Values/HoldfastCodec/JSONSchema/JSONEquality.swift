@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSupport
+
 extension JSONView {
     /// A hash of a value that does not depend on the order of properties and on how numbers and texts are written.
     func hash(of index: Int) -> Int {
@@ -8,7 +10,7 @@ extension JSONView {
         switch entry.kind {
         case .null, .no, .yes: hasher.combine(entry.kind)
         case .number: hasher.combine(JSONNumber(self.content(of: entry)))
-        case .text: hasher.combine(bytes: self.content(of: entry))
+        case .string: hasher.combine(bytes: self.content(of: entry))
         case .array:
             hasher.combine(entry.kind)
             for child in self.children(of: index) { hasher.combine(self.hash(of: child)) }
@@ -32,7 +34,7 @@ extension JSONView {
         switch entry.kind {
         case .null, .no, .yes: return true
         case .number: return JSONNumber(self.content(of: entry)) == JSONNumber(other.content(of: otherEntry))
-        case .text: return JSONBytes.isText(self.content(of: entry), equalTo: other.content(of: otherEntry))
+        case .string: return JSONBytes.isText(self.content(of: entry), equalTo: other.content(of: otherEntry))
         case .array:
             guard entry.count == otherEntry.count else { return false }
             return zip(self.children(of: index), other.children(of: otherIndex)).allSatisfy {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSupport
+
 /// Short parts of documents for messages.
 enum JSONExcerpt {
     /// The most characters of a value in a message.
@@ -13,13 +15,11 @@ enum JSONExcerpt {
     static func shortened(_ text: some StringProtocol, to length: Int = Self.maximumLength) -> String {
         var result = ""
         for scalar in text.unicodeScalars.prefix(length) {
-            switch scalar.properties.generalCategory {
-            case .control, .format, .lineSeparator, .paragraphSeparator, .surrogate, .unassigned, .privateUse:
-                let digits = String(scalar.value, radix: 16)
+            if !TerminalText.isUnsafe(scalar) {
+                result.unicodeScalars.append(scalar)
+            } else {
                 result +=
-                    scalar.value > 0xffff
-                    ? "\\u{\(digits)}" : "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-            default: result.unicodeScalars.append(scalar)
+                    scalar.value > 0xffff ? "\\u{\(String(scalar.value, radix: 16))}" : JSONEscaper.escape(of: scalar)
             }
         }
         return text.unicodeScalars.dropFirst(length).isEmpty ? result : result + "…"
@@ -56,13 +56,41 @@ enum JSONExcerpt {
         case .null: return "null"
         case .no: return "false"
         case .yes: return "true"
-        case .number, .text:
+        case .number, .string:
             // A code point has four bytes at most.
             let content = view.content(of: entry)
             let start = String(decoding: content.prefix(4 * self.maximumLength + 4), as: UTF8.self)
-            return entry.kind == .text ? self.quoted(start) : self.shortened(start)
+            return entry.kind == .string ? self.quoted(start) : self.shortened(start)
         case .array: return "the array"
         case .object: return "the object"
         }
+    }
+}
+
+extension JSONView {
+    /// The JSON Pointer of a value, or of the property that a name belongs to.
+    ///
+    /// Searched from the start of the document, which only messages need.
+    func pointer(to target: Int) -> String {
+        var pointer = ""
+        var index = 0
+        while index < target {
+            let isObject = self[index].kind == .object
+            guard isObject || self[index].kind == .array else { break }
+            var (child, position) = (index + 1, 0)
+            while true {
+                let value = isObject ? child + 1 : child
+                if target < Int(self[value].next) {
+                    pointer += "/"
+                    pointer += isObject ? JSONExcerpt.pointerToken(of: self.string(at: child)) : "\(position)"
+                    if target == child { return pointer }
+                    index = value
+                    break
+                }
+                child = Int(self[value].next)
+                position += 1
+            }
+        }
+        return pointer
     }
 }

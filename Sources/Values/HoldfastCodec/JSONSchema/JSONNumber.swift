@@ -5,9 +5,6 @@
 /// Equal numbers are equal in all properties, because zeros at both ends of the digits are left out: `1.50` and `15e-1`
 /// are 15 with the exponent -1.
 struct JSONNumber: Sendable, Hashable {
-    /// The reader refuses longer exponents, so that no sum of exponents overflows.
-    static let maximumExponentDigits = 15
-
     private let isNegative: Bool
     /// The digits as an integer if there are at most 19 of them; 0 for zero and for longer numbers.
     private let significand: UInt64
@@ -18,7 +15,7 @@ struct JSONNumber: Sendable, Hashable {
     /// The power of ten by which the digits are multiplied.
     private let exponent: Int
 
-    /// Reads a number that the reader has checked.
+    /// Reads a number that the reader has checked with `JSONRules.Numbers.shortExponent`.
     init(_ text: UnsafeRawBufferPointer) {
         var significand: UInt64 = 0
         var (length, zeros, exponent, offset, isFraction) = (0, 0, 0, 0, false)

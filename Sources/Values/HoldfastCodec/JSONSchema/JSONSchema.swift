@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSupport
+
 #if canImport(FoundationEssentials)
 import FoundationEssentials
 #else
@@ -61,16 +63,15 @@ public struct JSONSchema: Sendable {
     /// - Throws: ``JSONValidationError`` with the first problems if the bytes are not JSON, or do not match the schema.
     public func validate(_ bytes: ArraySlice<UInt8>) throws {
         try bytes.withUnsafeBytes { bytes in
-            var reader = JSONReader(bytes, maximumDepth: min(self.maximumDepth, Self.greatestDepth))
+            let rules = JSONRules(maximumDepth: min(self.maximumDepth, Self.greatestDepth))
+            let problems: [JSONValidationError.Problem]
             do throws(JSONSyntaxError) {
-                try reader.readDocument()
+                problems = try JSONView.read(bytes, rules: rules) { view in
+                    var validation = JSONSchemaValidation(of: view, by: self.program, checksFormats: self.checksFormats)
+                    return validation.run()
+                }
             } catch {
-                let message = "the document is not JSON: \(error.message)"
-                throw JSONValidationError(problems: [JSONValidationError.Problem(pointer: "", message: message)])
-            }
-            let problems = reader.withView { view in
-                var validation = JSONSchemaValidation(of: view, by: self.program, checksFormats: self.checksFormats)
-                return validation.run()
+                problems = [.init(pointer: "", message: "the document is not JSON: \(error.message)")]
             }
             if !problems.isEmpty { throw JSONValidationError(problems: problems) }
         }

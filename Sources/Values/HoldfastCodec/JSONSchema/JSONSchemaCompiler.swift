@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSupport
+
 /// Checks a schema document, and translates it into rules that need no further look at it.
 struct JSONSchemaCompiler {
     /// A part of the document with a URI of its own: the whole document, or a schema with `$id`.
@@ -53,8 +55,8 @@ struct JSONSchemaCompiler {
     static func compile(_ bytes: [UInt8], nesting: Int) throws -> JSONSchemaProgram {
         let document: JSONDocument
         do {
-            document = try JSONDocument(bytes, maximumDepth: nesting)
-        } catch let error as JSONSyntaxError {
+            document = try JSONDocument(bytes, rules: JSONRules(maximumDepth: nesting))
+        } catch {
             throw JSONSchemaError(pointer: "", message: "the schema is not JSON: \(error.message)")
         }
         let compiler = try document.withView { view in

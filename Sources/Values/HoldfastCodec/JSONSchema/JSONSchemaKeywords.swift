@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSupport
+
 /// The keywords of one schema object, with checks of their values.
 struct JSONSchemaKeywords {
     private let view: JSONView
@@ -13,7 +15,7 @@ struct JSONSchemaKeywords {
         self.view = view
         self.entry = entry
         for name in view.children(of: entry) {
-            guard self.values.updateValue(name + 1, forKey: view.text(at: name)) == nil else {
+            guard self.values.updateValue(name + 1, forKey: view.string(at: name)) == nil else {
                 throw self.error(at: name, "the keyword stands there twice")
             }
         }
@@ -35,7 +37,7 @@ struct JSONSchemaKeywords {
         return entry
     }
 
-    func text(_ name: String) throws -> String? { try self.entry(name, of: .string).map { self.view.text(at: $0) } }
+    func text(_ name: String) throws -> String? { try self.entry(name, of: .string).map { self.view.string(at: $0) } }
 
     func truth(_ name: String) throws -> Bool {
         try self.entry(name, of: .boolean).map { self.view[$0].kind == .yes } ?? false
@@ -64,7 +66,7 @@ struct JSONSchemaKeywords {
         guard let entry = try self.entry(name, of: .object) else { return [] }
         var names: Set<String> = []
         return try self.view.children(of: entry).map {
-            guard names.insert(self.view.text(at: $0)).inserted else {
+            guard names.insert(self.view.string(at: $0)).inserted else {
                 throw self.error(at: $0, "the name stands there twice")
             }
             return ($0, $0 + 1)
@@ -76,8 +78,8 @@ struct JSONSchemaKeywords {
         guard self.view[entry].kind == .array else { throw self.error(at: entry, "the value must be an array") }
         var names: Set<String> = []
         return try self.view.children(of: entry).map {
-            guard self.view[$0].kind == .text else { throw self.error(at: $0, "the name must be a string") }
-            guard names.insert(self.view.text(at: $0)).inserted else {
+            guard self.view[$0].kind == .string else { throw self.error(at: $0, "the name must be a string") }
+            guard names.insert(self.view.string(at: $0)).inserted else {
                 throw self.error(at: $0, "the name stands there twice")
             }
             return $0
@@ -110,7 +112,7 @@ struct JSONSchemaKeywords {
             throw self.error(at: self.values["$schema"] ?? self.entry, message)
         }
         for (name, value) in try self.members("$vocabulary") {
-            let vocabulary = self.view.text(at: name)
+            let vocabulary = self.view.string(at: name)
             guard JSONTypes(self.view[value].kind) == .boolean else {
                 throw self.error(at: value, "the value must be a boolean")
             }

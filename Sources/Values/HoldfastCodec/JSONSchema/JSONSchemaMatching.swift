@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSupport
+
 /// The keywords for one kind of value each.
 extension JSONSchemaValidation {
     /// Whether a value is among those that `const` or `enum` list.
     mutating func isConstant(_ node: JSONSchemaNode, at index: Int) throws(Limit) -> Bool {
-        if self.view[index].kind == .text {
+        if self.view[index].kind == .string {
             if node.rules.texts.index(of: self.view.content(of: self.view[index])) != nil { return true }
         } else if node.rules.constants.count <= Self.maximumChoices, self.view[index].next == index + 1 {
             // Few scalars are compared faster than a hash is made.
@@ -49,7 +51,7 @@ extension JSONSchemaValidation {
         var work = 0
         for entry in index..<Int(self.view[index].next) {
             work += 1
-            if self.view[entry].kind == .text || self.view[entry].kind == .number {
+            if self.view[entry].kind == .string || self.view[entry].kind == .number {
                 work += Int(self.view[entry].count) / 8
             }
         }

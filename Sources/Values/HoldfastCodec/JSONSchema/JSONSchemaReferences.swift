@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSupport
+
 #if canImport(FoundationEssentials)
 import FoundationEssentials
 #else
@@ -42,7 +44,7 @@ extension JSONSchemaCompiler {
     mutating func resolveReferences() throws {
         var dynamic: [(reference: Reference, target: Int, anchor: String)] = []
         while let reference = self.references.popLast() {
-            let text = self.view.text(at: reference.entry)
+            let text = self.view.string(at: reference.entry)
             let parts = Self.split(text)
             let own = self.rules[reference.schema].resource
             var resource: Int? = own
@@ -94,7 +96,7 @@ extension JSONSchemaCompiler {
         let isObject = self.view[entry].kind == .object
         var members: [String: Int] = [:]
         for (position, child) in self.view.children(of: entry).enumerated() {
-            members[isObject ? self.view.text(at: child) : "\(position)"] = isObject ? child + 1 : child
+            members[isObject ? self.view.string(at: child) : "\(position)"] = isObject ? child + 1 : child
         }
         self.members[entry] = members
         return members[name]
@@ -169,21 +171,11 @@ extension JSONSchemaCompiler {
 
     /// A fragment without its percent-encoding; `nil` if that is not valid.
     private static func decoded(_ fragment: String) -> String? {
-        guard fragment.utf8.contains(0x25) else { return fragment }
-        var bytes: [UInt8] = []
-        var rest = fragment.utf8[...]
-        while let byte = rest.popFirst() {
-            guard byte == 0x25 else {
-                bytes.append(byte)
-                continue
-            }
-            guard rest.count >= 2, let digits = String(rest.prefix(2)), let code = UInt8(digits, radix: 16) else {
-                return nil
-            }
-            bytes.append(code)
-            rest = rest.dropFirst(2)
-        }
-        return String(validating: bytes, as: UTF8.self)
+        guard fragment.utf8.contains(UInt8(ascii: "%")) else { return fragment }
+        // A name can contain U+0000, which `URLText` refuses.
+        let parts = fragment.replacing("\0", with: "%00").split(separator: "%00", omittingEmptySubsequences: false)
+        let decoded = parts.compactMap { URLText.decoded($0) }
+        return decoded.count == parts.count ? decoded.joined(separator: "\0") : nil
     }
 
     /// The name that a part of a JSON Pointer stands for.

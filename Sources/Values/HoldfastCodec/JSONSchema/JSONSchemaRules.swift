@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSupport
+
 /// The kinds of values that a schema accepts.
 struct JSONTypes: OptionSet, Sendable {
     let rawValue: UInt8
@@ -37,7 +39,7 @@ struct JSONTypes: OptionSet, Sendable {
         case .null: self = .null
         case .no, .yes: self = .boolean
         case .number: self = .number
-        case .text: self = .string
+        case .string: self = .string
         case .array: self = .array
         case .object: self = .object
         }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSupport
+
 /// The translation of keywords into rules, by the kind of value that they are about.
 extension JSONSchemaCompiler {
     func compileConstants(_ keywords: JSONSchemaKeywords, into rules: inout JSONSchemaRules) throws {
@@ -7,7 +9,7 @@ extension JSONSchemaCompiler {
             let isList = self.view[entry].kind == .array
             rules.types = []
             for name in isList ? try keywords.names(at: entry) : [entry] {
-                guard let types = JSONTypes(name: self.view.text(at: name)) else {
+                guard let types = JSONTypes(name: self.view.string(at: name)) else {
                     throw self.error(at: name, "\(JSONExcerpt.value(at: name, in: self.view)) is not a type")
                 }
                 rules.types.formUnion(types)
@@ -23,7 +25,7 @@ extension JSONSchemaCompiler {
         rules.parts.insert(.constants)
         rules.constants = constants
         for constant in constants {
-            if self.view[constant].kind == .text {
+            if self.view[constant].kind == .string {
                 _ = rules.texts.insert(self.view.content(of: self.view[constant]))
             } else {
                 rules.hashes[self.view.hash(of: constant), default: []].append(constant)
@@ -119,7 +121,7 @@ extension JSONSchemaCompiler {
             object.requiredCount = object.presences.count
         }
         for (name, value) in try keywords.members("patternProperties") {
-            let pattern = try self.pattern(self.view.text(at: name), at: name)
+            let pattern = try self.pattern(self.view.string(at: name), at: name)
             let schema = try self.schema(at: value, resource: keywords.resource)
             object.matching.append(JSONSchemaRules.Objects.Matching(pattern: pattern, schema: schema))
         }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSupport
+
 /// One validation of a document by a schema.
 ///
 /// Properties and elements that a schema has evaluated are marked only where a schema around it asks for the others, with
@@ -145,7 +147,7 @@ struct JSONSchemaValidation {
         }
         switch self.view[index].kind {
         case .number where parts.contains(.numbers): isValid = self.matchesNumber(node, at: index) && isValid
-        case .text where parts.contains(.texts): isValid = try self.matchesText(node, at: index) && isValid
+        case .string where parts.contains(.texts): isValid = try self.matchesText(node, at: index) && isValid
         case .array where parts.contains(.arrays):
             isValid = try self.matchesArray(node, at: index, marks: marks) && isValid
         case .object where parts.contains(.objects):

@@ -2,23 +2,6 @@
 
 /// Code points in UTF-8.
 enum UnicodeBytes {
-    /// The number of bytes of the code point at a position, or 0 if they are not valid UTF-8.
-    static func validLength(in bytes: UnsafeRawBufferPointer, at offset: Int) -> Int {
-        let first = bytes[offset]
-        if first < 0x80 { return 1 }
-        let length = first >= 0xf0 ? 4 : first >= 0xe0 ? 3 : 2
-        guard first >= 0xc2, first <= 0xf4, bytes.count - offset >= length else { return 0 }
-        for index in 1..<length where bytes[offset + index] & 0xc0 != 0x80 { return 0 }
-        let second = bytes[offset + 1]
-        switch first {
-        case 0xe0: return second >= 0xa0 ? length : 0
-        case 0xed: return second < 0xa0 ? length : 0
-        case 0xf0: return second >= 0x90 ? length : 0
-        case 0xf4: return second < 0x90 ? length : 0
-        default: return length
-        }
-    }
-
     /// The code point at a position of valid UTF-8, and the number of its bytes.
     @inline(__always)
     static func codePoint(in bytes: UnsafeRawBufferPointer, at offset: Int) -> (value: UInt32, length: Int) {

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCache
+import HoldfastSupport
+
 #if canImport(FoundationEssentials)
 import FoundationEssentials
 #else
@@ -30,8 +33,8 @@ package struct UntypedJSON: Encodable, Sendable {
     /// - Throws: `EncodingError`.
     package init(_ bytes: [UInt8]) throws {
         do {
-            self.document = try JSONDocument(bytes, maximumDepth: Self.maximumDepth)
-        } catch let error as JSONSyntaxError {
+            self.document = try JSONDocument(bytes, rules: JSONRules(maximumDepth: Self.maximumDepth))
+        } catch {
             throw Self.failure(error.message)
         }
     }
@@ -47,15 +50,15 @@ package struct UntypedJSON: Encodable, Sendable {
             switch entry.kind {
             case .null: scalar = Bool?.none
             case .no, .yes: scalar = entry.kind == .yes
-            case .text: scalar = view.text(at: self.index)
+            case .string: scalar = view.string(at: self.index)
             case .number: scalar = try Self.number(view.content(of: entry))
             case .array: return try children.map(self.value).encode(to: encoder)
             case .object:
                 guard let name = children.first, let special = try Self.special(at: name, in: view) else {
-                    return try self.encode(members: children.map { (view.text(at: $0), $0 + 1) }, to: encoder)
+                    return try self.encode(members: children.map { (view.string(at: $0), $0 + 1) }, to: encoder)
                 }
                 guard children.count == 1 else {
-                    throw Self.failure("\(view.text(at: name)) has other members beside it")
+                    throw Self.failure("\(view.string(at: name)) has other members beside it")
                 }
                 scalar = special
             }
@@ -80,34 +83,35 @@ package struct UntypedJSON: Encodable, Sendable {
         let text = String(decoding: digits, as: UTF8.self)
         if let integer = Int64(text) { return integer }
         if let integer = UInt64(text) { return integer }
-        guard text.contains(where: ".eE".contains), let double = Double(text), double.isFinite,
-            Array(double.description.utf8).withUnsafeBytes({ JSONNumber($0) }) == JSONNumber(digits)
-        else { throw Self.failure("a number does not fit into 64 bits without rounding") }
+        guard text.contains(where: ".eE".contains), let double = DecimalDigits.exactDouble(text) else {
+            throw Self.failure("a number does not fit into 64 bits without rounding")
+        }
         return double
     }
 
     /// The value that an object with this first member stands for; `nil` for an ordinary object.
     private static func special(at member: Int, in view: JSONView) throws -> (any Encodable)? {
-        let (name, text) = (view.text(at: member), view.text(at: member + 1))
+        let (name, text) = (view.string(at: member), view.string(at: member + 1))
         let value: (any Encodable)?
         switch name {
         case "$binary": value = Data(base64Encoded: text)
         case "$double": value = Double(text)
-        case "$timestamp":
-            value =
-                text.wholeMatch(of: /([0-9-]{10}T[0-9:]{8})(\.[0-9]+)?Z/).flatMap { match in
-                    let date = try? Date(match.1 + "Z", strategy: .iso8601)
-                    // The parser takes the 31st of February for a day in March.
-                    guard let date, date.formatted(.iso8601) == match.1 + "Z" else { return nil }
-                    return date.addingTimeInterval(match.2.flatMap { Double($0) } ?? 0)
-                } as Date?
+        case "$timestamp": value = Self.date(text)
         case "$extension": value = nil
         default: return nil
         }
-        guard let value, view[member + 1].kind == .text else {
+        guard let value, view[member + 1].kind == .string else {
             throw Self.failure("the value of \(name) is not valid or not supported")
         }
         return value
+    }
+
+    /// Reads a time in UTC that exists.
+    private static func date(_ text: String) -> Date? {
+        guard let match = text.wholeMatch(of: /([0-9-]{10}T[0-9:]{8})(\.[0-9]+)?Z/) else { return nil }
+        let whole = "\(match.1)Z"
+        // The parser takes the 31st of February for a day in March.
+        return Date(exactISO8601: whole)?.formatted(.iso8601) == whole ? Date(exactISO8601: text) : nil
     }
 
     private static func failure(_ reason: String) -> EncodingError {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSupport
+
 #if canImport(FoundationEssentials)
 import FoundationEssentials
 #else
@@ -25,7 +27,7 @@ extension MessagePackValue: CustomStringConvertible {
         case .integer(let integer): text += "\(integer)"
         case .unsigned(let integer): text += "\(integer)"
         case .double(let number): text += number.isFinite ? "\(number)" : "{\"$double\":\"\(number)\"}"
-        case .text(let string): Self.write(string, to: &text)
+        case .text(let string): text += Self.escaper.quoted(string)
         case .binary(let bytes): text += "{\"$binary\":\"\(Data(bytes).base64EncodedString())\"}"
         case .timestamp(let seconds, let nanoseconds):
             text += "{\"$timestamp\":\"\(Self.time(seconds: seconds, nanoseconds: nanoseconds))\"}"
@@ -43,9 +45,9 @@ extension MessagePackValue: CustomStringConvertible {
             for (index, entry) in entries.enumerated() {
                 if index > 0 { text += "," }
                 if case .text(let key) = entry.key {
-                    Self.write(key, to: &text)
+                    text += Self.escaper.quoted(key)
                 } else {
-                    Self.write(entry.key.description, to: &text)
+                    text += Self.escaper.quoted(entry.key.description)
                 }
                 text += ":"
                 entry.value.write(to: &text)
@@ -54,28 +56,11 @@ extension MessagePackValue: CustomStringConvertible {
         }
     }
 
-    /// Writes a text in quotes.
-    private static func write(_ string: String, to text: inout String) {
-        text += "\""
-        for scalar in string.unicodeScalars {
-            switch scalar {
-            case "\"": text += "\\\""
-            case "\\": text += "\\\\"
-            case "\n": text += "\\n"
-            case "\t": text += "\\t"
-            case " "..."~": text.unicodeScalars.append(scalar)
-            default:
-                switch scalar.properties.generalCategory {
-                case .control, .format, .lineSeparator, .paragraphSeparator:
-                    for unit in String(scalar).utf16 {
-                        let digits = String(unit, radix: 16)
-                        text += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-                    }
-                default: text.unicodeScalars.append(scalar)
-                }
-            }
+    private static let escaper = JSONEscaper(shortForms: ["\n", "\t"]) {
+        switch $0.properties.generalCategory {
+        case .control, .format, .lineSeparator, .paragraphSeparator: true
+        default: false
         }
-        text += "\""
     }
 
     /// A time in ISO 8601, or in seconds if it is too far away for a calendar.

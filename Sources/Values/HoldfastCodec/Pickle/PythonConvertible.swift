@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSupport
+
 #if canImport(FoundationEssentials)
 public import FoundationEssentials
 #else
@@ -159,20 +161,10 @@ extension PythonDecimal {
         guard let decimal = Decimal(string: text), decimal.isFinite,
             // Foundation drops the digits that do not fit, and makes zero of a tiny number.
             (text.utf8.count <= 38 && text.utf8.allSatisfy { $0 <= UInt8(ascii: "9") })
-                || haveSameDigits(text, as: decimal.description)
+                || DecimalDigits.areSame(in: text, and: decimal.description)
         else { return nil }
         return decimal
     }
-}
-
-/// Whether two decimal numbers have the same digits, apart from zeros at both ends and the exponent.
-func haveSameDigits(_ text: String, as other: String) -> Bool {
-    func digits(_ text: String) -> [UInt8] {
-        let zero = UInt8(ascii: "0")
-        let all = text.utf8.prefix { $0 | 0x20 != UInt8(ascii: "e") }.filter { $0 >= zero }
-        return Array(all.drop { $0 == zero }.reversed().drop { $0 == zero })
-    }
-    return text == other || digits(text) == digits(other)
 }
 
 // MARK: - Times

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import HoldfastCache
+import HoldfastSupport
 
 /// JSON as Python's `json` module reads and writes it: integers have any size, and `1.0` is not `1`.
 package enum PythonJSON {
     private static let maximumDepth = 512
+    private static let escaper = JSONEscaper(shortForms: ["\n"])
 
     /// Reads a document.
     ///
@@ -12,11 +14,15 @@ package enum PythonJSON {
     ///
     /// - Throws: `DecodingError`, also for `NaN` and `Infinity`, which are no JSON.
     package static func read(_ bytes: [UInt8]) throws -> PythonValue {
-        do {
-            return try JSONDocument(bytes, maximumDepth: Self.maximumDepth).withView { try Self.value(at: 0, of: $0) }
-        } catch let error as JSONSyntaxError {
-            throw DecodingError.dataCorrupted(.init(codingPath: [], debugDescription: error.message))
+        let document: JSONDocument
+        do { document = try JSONDocument(bytes, rules: JSONRules(maximumDepth: Self.maximumDepth)) } catch {
+            throw Self.failure(error.message)
         }
+        return try document.withView { try Self.value(at: 0, of: $0) }
+    }
+
+    private static func failure(_ message: String) -> DecodingError {
+        .dataCorrupted(.init(codingPath: [], debugDescription: message))
     }
 
     private static func value(at index: Int, of view: JSONView) throws -> PythonValue {
@@ -24,16 +30,16 @@ package enum PythonJSON {
         case .null: return .none
         case .no: return false
         case .yes: return true
-        case .text: return .text(view.text(at: index))
+        case .string: return .text(view.string(at: index))
         case .array: return .list(try view.children(of: index).map { try Self.value(at: $0, of: view) })
         case .object:
             let pairs = try view.children(of: index).map {
-                (key: PythonValue.text(view.text(at: $0)), value: try Self.value(at: $0 + 1, of: view))
+                (key: PythonValue.text(view.string(at: $0)), value: try Self.value(at: $0 + 1, of: view))
             }
             return .dictionary(PythonDictionary(pairs))
         case .number:
             guard let number = Self.number(view.content(of: view[index])) else {
-                throw JSONSyntaxError(reason: "a number has too many digits", offset: Int(view[index].start))
+                throw Self.failure("a number has too many digits, at byte \(view[index].start)")
             }
             return number
         }
@@ -46,13 +52,7 @@ package enum PythonJSON {
             return PythonValue(decimalDigits: digits)
         }
         let text = String(decoding: digits, as: UTF8.self)
-        if let double = Double(text), double.isFinite,
-            // Each number of 15 digits is the shortest form of its `Double`.
-            (digits.count <= 15 && double.isNormal) || haveSameDigits(text, as: double.description)
-        {
-            return .float(double)
-        }
-        return PythonDecimal(text).map(PythonValue.decimal)
+        return DecimalDigits.exactDouble(text).map(PythonValue.float) ?? PythonDecimal(text).map(PythonValue.decimal)
     }
 
     /// Writes a document.
@@ -73,7 +73,7 @@ package enum PythonJSON {
         case .bool(let value): bytes += value.description.utf8
         case .int(let value): bytes += value.description.utf8
         case .float(let value) where value.isFinite: bytes += value.description.utf8
-        case .text(let text): Self.write(text, to: &bytes)
+        case .text(let text): Self.escaper.write(text, to: &bytes)
         case .list(let elements):
             bytes.append(UInt8(ascii: "["))
             for (index, element) in elements.enumerated() {
@@ -85,7 +85,7 @@ package enum PythonJSON {
             bytes.append(UInt8(ascii: "{"))
             for (index, pair) in pairs.enumerated() {
                 if index > 0 { bytes.append(UInt8(ascii: ",")) }
-                Self.write(pair.key.plainText, to: &bytes)
+                Self.escaper.write(pair.key.plainText, to: &bytes)
                 bytes.append(UInt8(ascii: ":"))
                 try Self.write(pair.value, to: &bytes, depth: depth + 1)
             }
@@ -96,18 +96,5 @@ package enum PythonJSON {
             }
             bytes += digits
         }
-    }
-
-    private static func write(_ text: String, to bytes: inout [UInt8]) {
-        bytes.append(UInt8(ascii: "\""))
-        for byte in text.utf8 {
-            switch byte {
-            case UInt8(ascii: "\""), UInt8(ascii: "\\"): bytes += [UInt8(ascii: "\\"), byte]
-            case UInt8(ascii: "\n"): bytes += "\\n".utf8
-            case ..<0x20: bytes += "\\u00\(byte < 0x10 ? "0" : "")\(String(byte, radix: 16))".utf8
-            default: bytes.append(byte)
-            }
-        }
-        bytes.append(UInt8(ascii: "\""))
     }
 }

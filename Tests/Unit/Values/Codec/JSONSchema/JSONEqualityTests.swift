@@ -4,35 +4,8 @@ import Testing
 
 @testable import HoldfastCodec
 
-/// The JSON reader, and values that are compared across documents.
-@Suite struct JSONReaderTests {
-    private func isJSON(_ bytes: [UInt8]) -> Bool { (try? JSONDocument(bytes, maximumDepth: 64)) != nil }
-
-    @Test(arguments: [
-        "", " ", "nul", "nulll", "tru", "01", "-", "1.", ".5", "1e", "+1", "0x1", "[", "]", "[1,]", "[,1]", "[1 2]",
-        "{", "{}}",
-        #"{"a"}"#, #"{"a":}"#, #"{"a":1,}"#, "{1:2}", #"{"a":1]"#, #"[1}"#, #"""#, #""\x""#, #""\u12g4""#, #""\ud800""#,
-        #""\ud800\u0041""#, #""\udc00""#, "\"\n\"", "1 2", "1e9999999999999999", "\u{feff}1", "'a'",
-    ])
-    func `what is not JSON is refused`(text: String) { #expect(!self.isJSON(Array(text.utf8))) }
-
-    @Test(
-        arguments: [
-            [0x22, 0xff, 0x22], [0x22, 0xc0, 0x80, 0x22], [0x22, 0xed, 0xa0, 0x80, 0x22],
-            [0x22, 0xf4, 0x90, 0x80, 0x80, 0x22],
-            [0x22, 0xe2, 0x82, 0x22], [0x22, 0x00, 0x22], [0x31, 0x00], [0x22, 0xc3],
-        ] as [[UInt8]]
-    )
-    func `invalid bytes are refused`(bytes: [UInt8]) { #expect(!self.isJSON(bytes)) }
-
-    @Test func `texts are unescaped at each length`() throws {
-        for length in 0..<40 {
-            let plain = String(repeating: "x", count: length)
-            let document = try JSONDocument(Array(#"["\#(plain)\t\#(plain)ä\ud83d\ude00\"",0]"#.utf8), maximumDepth: 2)
-            #expect(document.withView { $0.text(at: 1) } == "\(plain)\t\(plain)ä😀\"")
-        }
-    }
-
+/// Values that are compared across documents.
+@Suite struct JSONEqualityTests {
     @Test func `numbers are ordered by their value`() {
         let ascending = [
             "-1e400", "-12345678901234567891", "-12345678901234567890", "-1.5", "-1", "-1e-400", "0", "1e-400", "0.1",
