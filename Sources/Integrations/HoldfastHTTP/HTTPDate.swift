@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird || HTTPClient
+import HoldfastSupport
+
 #if canImport(FoundationEssentials)
 package import FoundationEssentials
 #else
@@ -32,14 +34,13 @@ package enum HTTPDate {
             let month = Self.months.firstIndex(of: parts["M", default: ""]).map({ $0 + 1 }),
             let day = Self.number(parts["D", default: ""][...], in: 1...31),
             let year = Self.year(parts["Y", default: ""][...]),
-            let second = Self.secondOfDay(parts["T", default: ""][...])
+            let second = Self.secondOfDay(parts["T", default: ""][...]),
+            CalendarDay.exists(year: Int64(year), month: month, day: day)
         else {
             return nil
         }
-        let days = Self.days(year: year, month: month, day: day)
-        // Rejects days that the month does not have, such as 31 February.
-        guard days < Self.days(year: month == 12 ? year + 1 : year, month: month % 12 + 1, day: 1) else { return nil }
-        return Date(timeIntervalSince1970: Double(days * 86_400 + second))
+        let start = CalendarDay(year: Int64(year), month: month, day: day).start
+        return Date(timeIntervalSince1970: Double(start + Int64(second)))
     }
 
     // MARK: - Parts
@@ -85,14 +86,6 @@ package enum HTTPDate {
             return nil
         }
         return hour * 3600 + minute * 60 + min(second, 59)
-    }
-
-    /// Returns the number of days from 1 January 1970 to a date of the Gregorian calendar.
-    private static func days(year: Int, month: Int, day: Int) -> Int {
-        // Years that begin in March have the leap day at their end.
-        let year = month <= 2 ? year - 1 : year
-        let dayOfYear = (153 * (month + (month > 2 ? -3 : 9)) + 2) / 5 + day - 1
-        return year * 365 + year / 4 - year / 100 + year / 400 + dayOfYear - 719_468
     }
 }
 #endif

@@ -50,6 +50,15 @@ package struct CalendarDay: Sendable, Hashable {
     package var weekday: Int { Int((self.number + 4) - (self.number + 4).dividedDown(by: 7) * 7) }
 
     package static func isLeap(_ year: Int64) -> Bool { year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) }
+
+    /// Whether the calendar has a date.
+    package static func exists(year: Int64, month: Int, day: Int) -> Bool {
+        switch month {
+        case 2: day >= 1 && day <= (Self.isLeap(year) ? 29 : 28)
+        case 4, 6, 9, 11: (1...30).contains(day)
+        default: (1...12).contains(month) && (1...31).contains(day)
+        }
+    }
 }
 
 extension Int64 {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSupport
+
 /// The formats of texts that can be checked.
 enum JSONFormat: String, Sendable {
     case dateTime = "date-time"
@@ -47,12 +49,10 @@ enum JSONFormat: String, Sendable {
         let start = part.startIndex
         guard part.count == 10, part[start + 4] == UInt8(ascii: "-"), part[start + 7] == UInt8(ascii: "-"),
             let year = self.number(part[start..<(start + 4)], digits: 4),
-            let month = self.number(part[(start + 5)..<(start + 7)], digits: 2), 1...12 ~= month,
+            let month = self.number(part[(start + 5)..<(start + 7)], digits: 2),
             let day = self.number(part[(start + 8)...], digits: 2)
         else { return false }
-        let isLeapYear = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
-        let days = month == 2 ? (isLeapYear ? 29 : 28) : [4, 6, 9, 11].contains(month) ? 30 : 31
-        return 1...days ~= day
+        return CalendarDay.exists(year: Int64(year), month: month, day: day)
     }
 
     /// The minutes since midnight of `hh:mm`.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSupport
+
 /// A Python `date`: a day of the Gregorian calendar in the years 1 to 9999.
 public struct PythonDate: Hashable, Sendable, CustomStringConvertible {
     private let packedYear: Int16
@@ -24,9 +26,9 @@ public struct PythonDate: Hashable, Sendable, CustomStringConvertible {
     ///   - month: 1 to 12.
     ///   - day: From 1.
     public init?(year: Int, month: Int, day: Int) {
-        guard (1...9999).contains(year), (1...12).contains(month), day >= 1,
-            day <= Self.days(inMonth: month, year: year)
-        else { return nil }
+        guard (1...9999).contains(year), CalendarDay.exists(year: Int64(year), month: month, day: day) else {
+            return nil
+        }
         (self.packedYear, self.packedMonth, self.packedDay) = (Int16(year), UInt8(month), UInt8(day))
     }
 
@@ -35,37 +37,15 @@ public struct PythonDate: Hashable, Sendable, CustomStringConvertible {
         "\(padded(self.year, to: 4))-\(padded(self.month, to: 2))-\(padded(self.day, to: 2))"
     }
 
-    private static func days(inMonth month: Int, year: Int) -> Int {
-        switch month {
-        case 2: year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) ? 29 : 28
-        case 4, 6, 9, 11: 30
-        default: 31
-        }
-    }
-
     /// The number of days since 1 January 1970.
-    ///
-    /// Years begin in March here, so that a leap day is the last day of its year.
-    var daysSince1970: Int {
-        let year = self.month > 2 ? self.year : self.year - 1
-        let dayOfYear = (153 * ((self.month + 9) % 12) + 2) / 5 + self.day - 1
-        return 365 * year + year / 4 - year / 100 + year / 400 + dayOfYear - 719_468
-    }
+    var daysSince1970: Int { Int(CalendarDay(year: Int64(self.year), month: self.month, day: self.day).number) }
 
     /// Creates a date from the number of days since 1 January 1970.
     init?(daysSince1970 days: Int) {
-        // The days since 1 March of the year 0. Python's calendar begins at 306 and ends before 3,652,365.
+        // The years 1 to 9999.
         guard (-719_162...2_932_896).contains(days) else { return nil }
-        let all = days + 719_468
-        let (era, dayOfEra) = all.quotientAndRemainder(dividingBy: 146_097)
-        let yearOfEra = (dayOfEra - dayOfEra / 1460 + dayOfEra / 36_524 - dayOfEra / 146_096) / 365
-        let dayOfYear = dayOfEra - (365 * yearOfEra + yearOfEra / 4 - yearOfEra / 100)
-        let month = (5 * dayOfYear + 2) / 153
-        self.init(
-            year: era * 400 + yearOfEra + (month >= 10 ? 1 : 0),
-            month: month < 10 ? month + 3 : month - 9,
-            day: dayOfYear - (153 * month + 2) / 5 + 1
-        )
+        let date = CalendarDay(number: Int64(days))
+        self.init(year: Int(date.year), month: date.month, day: date.day)
     }
 }
 
