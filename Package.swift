@@ -144,7 +144,11 @@ area("Values") {
     module("HoldfastCodec", uses: cache + protobuf + yams)
     module("HoldfastCompression", uses: cache + ["CZlib"] + compressors, marksUnsafeCode: true)
     module("HoldfastEncryption", uses: cache + encryption)
-    module("HoldfastPython", uses: ["HoldfastCodec", "HoldfastCompression", "HoldfastRedisCache"], embeds: "Scripts")
+    module(
+        "HoldfastPython",
+        uses: ["HoldfastCodec", "HoldfastCompression", "HoldfastRedisCache"] + crypto,
+        embeds: "Scripts"
+    )
 }
 area("Integrations") {
     module("HoldfastHTTP", uses: cache + http)

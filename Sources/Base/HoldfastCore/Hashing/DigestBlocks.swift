@@ -3,7 +3,7 @@
 /// What MD5, SHA-1 and SHA-256 have in common: padded blocks of 64 bytes and sums of 32 bits.
 enum DigestBlocks {
     /// The length of a block in bytes.
-    static let length = 64
+    private static let length = 64
 
     /// Calls a function with each block of a padded message, as 16 words.
     static func forEach(
@@ -36,11 +36,9 @@ enum DigestBlocks {
         }
     }
 
-    /// Returns the bytes of words.
-    static func bytes(of words: [UInt32], isBigEndian: Bool) -> [UInt8] {
-        words.flatMap { word in
-            (0..<4).map { UInt8(truncatingIfNeeded: word >> UInt32(8 * (isBigEndian ? 3 - $0 : $0))) }
-        }
+    /// Returns the bytes of words, the highest first.
+    static func bytes(of words: [UInt32]) -> [UInt8] {
+        words.flatMap { word in (0..<4).map { UInt8(truncatingIfNeeded: word >> UInt32(8 * (3 - $0))) } }
     }
 }
 

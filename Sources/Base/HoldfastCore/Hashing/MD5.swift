@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The MD5 hash (RFC 1321), which other cache libraries use for placement and signatures.
+/// The MD5 hash (RFC 1321), which other cache libraries use for placement.
 ///
 /// Do not use it for security.
 package enum MD5 {
@@ -15,11 +15,6 @@ package enum MD5 {
         0x6FA8_7E4F, 0xFE2C_E6E0, 0xA301_4314, 0x4E08_11A1, 0xF753_7E82, 0xBD3A_F235, 0x2AD7_D2BB, 0xEB86_D391,
     ]
     private static let shifts: [UInt32] = [7, 12, 17, 22, 5, 9, 14, 20, 4, 11, 16, 23, 6, 10, 15, 21]
-
-    /// Returns the hash as 16 bytes.
-    package static func hash(_ message: [UInt8]) -> [UInt8] {
-        DigestBlocks.bytes(of: Self.words(message), isBigEndian: false)
-    }
 
     /// Returns the hash as four little-endian words.
     package static func words(_ message: some Sequence<UInt8>) -> [UInt32] {

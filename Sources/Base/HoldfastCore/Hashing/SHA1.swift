@@ -9,7 +9,7 @@ package enum SHA1 {
     /// - Parameter text: The text.
     /// - Returns: Forty lower-case hexadecimal digits.
     package static func hex(_ text: String) -> String {
-        Hex.text(of: DigestBlocks.bytes(of: Self.words(text.utf8), isBigEndian: true))
+        Hex.text(of: DigestBlocks.bytes(of: Self.words(text.utf8)))
     }
 
     /// Hashes bytes.

@@ -1,6 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Crypto
 import HoldfastCore
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// The end of an audit log at some time: the number and the hash of its last entry.
 ///
@@ -86,7 +93,8 @@ public struct AuditKey: Sendable, Hashable, CustomStringConvertible, CustomRefle
     }
 
     private static func code(of message: String, secret: [UInt8]) -> String {
-        Hex.text(of: HMAC.code(of: Array(message.utf8), secret: secret, hash: SHA256.hash))
+        let code = HMAC<Crypto.SHA256>.authenticationCode(for: Array(message.utf8), using: SymmetricKey(data: secret))
+        return Hex.text(of: Array(code))
     }
 
     /// The id; never the secret.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Crypto
 import HoldfastCore
 import HoldfastSupport
 
@@ -32,6 +33,12 @@ enum AuditLine {
     private static let hashName = Array(#"","hash":""#.utf8)
     private static let signatureName = Array(#"","sig":""#.utf8)
     private static let end = Array(#""}"#.utf8)
+
+    private static func hash(of bytes: ArraySlice<UInt8>) -> String {
+        var hasher = Crypto.SHA256()
+        bytes.withUnsafeBytes { hasher.update(bufferPointer: $0) }
+        return Hex.text(of: Array(hasher.finalize()))
+    }
 
     // MARK: - Writing
 
@@ -75,7 +82,7 @@ enum AuditLine {
         Self.write(entry.details, to: &line)
         Self.write(key?.id, as: "key", to: &line)
         Self.write(previous.hash, as: "prev", to: &line)
-        let hash = Hex.text(of: SHA256.hash(line))
+        let hash = Self.hash(of: line[...])
         Self.write(hash, as: "hash", to: &line)
         let signature = key?.signature(of: sequence, hash: hash)
         Self.write(signature, as: "sig", to: &line)
@@ -149,7 +156,7 @@ enum AuditLine {
             head: AuditHead(sequence: sequence, hash: hash, signature: signature),
             previousHash: previous,
             keyID: signature == nil ? nil : Self.keyID(at: rest),
-            isUnchanged: Hex.text(of: SHA256.hash(Array(hashed))) == hash
+            isUnchanged: Self.hash(of: hashed) == hash
         )
     }
 

@@ -1,6 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Crypto
 import HoldfastCore
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// The signature with which cashews protects its pickles against whoever can write to Redis.
 ///
@@ -53,12 +60,12 @@ public struct PythonSignature: Sendable, Hashable {
     }
 
     private func code(of value: ArraySlice<UInt8>, key: String, digest: Digest) -> [UInt8] {
-        let message = Array(key.utf8) + value
-        let hash: (([UInt8]) -> [UInt8]) =
+        let (message, secret) = (Array(key.utf8) + value, SymmetricKey(data: self.secret))
+        let code =
             switch digest {
-            case .md5: MD5.hash
-            case .sha256: SHA256.hash
+            case .md5: Array(HMAC<Insecure.MD5>.authenticationCode(for: message, using: secret))
+            case .sha256: Array(HMAC<Crypto.SHA256>.authenticationCode(for: message, using: secret))
             }
-        return Array(Hex.text(of: HMAC.code(of: message, secret: self.secret, hash: hash)).utf8)
+        return Array(Hex.text(of: code).utf8)
     }
 }

@@ -5,30 +5,12 @@ import Testing
 
 @Suite("Hash functions")
 struct HashingTests {
-    /// RFC 2202 and RFC 4231, case 2, and a secret that is longer than a block.
-    @Test func `codes are those of the standards`() {
-        func code(_ message: String, secret: [UInt8], hash: ([UInt8]) -> [UInt8]) -> String {
-            Hex.text(of: HMAC.code(of: Array(message.utf8), secret: secret, hash: hash))
-        }
-        let (message, secret) = ("what do ya want for nothing?", Array("Jefe".utf8))
-        #expect(code(message, secret: secret, hash: MD5.hash) == "750c783e6ab0b503eaa86e310a5db738")
-        #expect(
-            code(message, secret: secret, hash: SHA256.hash)
-                == "5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843"
-        )
-        let long = "Test Using Larger Than Block-Size Key - Hash Key First"
-        #expect(
-            code(long, secret: [UInt8](repeating: 0xAA, count: 131), hash: SHA256.hash)
-                == "60e431591ee0b67f0d8a26aacbf5b77f8e0bc6213728c5140546040f0ee37f54"
-        )
-    }
-
     /// Lengths around the end of a block, where the padding needs another one.
     @Test func `hashes of every length are those of Python's hashlib`() {
         var (md5, sha256): ([UInt8], [UInt8]) = ([], [])
         for length in 0..<130 {
             let message = [UInt8](repeating: UInt8(length), count: length)
-            md5 = MD5.hash(md5 + message)
+            md5 = MD5.words(md5 + message).flatMap { withUnsafeBytes(of: $0.littleEndian) { Array($0) } }
             sha256 = SHA256.hash(sha256 + message)
         }
         #expect(Hex.text(of: md5) == "cc29288dd5c1563969d844c416935da9")

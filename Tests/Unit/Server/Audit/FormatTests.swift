@@ -31,6 +31,48 @@ struct FormatTests {
         #expect(text.hasPrefix(start))
     }
 
+    /// A log that `holdfast serve` has written with the key of ``LogFolder``.
+    private static let storedLines: [String] = [
+        #"{"v":1,"seq":1,"time":"2026-12-26T19:37:47.427Z","kind":"log","action":"log.opened","outcome":"ok","#
+            + #""details":{"process":"16885"},"key":"93027f50","#
+            + #""prev":"0000000000000000000000000000000000000000000000000000000000000000","#
+            + #""hash":"525340d43be319b0d83e3a2fb1c4afc5db1c93b717090368204aa39cdf6d6eb0","#
+            + #""sig":"a7de728fa36d6822c15319182d695d69ca30155b738edb138a2bcdda2a25a8f6"}"#,
+        #"{"v":1,"seq":2,"time":"2026-12-26T19:37:47.585Z","kind":"access","action":"access.granted","#
+            + #""actor":"local","role":"operator scraper","from":"127.0.0.1","outcome":"ok","key":"93027f50","#
+            + #""prev":"525340d43be319b0d83e3a2fb1c4afc5db1c93b717090368204aa39cdf6d6eb0","#
+            + #""hash":"fc29465ca140195f12788914db514a67792ca14f6269ebe02e9ec249dc38c2ba","#
+            + #""sig":"79330b47627de43eef5d8911addc7b5d385bd9ce036c135dfdc7cb323479152f"}"#,
+        #"{"v":1,"seq":3,"time":"2026-12-26T19:37:47.597Z","kind":"change","action":"lock.revoke","#
+            + #""actor":"local","role":"operator scraper","from":"127.0.0.1","resource":"Größe","outcome":"ok","#
+            + #""reason":"a\"\\/\u000A\u0009\u001B\u007F\u0085\u200B\u202E\uE000é🔒\uDB40\uDC01","key":"93027f50","#
+            + #""prev":"fc29465ca140195f12788914db514a67792ca14f6269ebe02e9ec249dc38c2ba","#
+            + #""hash":"c5e8194b76975c09631e0a40ce2e8e3223de8e190c4aa27e9db4bd7029ac214c","#
+            + #""sig":"5ca3e3dff97d07dc457984bde49f7aa259f74ce000058316cedd8d74e13047f4"}"#,
+    ]
+
+    @Test("a stored log keeps its hashes and signatures")
+    func storedLog() throws {
+        let log = try LogFolder()
+        try log.replace(Self.storedLines.map { $0 + "\n" }.joined())
+        let report = try log.verify()
+        #expect(report.fault == nil && report.count == 3)
+    }
+
+    @Test("an entry is written with the bytes of a stored log")
+    func storedBytes() throws {
+        var entry = AuditEntry(
+            .revoke,
+            by: AuditActor(name: "local", role: "operator scraper", address: "127.0.0.1"),
+            on: "Größe",
+            reason: "a\"\\/\n\t\u{1B}\u{7F}\u{85}\u{200B}\u{202E}\u{E000}é🔒\u{E0001}"
+        )
+        entry.time = Date(timeIntervalSince1970: 1_798_313_867.5975)
+        let previous = try #require(AuditLine.link(of: Array(Self.storedLines[1].utf8)[...])).head
+        let line = AuditLine.encode(entry, after: previous, key: LogFolder.key).line
+        #expect(line == Array("\(Self.storedLines[2])\n".utf8), "\(String(decoding: line, as: UTF8.self))")
+    }
+
     @Test("of the id of a request only the first digits are recorded")
     func request() throws {
         let id = try #require(RequestID(secret: "0123456789abcdef0123456789abcdef"))
