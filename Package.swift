@@ -5,7 +5,7 @@ import PackageDescription
 let libraries = [
     "HoldfastCore", "Holdfast", "HoldfastSQLite", "HoldfastSQLiteLocks", "HoldfastRedis", "HoldfastZooKeeper",
     "HoldfastCache", "HoldfastFileCache", "HoldfastMemcached", "HoldfastNATS", "HoldfastHazelcast",
-    "HoldfastCodec", "HoldfastCompression", "HoldfastEncryption", "HoldfastPython",
+    "HoldfastCodec", "HoldfastCompression", "HoldfastEncryption",
     "HoldfastHummingbird", "HoldfastHTTPClient", "HoldfastGRDB", "HoldfastMacros", "HoldfastPrometheus",
     "HoldfastAlerts", "HoldfastServer", "HoldfastAccess", "HoldfastAudit", "HoldfastCommands", "HoldfastTesting",
 ]
@@ -16,6 +16,8 @@ let package = Package(
     products: libraries.map { .library(name: $0, targets: [$0]) } + [
         // Programs that only cache may import HoldfastRedis too, for RedisConfiguration.
         .library(name: "HoldfastRedisCache", targets: ["HoldfastRedisCache", "HoldfastRedis"]),
+        // Programs that share values with Python may import HoldfastCodec too, for PythonValue.
+        .library(name: "HoldfastPython", targets: ["HoldfastPython", "HoldfastCodec"]),
         .executable(name: "holdfast", targets: ["HoldfastTool"]),
         .executable(name: "holdfast-serve", targets: ["HoldfastServeTool"]),
         .executable(name: "holdfast-demo", targets: ["HoldfastDemoTool"]),
@@ -141,12 +143,16 @@ area("Cache") {
     module("HoldfastHazelcast", uses: cache + ["HoldfastKeyValue"] + nio)
 }
 area("Values") {
-    module("HoldfastCodec", uses: cache + protobuf + yams)
+    let formats: Uses = ["HoldfastPickle", "HoldfastMessagePack"]
+    module("HoldfastPickle", uses: cache)
+    module("HoldfastMessagePack", uses: cache + ["HoldfastPickle"])
+    module("HoldfastJSONSchema", uses: cache)
+    module("HoldfastCodec", uses: cache + formats + ["HoldfastJSONSchema"] + protobuf + yams)
     module("HoldfastCompression", uses: cache + ["CZlib"] + compressors, marksUnsafeCode: true)
     module("HoldfastEncryption", uses: cache + encryption)
     module(
         "HoldfastPython",
-        uses: ["HoldfastCodec", "HoldfastCompression", "HoldfastRedisCache"] + crypto,
+        uses: formats + ["HoldfastCompression", "HoldfastRedisCache"] + crypto,
         embeds: "Scripts"
     )
 }
@@ -220,8 +226,8 @@ tests("Cache/Tiers", .integration, uses: ["TierTestSupport"] + commands)
 tests("Cache/Tiers", .fault, uses: ["TierTestSupport", "CacheWorker"] + commands, scripts: ["Partners"])
 tests("Values/Codec", .unit, uses: ["HoldfastCodec"])
 tests("Values/Codec", .integration, uses: ["HoldfastCodec"], scripts: ["Pickle/Partners"])
-tests("Values/Python", .unit, uses: ["HoldfastPython"])
-tests("Values/Python", .trait, uses: ["HoldfastPython"], scripts: ["Partners"])
+tests("Values/Python", .unit, uses: ["HoldfastPython", "HoldfastCodec"])
+tests("Values/Python", .trait, uses: ["HoldfastPython", "HoldfastCodec"], scripts: ["Partners"])
 tests("Values/Values", .trait, uses: values + commands)
 tests("Integrations/Alerts", .unit, .integration, uses: ["HoldfastAlerts"])
 tests("Integrations/Prometheus", .unit, uses: ["HoldfastPrometheus"] + recorders)

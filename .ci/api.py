@@ -22,6 +22,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[1]
 PAGES = ROOT / "Tests" / "API"
 # What a library brings: its own declarations, and those of modules that it exports again.
 EXPORTED = {
+    "HoldfastCodec": ["HoldfastJSONSchema", "HoldfastMessagePack", "HoldfastPickle"],
     "HoldfastHTTPClient": ["HoldfastHTTP"],
     "HoldfastHummingbird": ["HoldfastHTTP"],
     "HoldfastMemcached": ["HoldfastMemcachedClient"],

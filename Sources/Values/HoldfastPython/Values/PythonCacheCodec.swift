@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCache
-import HoldfastCodec
+import HoldfastMessagePack
+import HoldfastPickle
 
 /// A codec for the values that a cache shares with Python programs by a ``PythonCacheTier``.
 ///

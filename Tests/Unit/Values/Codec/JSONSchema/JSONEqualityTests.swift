@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import HoldfastCodec
+@testable import HoldfastJSONSchema
 
 /// Values that are compared across documents.
 @Suite struct JSONEqualityTests {

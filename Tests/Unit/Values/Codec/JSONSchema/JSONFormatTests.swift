@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import HoldfastCodec
+@testable import HoldfastJSONSchema
 
 /// The formats that are checked on request.
 @Suite struct JSONFormatTests {

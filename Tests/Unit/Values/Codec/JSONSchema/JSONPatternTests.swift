@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import HoldfastCodec
+@testable import HoldfastJSONSchema
 
 /// Regular expressions of ECMA 262.
 @Suite struct JSONPatternTests {

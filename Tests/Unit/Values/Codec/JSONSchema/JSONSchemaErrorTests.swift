@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-@testable import HoldfastCodec
+@testable import HoldfastJSONSchema
 
 /// What errors say about documents and schemas.
 @Suite struct JSONSchemaErrorTests {

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import HoldfastCodec
+@testable import HoldfastJSONSchema
 
 /// What each keyword accepts and refuses.
 @Suite struct JSONSchemaKeywordTests {

@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-@testable import HoldfastCodec
+@testable import HoldfastMessagePack
 
 /// What is refused, where, and with which words.
 @Suite struct MessagePackErrorTests {

@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-@testable import HoldfastCodec
+@testable import HoldfastMessagePack
 
 /// The bytes of single values, and their limits.
 @Suite struct MessagePackFormatTests {

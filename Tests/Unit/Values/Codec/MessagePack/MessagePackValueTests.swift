@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-@testable import HoldfastCodec
+@testable import HoldfastMessagePack
 
 /// Values of unknown type, and their text.
 @Suite struct MessagePackValueTests {

@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-@testable import HoldfastCodec
+@testable import HoldfastPickle
 
 @Suite("Pickles of Swift types")
 struct PickleCodableTests {

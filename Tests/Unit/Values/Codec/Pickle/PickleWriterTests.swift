@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import HoldfastCodec
+@testable import HoldfastPickle
 
 @Suite("Writing pickles")
 struct PickleWriterTests {

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import HoldfastCodec
+@testable import HoldfastPickle
 
 @Suite("Integers as Python's cache libraries store them")
 struct PythonIntegerTextTests {

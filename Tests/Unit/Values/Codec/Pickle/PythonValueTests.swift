@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-@testable import HoldfastCodec
+@testable import HoldfastPickle
 
 @Suite("Values of Python")
 struct PythonValueTests {

@@ -1,18 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import HoldfastCache
+internal import HoldfastPickle
+internal import HoldfastSupport
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials
 #else
 import Foundation
 #endif
-
-/// A value as another type if both are the same type, which the compiler finds out where it specialises the caller.
-@inline(__always)
-func sameValue<Value, Other>(_ value: Value, as type: Other.Type) -> Other? {
-    Value.self == Other.self ? unsafeBitCast(value, to: Other.self) : nil
-}
 
 extension MessagePackOutput {
     func writeNil() { self.bytes.write(byte: MessagePackFormat.null) }

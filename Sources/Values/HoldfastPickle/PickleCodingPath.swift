@@ -50,7 +50,7 @@ struct PickleCodingKey: CodingKey {
 }
 
 /// Which keys a dictionary of Python has.
-enum PickleKeyStyle {
+package enum PickleKeyStyle {
     /// The names of properties.
     case names
     /// The texts of a Swift dictionary.
@@ -65,7 +65,7 @@ enum PickleKeyStyle {
     case set
 
     /// The style of a Swift type.
-    static func of(_ type: Any.Type) -> Self {
+    package static func of(_ type: Any.Type) -> Self {
         (type as? any PickleKeyedByValues.Type)?.pickleKeyStyle ?? .names
     }
 

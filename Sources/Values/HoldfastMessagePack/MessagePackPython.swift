@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import HoldfastPickle
+internal import HoldfastSupport
+
 #if canImport(FoundationEssentials)
 internal import FoundationEssentials
 #else

@@ -4,7 +4,7 @@ package import HoldfastCache
 import Synchronization
 
 /// Decides whether the properties that are `nil` become `None` in the value that is being encoded.
-final class NilProperties: Sendable {
+package final class NilProperties: Sendable {
     @TaskLocal fileprivate static var current: NilProperties?
 
     fileprivate let occur = Atomic(false)
@@ -13,7 +13,7 @@ final class NilProperties: Sendable {
     fileprivate init(areWritten: Bool) { self.areWritten = areWritten }
 
     /// Returns whether to write such a property.
-    static func writeOne() -> Bool {
+    package static func writeOne() -> Bool {
         self.current?.occur.store(true, ordering: .relaxed)
         return self.current?.areWritten ?? true
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import HoldfastCache
+internal import HoldfastPickle
 
 /// A value that is being encoded, and the output that it is written to.
 struct MessagePackLevel {

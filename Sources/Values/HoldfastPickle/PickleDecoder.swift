@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSupport
+
 /// Decodes Swift values from pickles of plain data, without running any code.
 ///
 /// The types are those of ``PickleEncoder``. Arrays can also be made of a `tuple` or `set`, floating-point numbers and
