@@ -144,17 +144,14 @@ area("Cache") {
 }
 area("Values") {
     let formats: Uses = ["HoldfastPickle", "HoldfastMessagePack"]
+    let python: Uses = formats + ["HoldfastCompression", "HoldfastRedisCache"]
     module("HoldfastPickle", uses: cache)
     module("HoldfastMessagePack", uses: cache + ["HoldfastPickle"])
     module("HoldfastJSONSchema", uses: cache)
     module("HoldfastCodec", uses: cache + formats + ["HoldfastJSONSchema"] + protobuf + yams)
     module("HoldfastCompression", uses: cache + ["CZlib"] + compressors, marksUnsafeCode: true)
     module("HoldfastEncryption", uses: cache + encryption)
-    module(
-        "HoldfastPython",
-        uses: formats + ["HoldfastCompression", "HoldfastRedisCache"] + crypto,
-        embeds: "Scripts"
-    )
+    module("HoldfastPython", uses: python + crypto, embeds: "Scripts")
 }
 area("Integrations") {
     module("HoldfastHTTP", uses: cache + http)

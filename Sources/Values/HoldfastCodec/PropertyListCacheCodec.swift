@@ -35,12 +35,12 @@ public struct PropertyListCacheCodec<Value: Codable & Sendable>: CacheCodec {
     /// The string `$null` stands for `nil`, and values that are equal in Swift are stored once: both zeros, and the normal
     /// forms of a string.
     package static func mayChange(_ value: EncodedValue) -> Bool {
-        var texts: Set<String> = []
+        var strings: Set<String> = []
         func mayChange(_ text: String) -> Bool {
             if text.utf8.allSatisfy({ $0 < 0x80 }) { return text == "$null" }
             // These are a byte order mark, or equal to a character of ASCII.
             return text.unicodeScalars.contains { [0xFEFF, 0xFFFE, 0x212A, 0x37E, 0x1FEF].contains($0.value) }
-                || !texts.insert(text).memberAfterInsert.utf8.elementsEqual(text.utf8)
+                || !strings.insert(text).memberAfterInsert.utf8.elementsEqual(text.utf8)
         }
         return value.contains { node in
             switch node.leaf {

@@ -3,7 +3,7 @@
 import HoldfastSupport
 
 extension JSONView {
-    /// A hash of a value that does not depend on the order of properties and on how numbers and texts are written.
+    /// A hash of a value that does not depend on the order of properties and on how numbers and strings are written.
     func hash(of index: Int) -> Int {
         let entry = self[index]
         var hasher = Hasher()
@@ -34,7 +34,7 @@ extension JSONView {
         switch entry.kind {
         case .null, .no, .yes: return true
         case .number: return JSONNumber(self.content(of: entry)) == JSONNumber(other.content(of: otherEntry))
-        case .string: return JSONBytes.isText(self.content(of: entry), equalTo: other.content(of: otherEntry))
+        case .string: return JSONBytes.isString(self.content(of: entry), equalTo: other.content(of: otherEntry))
         case .array:
             guard entry.count == otherEntry.count else { return false }
             return zip(self.children(of: index), other.children(of: otherIndex)).allSatisfy {
@@ -43,7 +43,7 @@ extension JSONView {
         case .object:
             guard entry.count == otherEntry.count else { return false }
             return zip(self.sortedNames(of: index), other.sortedNames(of: otherIndex)).allSatisfy {
-                JSONBytes.isText(self.content(of: self[$0]), equalTo: other.content(of: other[$1]))
+                JSONBytes.isString(self.content(of: self[$0]), equalTo: other.content(of: other[$1]))
                     && self.isValue(at: $0 + 1, equalTo: $1 + 1, in: other)
             }
         }
@@ -53,7 +53,7 @@ extension JSONView {
         self.children(of: index).sorted { left, right in
             let (name, other) = (self.content(of: self[left]), self.content(of: self[right]))
             // A name that stands there twice keeps its order.
-            return JSONBytes.isText(name, equalTo: other) ? left < right : name.lexicographicallyPrecedes(other)
+            return JSONBytes.isString(name, equalTo: other) ? left < right : name.lexicographicallyPrecedes(other)
         }
     }
 

@@ -11,7 +11,7 @@ enum JSONExcerpt {
     /// The most characters of a pointer.
     static let maximumPointerLength = 500
 
-    /// The start of a text, in which control characters and other invisible ones are written as escapes.
+    /// The start of a string, in which control characters and other invisible ones are written as escapes.
     static func shortened(_ text: some StringProtocol, to length: Int = Self.maximumLength) -> String {
         var result = ""
         for scalar in text.unicodeScalars.prefix(length) {
@@ -46,10 +46,10 @@ enum JSONExcerpt {
         pointer.utf8.count > self.maximumPointerLength ? "\(pointer.prefix(self.maximumPointerLength))…" : pointer
     }
 
-    /// A text in quotation marks.
+    /// A string in quotation marks.
     static func quoted(_ text: some StringProtocol) -> String { "\"\(self.shortened(text))\"" }
 
-    /// A value as a message names it: a short form of texts and numbers, and the kind of arrays and objects.
+    /// A value as a message names it: a short form of strings and numbers, and the kind of arrays and objects.
     static func value(at index: Int, in view: JSONView) -> String {
         let entry = view[index]
         switch entry.kind {

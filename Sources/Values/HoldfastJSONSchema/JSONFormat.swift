@@ -2,7 +2,7 @@
 
 import HoldfastSupport
 
-/// The formats of texts that can be checked.
+/// The formats of strings that can be checked.
 enum JSONFormat: String, Sendable {
     case dateTime = "date-time"
     case date
@@ -13,7 +13,7 @@ enum JSONFormat: String, Sendable {
     case ipv4
     case ipv6
 
-    /// Whether a text has the format.
+    /// Whether a string has the format.
     func accepts(_ text: UnsafeRawBufferPointer) -> Bool {
         switch self {
         case .dateTime:
@@ -100,7 +100,7 @@ enum JSONFormat: String, Sendable {
     }
 
     private static func isIPv6(_ part: Part) -> Bool {
-        // Longer texts are no addresses, and need not be split.
+        // Longer strings are no addresses, and need not be split.
         guard part.count <= 45 else { return false }
         var groups = part.split(separator: UInt8(ascii: ":"), omittingEmptySubsequences: false)
         guard groups.count >= 3 else { return false }
@@ -136,7 +136,7 @@ enum JSONFormat: String, Sendable {
         return true
     }
 
-    /// Whether a text is a name of dot-separated labels, as hosts have.
+    /// Whether a string is a name of dot-separated labels, as hosts have.
     private static func isHost(_ part: Part) -> Bool {
         part.count <= 253
             && part.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false).allSatisfy { label in
@@ -185,9 +185,9 @@ enum JSONFormat: String, Sendable {
             guard self.hasOnly("/?:@", in: rest[(hash + 1)...]) else { return false }
             rest = rest[..<hash]
         }
-        if let mark = rest.firstIndex(of: UInt8(ascii: "?")) {
-            guard self.hasOnly("/?:@", in: rest[(mark + 1)...]) else { return false }
-            rest = rest[..<mark]
+        if let question = rest.firstIndex(of: UInt8(ascii: "?")) {
+            guard self.hasOnly("/?:@", in: rest[(question + 1)...]) else { return false }
+            rest = rest[..<question]
         }
         guard rest.starts(with: "//".utf8) else { return self.hasOnly("/:@", in: rest) }
         let authority = rest.dropFirst(2).prefix { $0 != UInt8(ascii: "/") }

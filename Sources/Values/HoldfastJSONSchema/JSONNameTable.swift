@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Finds the names of properties, and other texts that a schema lists.
+/// Finds the names of properties, and other strings that a schema lists.
 struct JSONNameTable: Sendable {
     private var names: [[UInt8]] = []
-    /// The number of each name plus one, at the first free place from that of its hash on.
+    /// The number of each name plus one, at the first free slot from that of its hash on.
     ///
-    /// At least half of the places are 0, which stands for no name.
-    private var places: [UInt32] = []
+    /// At least half of the slots are 0, which stands for no name.
+    private var slots: [UInt32] = []
 
     /// The number of names.
     var count: Int { self.names.count }
@@ -15,32 +15,32 @@ struct JSONNameTable: Sendable {
     mutating func insert(_ name: UnsafeRawBufferPointer) -> Int {
         if let index = self.index(of: name) { return index }
         self.names.append(Array(name))
-        if 2 * self.names.count > self.places.count {
-            self.places = [UInt32](repeating: 0, count: max(8, 2 * self.places.count))
-            for index in self.names.indices { self.place(index) }
+        if 2 * self.names.count > self.slots.count {
+            self.slots = [UInt32](repeating: 0, count: max(8, 2 * self.slots.count))
+            for index in self.names.indices { self.occupySlot(for: index) }
         } else {
-            self.place(self.names.count - 1)
+            self.occupySlot(for: self.names.count - 1)
         }
         return self.names.count - 1
     }
 
-    private mutating func place(_ index: Int) {
-        let mask = self.places.count - 1
-        var place = self.names[index].withUnsafeBytes { Self.hash($0) } & mask
-        while self.places[place] != 0 { place = (place + 1) & mask }
-        self.places[place] = UInt32(truncatingIfNeeded: index + 1)
+    private mutating func occupySlot(for index: Int) {
+        let mask = self.slots.count - 1
+        var slot = self.names[index].withUnsafeBytes { Self.hash($0) } & mask
+        while self.slots[slot] != 0 { slot = (slot + 1) & mask }
+        self.slots[slot] = UInt32(truncatingIfNeeded: index + 1)
     }
 
     /// The number of a name, counted from 0 in the order in which they were added.
     @inline(__always)
     func index(of name: UnsafeRawBufferPointer) -> Int? {
-        let mask = self.places.count - 1
+        let mask = self.slots.count - 1
         guard mask > 0 else { return nil }
-        var place = Self.hash(name) & mask
-        while self.places[place] != 0 {
-            let index = Int(self.places[place]) - 1
+        var slot = Self.hash(name) & mask
+        while self.slots[slot] != 0 {
+            let index = Int(self.slots[slot]) - 1
             if self.isName(index, equalTo: name) { return index }
-            place = (place + 1) & mask
+            slot = (slot + 1) & mask
         }
         return nil
     }
@@ -54,7 +54,7 @@ struct JSONNameTable: Sendable {
 
     @inline(__always)
     private func isName(_ index: Int, equalTo name: UnsafeRawBufferPointer) -> Bool {
-        self.names[index].withUnsafeBytes { JSONBytes.isText($0, equalTo: name) }
+        self.names[index].withUnsafeBytes { JSONBytes.isString($0, equalTo: name) }
     }
 
     /// The name with a number.
@@ -88,9 +88,9 @@ struct JSONNameTable: Sendable {
 
 /// Comparisons of bytes.
 enum JSONBytes {
-    /// Whether two texts are the same, eight bytes of which are compared at a time.
+    /// Whether two strings are the same, eight bytes of which are compared at a time.
     @inline(__always)
-    static func isText(_ left: UnsafeRawBufferPointer, equalTo right: UnsafeRawBufferPointer) -> Bool {
+    static func isString(_ left: UnsafeRawBufferPointer, equalTo right: UnsafeRawBufferPointer) -> Bool {
         guard left.count == right.count else { return false }
         var offset = 0
         while left.count - offset >= 8 {

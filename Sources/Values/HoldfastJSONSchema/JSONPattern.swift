@@ -2,7 +2,7 @@
 
 /// A regular expression of ECMA 262 that is matched in linear time.
 ///
-/// All ways through the pattern are followed at the same time, one character after the other. No text can make that
+/// All ways through the pattern are followed at the same time, one character after the other. No string can make that
 /// slower than its length times the size of the pattern, unlike a search that tries one way after the other.
 struct JSONPattern: Sendable {
     private let programs: [PatternProgram]
@@ -16,26 +16,26 @@ struct JSONPattern: Sendable {
     /// - Throws: ``PatternError`` for what is not valid or not supported.
     init(_ pattern: String) throws(PatternError) { self.programs = try PatternCompiler.compile(pattern) }
 
-    /// Whether the pattern is found somewhere in a text.
+    /// Whether the pattern is found somewhere in a string.
     ///
     /// - Parameters:
     ///   - text: Valid UTF-8.
     ///   - steps: The number of steps that are left, from which those of the search are taken.
     /// - Returns: Whether the pattern is found; `nil` if there were too few steps.
     func isFound(in text: UnsafeRawBufferPointer, steps: inout Int) -> Bool? {
-        /// The places at which each condition for the surroundings has a match.
-        var places: [[Bool]] = []
+        /// The offsets at which each lookaround has a match.
+        var lookarounds: [[Bool]] = []
         for program in self.programs.dropLast() {
             var found = [Bool](repeating: false, count: text.count + 1)
-            PatternSearch.run(program, in: text, places: places, steps: &steps) { offset in
+            PatternSearch.run(program, in: text, lookarounds: lookarounds, steps: &steps) { offset in
                 found[offset] = true
                 return true
             }
-            places.append(found)
+            lookarounds.append(found)
         }
         var isFound = false
         if let program = self.programs.last {
-            PatternSearch.run(program, in: text, places: places, steps: &steps) { _ in
+            PatternSearch.run(program, in: text, lookarounds: lookarounds, steps: &steps) { _ in
                 isFound = true
                 return false
             }
@@ -44,48 +44,48 @@ struct JSONPattern: Sendable {
     }
 }
 
-/// The instructions of a program that are reached at one place of a text.
+/// The instructions of a program that are reached at one offset of a string.
 private struct PatternSearch {
     private let instructions: UnsafeBufferPointer<PatternProgram.Instruction>
     private let text: UnsafeRawBufferPointer
-    private let places: [[Bool]]
+    private let lookarounds: [[Bool]]
     /// The instructions to follow.
     private let pending: UnsafeMutableBufferPointer<UInt32>
-    /// The number of the place at which each instruction was reached last.
+    /// The step at which each instruction was reached last.
     private let reached: UnsafeMutableBufferPointer<UInt32>
     private var offset: Int
-    /// The number of the place, from 1.
-    private var place: UInt32 = 1
+    /// The number of the current step, from 1.
+    private var step: UInt32 = 1
     private var hasMatch = false
 
     private init(
         instructions: UnsafeBufferPointer<PatternProgram.Instruction>,
         text: UnsafeRawBufferPointer,
-        places: [[Bool]],
+        lookarounds: [[Bool]],
         memory: UnsafeMutableBufferPointer<UInt32>,
         offset: Int
     ) {
         let size = instructions.count
         self.instructions = instructions
         self.text = text
-        self.places = places
+        self.lookarounds = lookarounds
         self.pending = UnsafeMutableBufferPointer(rebasing: memory[..<size])
         self.reached = UnsafeMutableBufferPointer(rebasing: memory[size..<(2 * size)])
         self.offset = offset
     }
 
-    /// Runs a program from each place of a text on.
+    /// Runs a program from each offset of a string on.
     ///
     /// - Parameters:
     ///   - program: The program.
     ///   - text: Valid UTF-8.
-    ///   - places: What the programs before this one have found.
+    ///   - lookarounds: What the programs before this one have found.
     ///   - steps: The number of steps that are left; below zero if the search was given up.
-    ///   - onMatch: Called with each place at which a match ends; returns whether to go on.
+    ///   - onMatch: Called with each offset at which a match ends; returns whether to go on.
     static func run(
         _ program: PatternProgram,
         in text: UnsafeRawBufferPointer,
-        places: [[Bool]],
+        lookarounds: [[Bool]],
         steps: inout Int,
         onMatch: (Int) -> Bool
     ) {
@@ -96,7 +96,7 @@ private struct PatternSearch {
                 var search = PatternSearch(
                     instructions: instructions,
                     text: text,
-                    places: places,
+                    lookarounds: lookarounds,
                     memory: memory,
                     offset: program.isBackward ? text.count : 0
                 )
@@ -125,11 +125,11 @@ private struct PatternSearch {
         }
     }
 
-    /// Moves to the next place, and returns the character in between; `nil` at the end.
+    /// Moves to the next offset, and returns the character in between; `nil` at the end.
     @inline(__always)
     private mutating func advance(isBackward: Bool) -> UInt32? {
         self.hasMatch = false
-        self.place &+= 1
+        self.step &+= 1
         if isBackward {
             guard self.offset > 0 else { return nil }
             repeat { self.offset -= 1 } while self.text[self.offset] & 0xc0 == 0x80
@@ -161,9 +161,9 @@ private struct PatternSearch {
                 self.reach(left, waiting: &waiting)
                 self.reach(right, waiting: &waiting)
             case .jump(let target): self.reach(target, waiting: &waiting)
-            case .place(let place): if self.isAt(place) { self.reach(index + 1, waiting: &waiting) }
-            case .surroundings(let program, let isNegated):
-                if self.places[program][self.offset] != isNegated { self.reach(index + 1, waiting: &waiting) }
+            case .anchor(let anchor): if self.isAt(anchor) { self.reach(index + 1, waiting: &waiting) }
+            case .lookaround(let program, let isNegated):
+                if self.lookarounds[program][self.offset] != isNegated { self.reach(index + 1, waiting: &waiting) }
             case .match: self.hasMatch = true
             }
         }
@@ -171,20 +171,20 @@ private struct PatternSearch {
 
     @inline(__always)
     private func reach(_ instruction: Int, waiting: inout Int) {
-        guard self.reached[instruction] != self.place else { return }
-        self.reached[instruction] = self.place
+        guard self.reached[instruction] != self.step else { return }
+        self.reached[instruction] = self.step
         self.pending[waiting] = UInt32(truncatingIfNeeded: instruction)
         waiting += 1
     }
 
-    private func isAt(_ place: PatternTree.Place) -> Bool {
-        switch place {
+    private func isAt(_ anchor: PatternTree.Anchor) -> Bool {
+        switch anchor {
         case .start: return self.offset == 0
         case .end: return self.offset == self.text.count
-        case .wordBoundary, .insideOrOutsideOfWord:
+        case .wordBoundary, .notWordBoundary:
             let isAfterWord = self.offset > 0 && PatternCharacters.isWord(self.text[self.offset - 1])
             let isBeforeWord = self.offset < self.text.count && PatternCharacters.isWord(self.text[self.offset])
-            return (isAfterWord != isBeforeWord) == (place == .wordBoundary)
+            return (isAfterWord != isBeforeWord) == (anchor == .wordBoundary)
         }
     }
 }

@@ -48,7 +48,7 @@ public struct JSONSchema: Sendable {
     /// Creates a schema from a file.
     ///
     /// - Parameter path: The path of a file with the schema as JSON.
-    /// - Throws: ``JSONSchemaError`` as for a text, or the error of Foundation if the file cannot be read.
+    /// - Throws: ``JSONSchemaError`` as for a string, or the error of Foundation if the file cannot be read.
     public init(contentsOf path: String) throws {
         try self.init(bytes: Array(Data(contentsOf: URL(filePath: path))))
     }

@@ -6,7 +6,7 @@ import HoldfastSupport
 struct JSONSchemaCompiler {
     /// A part of the document with a URI of its own: the whole document, or a schema with `$id`.
     struct Resource {
-        /// The URI, or an empty text for a document without `$id`.
+        /// The URI, or an empty string for a document without `$id`.
         let base: String
         /// The entry at which the resource starts.
         let entry: Int
@@ -112,7 +112,7 @@ struct JSONSchemaCompiler {
             if let content = keywords["contentSchema"] { _ = try self.schema(at: content, resource: rules.resource) }
             for (name, isDynamic) in [("$ref", false), ("$dynamicRef", true)] {
                 guard let entry = keywords[name] else { continue }
-                _ = try keywords.text(name)
+                _ = try keywords.string(name)
                 self.references.append(Reference(schema: schema, entry: entry, isDynamic: isDynamic))
                 rules.parts.insert(.branches)
             }

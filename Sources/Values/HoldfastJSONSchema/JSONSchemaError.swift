@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Why a text cannot be used as a schema.
+/// Why a string cannot be used as a schema.
 public struct JSONSchemaError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The JSON Pointer of the part of the schema that is wrong; empty for the whole schema.
     public let pointer: String

@@ -37,7 +37,7 @@ struct JSONSchemaKeywords {
         return entry
     }
 
-    func text(_ name: String) throws -> String? { try self.entry(name, of: .string).map { self.view.string(at: $0) } }
+    func string(_ name: String) throws -> String? { try self.entry(name, of: .string).map { self.view.string(at: $0) } }
 
     func truth(_ name: String) throws -> Bool {
         try self.entry(name, of: .boolean).map { self.view[$0].kind == .yes } ?? false
@@ -73,7 +73,7 @@ struct JSONSchemaKeywords {
         }
     }
 
-    /// The entries of an array that has different texts only.
+    /// The entries of an array that has different strings only.
     func names(at entry: Int) throws -> [Int] {
         guard self.view[entry].kind == .array else { throw self.error(at: entry, "the value must be an array") }
         var names: Set<String> = []
@@ -107,7 +107,7 @@ struct JSONSchemaKeywords {
             guard let entry = self.values[name] else { continue }
             throw self.error(at: entry, "draft 2020-12 has \"\(successor)\" instead of this keyword")
         }
-        if let draft = try self.text("$schema"), ![Self.draft + "schema", Self.draft + "schema#"].contains(draft) {
+        if let draft = try self.string("$schema"), ![Self.draft + "schema", Self.draft + "schema#"].contains(draft) {
             let message = "the draft or metaschema \(JSONExcerpt.uri(draft)) is not supported, only draft 2020-12"
             throw self.error(at: self.values["$schema"] ?? self.entry, message)
         }

@@ -7,7 +7,7 @@ extension JSONSchemaValidation {
     /// Whether a value is among those that `const` or `enum` list.
     mutating func isConstant(_ node: JSONSchemaNode, at index: Int) throws(Limit) -> Bool {
         if self.view[index].kind == .string {
-            if node.rules.texts.index(of: self.view.content(of: self.view[index])) != nil { return true }
+            if node.rules.strings.index(of: self.view.content(of: self.view[index])) != nil { return true }
         } else if node.rules.constants.count <= Self.maximumChoices, self.view[index].next == index + 1 {
             // Few scalars are compared faster than a hash is made.
             try self.spend(self.work(at: index))
@@ -81,31 +81,31 @@ extension JSONSchemaValidation {
         return isValid
     }
 
-    // MARK: - Texts
+    // MARK: - Strings
 
-    mutating func matchesText(_ node: JSONSchemaNode, at index: Int) throws(Limit) -> Bool {
+    mutating func matchesString(_ node: JSONSchemaNode, at index: Int) throws(Limit) -> Bool {
         let text = self.view.content(of: self.view[index])
         var isValid = true
         // A code point has one to four bytes, which often is all that has to be known.
-        if text.count / 4 < node.rules.text.minimum || text.count > node.rules.text.maximum {
+        if text.count / 4 < node.rules.string.minimum || text.count > node.rules.string.maximum {
             try self.spend(text.count / 8)
             let count = UnicodeBytes.count(in: text)
-            if count < node.rules.text.minimum {
+            if count < node.rules.string.minimum {
                 isValid = self.fail(at: index) {
-                    "\($0) has a length of \(count), the minimum is \(node.rules.text.minimum)"
+                    "\($0) has a length of \(count), the minimum is \(node.rules.string.minimum)"
                 }
-            } else if count > node.rules.text.maximum {
+            } else if count > node.rules.string.maximum {
                 isValid = self.fail(at: index) {
-                    "\($0) has a length of \(count), the maximum is \(node.rules.text.maximum)"
+                    "\($0) has a length of \(count), the maximum is \(node.rules.string.maximum)"
                 }
             }
         }
-        if let pattern = node.rules.text.pattern, isValid || !self.isQuiet {
+        if let pattern = node.rules.string.pattern, isValid || !self.isQuiet {
             if try !self.isFound(pattern, in: text) {
                 isValid = self.fail(at: index) { "\($0) does not match the pattern" }
             }
         }
-        if self.checksFormats, let format = node.rules.text.format, isValid || !self.isQuiet {
+        if self.checksFormats, let format = node.rules.string.format, isValid || !self.isQuiet {
             try self.spend(text.count)
             if !format.accepts(text) {
                 isValid = self.fail(at: index) { "\($0) is not a valid \(format.rawValue)" }
@@ -121,7 +121,7 @@ extension JSONSchemaValidation {
 
     // MARK: - Arrays
 
-    mutating func matchesArray(_ node: JSONSchemaNode, at index: Int, marks: Int) throws(Limit) -> Bool {
+    mutating func matchesArray(_ node: JSONSchemaNode, at index: Int, flags: Int) throws(Limit) -> Bool {
         let count = Int(self.view[index].count)
         var isValid = self.hasCount(
             count,
@@ -136,14 +136,14 @@ extension JSONSchemaValidation {
             for position in 0..<count {
                 let schema = position < firstCount ? node.rules.array.first[position] : node.rules.array.others
                 guard let schema else { break }
-                isValid = try self.matches(schema, at: child, marks: Self.unmarked) && isValid
+                isValid = try self.matches(schema, at: child, flags: Self.noFlags) && isValid
                 if !isValid, self.isQuiet { return false }
-                if marks != Self.unmarked { self.marks[marks + position] = true }
+                if flags != Self.noFlags { self.flags[flags + position] = true }
                 child = Int(self.view[child].next)
             }
         }
         if let schema = node.rules.array.contained {
-            isValid = try self.contains(schema, of: node, at: index, marks: marks) && isValid
+            isValid = try self.contains(schema, of: node, at: index, flags: flags) && isValid
             if !isValid, self.isQuiet { return false }
         }
         if node.rules.array.isUnique, count > 1 {
@@ -160,15 +160,15 @@ extension JSONSchemaValidation {
         _ schema: Int,
         of node: JSONSchemaNode,
         at index: Int,
-        marks: Int
+        flags: Int
     ) throws(Limit) -> Bool {
         let (minimum, maximum) = (node.rules.array.minimumContained, node.rules.array.maximumContained)
         var (found, child) = (0, index + 1)
         for position in 0..<Int(self.view[index].count) {
-            if try self.mayMatch(schema, at: child, marks: Self.unmarked) {
+            if try self.mayMatch(schema, at: child, flags: Self.noFlags) {
                 found += 1
-                if marks != Self.unmarked {
-                    self.marks[marks + position] = true
+                if flags != Self.noFlags {
+                    self.flags[flags + position] = true
                 } else if found >= minimum, maximum == .max {
                     return true
                 }
@@ -201,7 +201,7 @@ extension JSONSchemaValidation {
 
     // MARK: - Objects
 
-    mutating func matchesObject(_ node: JSONSchemaNode, at index: Int, marks: Int) throws(Limit) -> Bool {
+    mutating func matchesObject(_ node: JSONSchemaNode, at index: Int, flags: Int) throws(Limit) -> Bool {
         let count = Int(self.view[index].count)
         var isValid = self.hasCount(
             count,
@@ -211,12 +211,12 @@ extension JSONSchemaValidation {
         )
         if !isValid, self.isQuiet { return false }
 
-        /// Which of ``JSONSchemaRules/Objects/presences`` the object has; in marks if there are more than 64.
+        /// Which of ``JSONSchemaRules/Objects/presences`` the object has; in flags if there are more than 64.
         var present: UInt64 = 0
         let presenceCount = node.rules.object.presences.count
         let hasManyPresences = presenceCount > UInt64.bitWidth
-        let presenceMarks = hasManyPresences ? try self.pushMarks(presenceCount) : Self.unmarked
-        defer { if hasManyPresences { self.marks.removeLast(presenceCount) } }
+        let presenceFlags = hasManyPresences ? try self.pushFlags(presenceCount) : Self.noFlags
+        defer { if hasManyPresences { self.flags.removeLast(presenceCount) } }
 
         var child = index + 1
         /// Properties often come in the order of the schema.
@@ -228,51 +228,51 @@ extension JSONSchemaValidation {
                 expected = property + 1
                 if let presence = node.rules.object.properties[property].presence {
                     if hasManyPresences {
-                        self.marks[presenceMarks + presence] = true
+                        self.flags[presenceFlags + presence] = true
                     } else {
                         present |= 1 << UInt64(presence)
                     }
                 }
                 if let schema = node.rules.object.properties[property].schema {
                     isEvaluated = true
-                    isValid = try self.matches(schema, at: child + 1, marks: Self.unmarked) && isValid
+                    isValid = try self.matches(schema, at: child + 1, flags: Self.noFlags) && isValid
                 }
             }
             for matching in node.rules.object.matching where try self.isFound(matching.pattern, in: name) {
                 isEvaluated = true
-                isValid = try self.matches(matching.schema, at: child + 1, marks: Self.unmarked) && isValid
+                isValid = try self.matches(matching.schema, at: child + 1, flags: Self.noFlags) && isValid
             }
             if !isEvaluated, let schema = node.rules.object.others {
                 isEvaluated = true
-                isValid = try self.matches(schema, at: child + 1, marks: Self.unmarked) && isValid
+                isValid = try self.matches(schema, at: child + 1, flags: Self.noFlags) && isValid
             }
             if let schema = node.rules.object.nameSchema,
-                try !self.mayMatch(schema, at: child, marks: Self.unmarked)
+                try !self.mayMatch(schema, at: child, flags: Self.noFlags)
             {
                 isValid = self.fail(at: child) { _ in "the name of the property is not allowed" }
             }
             if !isValid, self.isQuiet { return false }
-            if isEvaluated, marks != Self.unmarked { self.marks[marks + position] = true }
+            if isEvaluated, flags != Self.noFlags { self.flags[flags + position] = true }
             child = Int(self.view[child + 1].next)
         }
         try self.spend(count)
 
-        let isPresent = { (presence: Int, marks: [Bool]) in
-            hasManyPresences ? marks[presenceMarks + presence] : present >> UInt64(presence) & 1 == 1
+        let isPresent = { (presence: Int, flags: [Bool]) in
+            hasManyPresences ? flags[presenceFlags + presence] : present >> UInt64(presence) & 1 == 1
         }
         let required = node.rules.object.requiredCount
         if hasManyPresences || present.trailingOnes < required {
-            for presence in 0..<required where !isPresent(presence, self.marks) {
+            for presence in 0..<required where !isPresent(presence, self.flags) {
                 isValid = self.miss(presence, of: node, at: index)
                 if self.isQuiet { return false }
             }
         }
-        for dependency in node.rules.object.dependencies where isPresent(dependency.presence, self.marks) {
-            for presence in dependency.required where !isPresent(presence, self.marks) {
+        for dependency in node.rules.object.dependencies where isPresent(dependency.presence, self.flags) {
+            for presence in dependency.required where !isPresent(presence, self.flags) {
                 isValid = self.miss(presence, of: node, at: index)
             }
             if let schema = dependency.schema {
-                isValid = try self.matches(schema, at: index, marks: marks) && isValid
+                isValid = try self.matches(schema, at: index, flags: flags) && isValid
             }
             if !isValid, self.isQuiet { return false }
         }

@@ -15,7 +15,7 @@ extension JSONSchemaCompiler {
     /// - Returns: The resource that the schema belongs to, which is a new one if it has an `$id`.
     mutating func identify(_ keywords: JSONSchemaKeywords, schema: Int, resource: Int) throws -> Int {
         var resource = resource
-        if let identifier = try keywords.text("$id"), let entry = keywords["$id"] {
+        if let identifier = try keywords.string("$id"), let entry = keywords["$id"] {
             let parts = Self.split(identifier)
             guard parts.fragment.isEmpty, !parts.document.isEmpty else {
                 throw self.error(at: entry, "the value must be a URI without a fragment")
@@ -28,7 +28,7 @@ extension JSONSchemaCompiler {
             self.resources.append(Resource(base: base, entry: self.entries[schema]))
         }
         for name in ["$anchor", "$dynamicAnchor"] {
-            guard let anchor = try keywords.text(name), let entry = keywords[name] else { continue }
+            guard let anchor = try keywords.string(name), let entry = keywords[name] else { continue }
             let isName = anchor.utf8.allSatisfy { PatternCharacters.isWord($0) || $0 == 0x2d || $0 == 0x2e }
             guard isName, let first = anchor.utf8.first, first > 0x39 else {
                 throw self.error(at: entry, "the value must be a name of letters, digits, \"-\", \"_\" and \".\"")

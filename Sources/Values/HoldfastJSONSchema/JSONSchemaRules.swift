@@ -73,7 +73,7 @@ struct JSONSchemaRules: Sendable {
 
         static let constants = Parts(rawValue: 1)
         static let numbers = Parts(rawValue: 2)
-        static let texts = Parts(rawValue: 4)
+        static let strings = Parts(rawValue: 4)
         static let arrays = Parts(rawValue: 8)
         static let objects = Parts(rawValue: 16)
         static let branches = Parts(rawValue: 32)
@@ -87,7 +87,7 @@ struct JSONSchemaRules: Sendable {
         var divisor: JSONNumber?
     }
 
-    struct Texts: Sendable {
+    struct Strings: Sendable {
         var minimum = 0
         var maximum = Int.max
         var pattern: JSONPattern?
@@ -170,12 +170,12 @@ struct JSONSchemaRules: Sendable {
     var parts: Parts = []
     /// The entries of the schema document that `const` or `enum` accept.
     var constants: [Int] = []
-    /// The texts among them.
-    var texts = JSONNameTable()
+    /// The strings among them.
+    var strings = JSONNameTable()
     /// The others by their hashes.
     var hashes: [Int: [Int]] = [:]
     var number = Numbers()
-    var text = Texts()
+    var string = Strings()
     var array = Arrays()
     var object = Objects()
     var branches = Branches()

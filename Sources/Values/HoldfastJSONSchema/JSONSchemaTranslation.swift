@@ -26,7 +26,7 @@ extension JSONSchemaCompiler {
         rules.constants = constants
         for constant in constants {
             if self.view[constant].kind == .string {
-                _ = rules.texts.insert(self.view.content(of: self.view[constant]))
+                _ = rules.strings.insert(self.view.content(of: self.view[constant]))
             } else {
                 rules.hashes[self.view.hash(of: constant), default: []].append(constant)
             }
@@ -47,14 +47,14 @@ extension JSONSchemaCompiler {
     }
 
     mutating func compileTexts(_ keywords: JSONSchemaKeywords, into rules: inout JSONSchemaRules) throws {
-        rules.text.minimum = try keywords.count("minLength") ?? 0
-        rules.text.maximum = try keywords.count("maxLength") ?? .max
-        rules.text.format = try keywords.text("format").flatMap(JSONFormat.init(rawValue:))
-        if let pattern = try keywords.text("pattern"), let entry = keywords["pattern"] {
-            rules.text.pattern = try self.pattern(pattern, at: entry)
+        rules.string.minimum = try keywords.count("minLength") ?? 0
+        rules.string.maximum = try keywords.count("maxLength") ?? .max
+        rules.string.format = try keywords.string("format").flatMap(JSONFormat.init(rawValue:))
+        if let pattern = try keywords.string("pattern"), let entry = keywords["pattern"] {
+            rules.string.pattern = try self.pattern(pattern, at: entry)
         }
         if ["minLength", "maxLength", "format", "pattern"].contains(where: { keywords[$0] != nil }) {
-            rules.parts.insert(.texts)
+            rules.parts.insert(.strings)
         }
     }
 

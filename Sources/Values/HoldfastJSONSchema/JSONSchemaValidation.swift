@@ -5,8 +5,8 @@ import HoldfastSupport
 /// One validation of a document by a schema.
 ///
 /// Properties and elements that a schema has evaluated are marked only where a schema around it asks for the others, with
-/// `unevaluatedProperties` or `unevaluatedItems`. The marks of a value lie one after the other in ``marks``, and functions
-/// get the position of the first one, or ``unmarked``.
+/// `unevaluatedProperties` or `unevaluatedItems`. The flags of a value lie one after the other in ``flags``, and functions
+/// get the position of the first one, or ``noFlags``.
 struct JSONSchemaValidation {
     /// Why a validation was given up.
     enum Limit: Error {
@@ -21,14 +21,14 @@ struct JSONSchemaValidation {
     private static let maximumNesting = 1000
     /// The steps for each byte of the document and the schema, and for each level of the schema.
     private static let stepsPerByte = 16
-    static let unmarked = -1
+    static let noFlags = -1
 
     let view: JSONView
     let program: JSONSchemaProgram
     let checksFormats: Bool
     /// The steps that are left.
     var steps: Int
-    var marks: [Bool] = []
+    var flags: [Bool] = []
     private var nesting = 0
     /// How many of the current schemas may fail without a failure of the whole document.
     private var quiet = 0
@@ -53,7 +53,7 @@ struct JSONSchemaValidation {
     /// Validates the document, and returns its first problems.
     mutating func run() -> [JSONValidationError.Problem] {
         do {
-            if try self.matches(0, at: 0, marks: Self.unmarked) { return [] }
+            if try self.matches(0, at: 0, flags: Self.noFlags) { return [] }
             if self.problems.isEmpty { _ = self.fail(at: 0) { _ in "the value does not match the schema" } }
         } catch {
             let message =
@@ -99,7 +99,7 @@ struct JSONSchemaValidation {
     // MARK: - Schemas
 
     /// Whether a value matches a schema.
-    mutating func matches(_ schema: Int, at index: Int, marks: Int) throws(Limit) -> Bool {
+    mutating func matches(_ schema: Int, at index: Int, flags: Int) throws(Limit) -> Bool {
         try self.spend(1)
         let node = self.program.schemas[schema]
         let entry = self.view[index]
@@ -117,13 +117,13 @@ struct JSONSchemaValidation {
         switch entry.kind {
         case .array:
             guard let unevaluated = node.rules.array.unevaluated else { break }
-            return try self.matchesAll(node, at: index, marks: marks, unevaluated: unevaluated)
+            return try self.matchesAll(node, at: index, flags: flags, unevaluated: unevaluated)
         case .object:
             guard let unevaluated = node.rules.object.unevaluated else { break }
-            return try self.matchesAll(node, at: index, marks: marks, unevaluated: unevaluated)
-        default: return try self.matchesParts(node, at: index, marks: Self.unmarked)
+            return try self.matchesAll(node, at: index, flags: flags, unevaluated: unevaluated)
+        default: return try self.matchesParts(node, at: index, flags: Self.noFlags)
         }
-        return try self.matchesParts(node, at: index, marks: marks)
+        return try self.matchesParts(node, at: index, flags: flags)
     }
 
     private mutating func hasType(_ node: JSONSchemaNode, at index: Int, entry: JSONEntry) -> Bool {
@@ -138,7 +138,7 @@ struct JSONSchemaValidation {
     }
 
     /// Whether a value matches the keywords that its kind and the schema have.
-    private mutating func matchesParts(_ node: JSONSchemaNode, at index: Int, marks: Int) throws(Limit) -> Bool {
+    private mutating func matchesParts(_ node: JSONSchemaNode, at index: Int, flags: Int) throws(Limit) -> Bool {
         var isValid = true
         let parts = node.rules.parts
         if parts.contains(.constants) {
@@ -147,106 +147,106 @@ struct JSONSchemaValidation {
         }
         switch self.view[index].kind {
         case .number where parts.contains(.numbers): isValid = self.matchesNumber(node, at: index) && isValid
-        case .string where parts.contains(.texts): isValid = try self.matchesText(node, at: index) && isValid
+        case .string where parts.contains(.strings): isValid = try self.matchesString(node, at: index) && isValid
         case .array where parts.contains(.arrays):
-            isValid = try self.matchesArray(node, at: index, marks: marks) && isValid
+            isValid = try self.matchesArray(node, at: index, flags: flags) && isValid
         case .object where parts.contains(.objects):
-            isValid = try self.matchesObject(node, at: index, marks: marks) && isValid
+            isValid = try self.matchesObject(node, at: index, flags: flags) && isValid
         default: break
         }
         guard parts.contains(.branches), isValid || !self.isQuiet else { return isValid }
-        return try self.matchesBranches(node, at: index, marks: marks) && isValid
+        return try self.matchesBranches(node, at: index, flags: flags) && isValid
     }
 
-    /// Like ``matchesParts(_:at:marks:)``, and then applies a schema to the children that no other one has evaluated.
+    /// Like ``matchesParts(_:at:flags:)``, and then applies a schema to the children that no other one has evaluated.
     private mutating func matchesAll(
         _ node: JSONSchemaNode,
         at index: Int,
-        marks: Int,
+        flags: Int,
         unevaluated: Int
     ) throws(Limit) -> Bool {
         let count = Int(self.view[index].count)
-        let own = try self.pushMarks(count)
-        defer { self.marks.removeLast(count) }
-        guard try self.matchesParts(node, at: index, marks: own) else { return false }
+        let own = try self.pushFlags(count)
+        defer { self.flags.removeLast(count) }
+        guard try self.matchesParts(node, at: index, flags: own) else { return false }
         var isValid = true
         var child = index + 1
         let isObject = self.view[index].kind == .object
         for position in 0..<count {
             let value = isObject ? child + 1 : child
-            if !self.marks[own + position] {
-                isValid = try self.matches(unevaluated, at: value, marks: Self.unmarked) && isValid
+            if !self.flags[own + position] {
+                isValid = try self.matches(unevaluated, at: value, flags: Self.noFlags) && isValid
                 if !isValid, self.isQuiet { return false }
             }
             child = Int(self.view[value].next)
-            if marks != Self.unmarked { self.marks[marks + position] = true }
+            if flags != Self.noFlags { self.flags[flags + position] = true }
         }
         return isValid
     }
 
-    /// Makes room for the marks of a value's children, and returns the position of the first one.
-    mutating func pushMarks(_ count: Int) throws(Limit) -> Int {
+    /// Makes room for the flags of a value's children, and returns the position of the first one.
+    mutating func pushFlags(_ count: Int) throws(Limit) -> Int {
         try self.spend(count / 8)
-        self.marks.append(contentsOf: repeatElement(false, count: count))
-        return self.marks.count - count
+        self.flags.append(contentsOf: repeatElement(false, count: count))
+        return self.flags.count - count
     }
 
     // MARK: - Schemas for the same value
 
     /// Whether a value matches a schema that it need not match.
     ///
-    /// Only a schema that matches leaves marks.
-    mutating func mayMatch(_ schema: Int, at index: Int, marks: Int) throws(Limit) -> Bool {
+    /// Only a schema that matches leaves flags.
+    mutating func mayMatch(_ schema: Int, at index: Int, flags: Int) throws(Limit) -> Bool {
         self.quiet += 1
         defer { self.quiet -= 1 }
-        guard marks != Self.unmarked else { return try self.matches(schema, at: index, marks: marks) }
+        guard flags != Self.noFlags else { return try self.matches(schema, at: index, flags: flags) }
         let count = Int(self.view[index].count)
-        let own = try self.pushMarks(count)
-        defer { self.marks.removeLast(count) }
-        guard try self.matches(schema, at: index, marks: own) else { return false }
+        let own = try self.pushFlags(count)
+        defer { self.flags.removeLast(count) }
+        guard try self.matches(schema, at: index, flags: own) else { return false }
         try self.spend(count / 8)
-        for position in 0..<count where self.marks[own + position] { self.marks[marks + position] = true }
+        for position in 0..<count where self.flags[own + position] { self.flags[flags + position] = true }
         return true
     }
 
-    private mutating func matchesBranches(_ node: JSONSchemaNode, at index: Int, marks: Int) throws(Limit) -> Bool {
+    private mutating func matchesBranches(_ node: JSONSchemaNode, at index: Int, flags: Int) throws(Limit) -> Bool {
         var isValid = true
         if let reference = node.rules.branches.reference {
-            isValid = try self.matchesReference(reference, at: index, marks: marks)
+            isValid = try self.matchesReference(reference, at: index, flags: flags)
         }
         if let reference = node.rules.branches.dynamicReference, isValid || !self.isQuiet {
-            isValid = try self.matchesReference(reference, at: index, marks: marks) && isValid
+            isValid = try self.matchesReference(reference, at: index, flags: flags) && isValid
         }
         for schema in node.rules.branches.all where isValid || !self.isQuiet {
-            isValid = try self.matches(schema, at: index, marks: marks) && isValid
+            isValid = try self.matches(schema, at: index, flags: flags) && isValid
         }
         if !node.rules.branches.any.isEmpty, isValid || !self.isQuiet {
-            isValid = try self.matchesAny(of: node.rules.branches.any, at: index, marks: marks) && isValid
+            isValid = try self.matchesAny(of: node.rules.branches.any, at: index, flags: flags) && isValid
         }
         if !node.rules.branches.one.isEmpty, isValid || !self.isQuiet {
-            isValid = try self.matchesOne(of: node.rules.branches.one, at: index, marks: marks) && isValid
+            isValid = try self.matchesOne(of: node.rules.branches.one, at: index, flags: flags) && isValid
         }
         if let schema = node.rules.branches.not, isValid || !self.isQuiet,
-            try self.mayMatch(schema, at: index, marks: Self.unmarked)
+            try self.mayMatch(schema, at: index, flags: Self.noFlags)
         {
             isValid = self.fail(at: index) { "\($0) matches a schema that it must not match" }
         }
         if let condition = node.rules.branches.condition, isValid || !self.isQuiet {
-            let isMet = try self.mayMatch(condition, at: index, marks: marks)
+            let isMet = try self.mayMatch(condition, at: index, flags: flags)
             if let schema = isMet ? node.rules.branches.consequence : node.rules.branches.alternative {
-                isValid = try self.matches(schema, at: index, marks: marks) && isValid
+                isValid = try self.matches(schema, at: index, flags: flags) && isValid
             }
         }
         return isValid
     }
 
-    private mutating func matchesReference(_ schema: Int, at index: Int, marks: Int) throws(Limit) -> Bool {
-        guard self.steps < self.stepsWithResults, marks == Self.unmarked, !self.program.hasDynamicReferences else {
-            return try self.matches(schema, at: index, marks: marks)
+    private mutating func matchesReference(_ schema: Int, at index: Int, flags: Int) throws(Limit) -> Bool {
+        guard self.steps < self.stepsWithResults, flags == Self.noFlags, !self.program.hasDynamicReferences else {
+            return try self.matches(schema, at: index, flags: flags)
         }
         // A failure is only known to be one; its problems have to be found again.
         if let isValid = self.results.result(of: schema, at: index), isValid || self.isQuiet { return isValid }
-        let isValid = try self.matches(schema, at: index, marks: marks)
+        let isValid = try self.matches(schema, at: index, flags: flags)
         self.results.keep(isValid, of: schema, at: index)
         return isValid
     }
@@ -254,10 +254,10 @@ struct JSONSchemaValidation {
     private mutating func matchesReference(
         _ reference: JSONSchemaRules.DynamicReference,
         at index: Int,
-        marks: Int
+        flags: Int
     ) throws(Limit) -> Bool {
         guard self.program.hasDynamicReferences else {
-            return try self.matchesReference(reference.otherwise, at: index, marks: marks)
+            return try self.matchesReference(reference.otherwise, at: index, flags: flags)
         }
         try self.spend(self.scopes.count / 8)
         let target = self.scopes.lazy.compactMap { reference.schemas[$0] }.first ?? reference.otherwise
@@ -268,23 +268,23 @@ struct JSONSchemaValidation {
         }
         self.dynamicTargets.append((target, index))
         defer { self.dynamicTargets.removeLast() }
-        return try self.matches(target, at: index, marks: marks)
+        return try self.matches(target, at: index, flags: flags)
     }
 
-    private mutating func matchesAny(of schemas: [Int], at index: Int, marks: Int) throws(Limit) -> Bool {
+    private mutating func matchesAny(of schemas: [Int], at index: Int, flags: Int) throws(Limit) -> Bool {
         var isFound = false
-        for schema in schemas where try self.mayMatch(schema, at: index, marks: marks) {
+        for schema in schemas where try self.mayMatch(schema, at: index, flags: flags) {
             isFound = true
-            // All that match leave marks.
-            if marks == Self.unmarked { break }
+            // All that match leave flags.
+            if flags == Self.noFlags { break }
         }
         if isFound { return true }
         return try self.explain(schemas, at: index)
     }
 
-    private mutating func matchesOne(of schemas: [Int], at index: Int, marks: Int) throws(Limit) -> Bool {
+    private mutating func matchesOne(of schemas: [Int], at index: Int, flags: Int) throws(Limit) -> Bool {
         var count = 0
-        for schema in schemas where try self.mayMatch(schema, at: index, marks: marks) {
+        for schema in schemas where try self.mayMatch(schema, at: index, flags: flags) {
             count += 1
             if count > 1 { break }
         }
@@ -304,7 +304,7 @@ struct JSONSchemaValidation {
         let candidates = schemas.filter { !self.types(of: $0).isDisjoint(with: type) }
         if candidates.count == 1 {
             let count = self.problems.count
-            let isValid = try self.matches(candidates[0], at: index, marks: Self.unmarked)
+            let isValid = try self.matches(candidates[0], at: index, flags: Self.noFlags)
             if !isValid, self.problems.count > count { return false }
         }
         return self.fail(at: index) { "\($0) matches none of the \(schemas.count) allowed schemas" }
@@ -330,27 +330,27 @@ struct JSONSchemaValidation {
 /// grows exponentially with their length. With the results, each way but the first ends at once.
 private struct ReferenceResults {
     private static let count = 1024
-    /// A schema, a value and the result, at a place that depends on the schema and the value.
+    /// A schema, a value and the result, in a slot that depends on the schema and the value.
     private var results: [UInt64] = []
 
     private func key(of schema: Int, at index: Int) -> UInt64 {
         UInt64(truncatingIfNeeded: schema + 1) << 33 | UInt64(truncatingIfNeeded: index) << 1
     }
 
-    private func place(of key: UInt64) -> Int {
+    private func slot(of key: UInt64) -> Int {
         Int(truncatingIfNeeded: (key &* 0x9e37_79b9_7f4a_7c15) >> 32) & (Self.count - 1)
     }
 
     func result(of schema: Int, at index: Int) -> Bool? {
         guard !self.results.isEmpty else { return nil }
         let key = self.key(of: schema, at: index)
-        let result = self.results[self.place(of: key)]
+        let result = self.results[self.slot(of: key)]
         return result & ~1 == key ? result & 1 == 1 : nil
     }
 
     mutating func keep(_ result: Bool, of schema: Int, at index: Int) {
         if self.results.isEmpty { self.results = [UInt64](repeating: 0, count: Self.count) }
         let key = self.key(of: schema, at: index)
-        self.results[self.place(of: key)] = result ? key | 1 : key
+        self.results[self.slot(of: key)] = result ? key | 1 : key
     }
 }

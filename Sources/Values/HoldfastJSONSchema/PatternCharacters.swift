@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The set of characters that one place of a pattern accepts.
+/// The set of characters that one atom of a pattern accepts.
 struct PatternCharacters: Sendable {
     /// The accepted ASCII characters, one bit each.
     private var low: UInt64 = 0

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A pattern, or the condition for the surroundings of a place, as instructions for ``PatternSearch``.
+/// A pattern, or a lookaround, as instructions for ``PatternSearch``.
 struct PatternProgram: Sendable {
     enum Instruction: Sendable {
         /// Accepts one character of a set, and continues with the next instruction.
         case characters(Int)
-        /// Continues at both places.
+        /// Continues at both instructions.
         case split(Int, Int)
         case jump(Int)
-        case place(PatternTree.Place)
-        /// Continues if another program has, or has not, found a match at this place.
-        case surroundings(Int, Bool)
+        case anchor(PatternTree.Anchor)
+        /// Continues if another program has, or has not, found a match at this offset.
+        case lookaround(Int, Bool)
         case match
     }
 
@@ -21,7 +21,7 @@ struct PatternProgram: Sendable {
 
     /// Whether a match can start at the start of the text only.
     var isAnchored: Bool {
-        if case .place(.start) = self.instructions[0] { return !self.isBackward }
+        if case .anchor(.start) = self.instructions[0] { return !self.isBackward }
         return false
     }
 }
@@ -31,8 +31,8 @@ struct PatternCompiler {
     /// The most instructions of all programs together, which quantifiers with large numbers need.
     private static let maximumSize = 20_000
 
-    /// The most conditions for the surroundings of places, each of which needs a byte for each byte of the text.
-    private static let maximumConditions = 32
+    /// The most lookarounds, each of which needs a byte for each byte of the text.
+    private static let maximumLookarounds = 32
 
     /// The programs in the order in which they run; the last one is the pattern itself.
     private(set) var programs: [PatternProgram] = []
@@ -73,14 +73,14 @@ struct PatternCompiler {
         case .choice(let options): try self.emit(options: options, into: &program)
         case .repetition(let part, let minimum, let maximum):
             try self.emit(part, minimum: minimum, maximum: maximum, into: &program)
-        case .place(let place): try self.append(.place(place), to: &program)
-        case .surroundings(let content, let surroundings):
-            // What stands behind a place is searched from the end of the text, which finds all such places in one pass.
-            try self.append(content, isBackward: surroundings.isAhead)
-            guard self.programs.count <= Self.maximumConditions else {
-                throw PatternError(message: "the pattern has more than \(Self.maximumConditions) lookarounds")
+        case .anchor(let anchor): try self.append(.anchor(anchor), to: &program)
+        case .lookaround(let content, let lookaround):
+            // A lookahead is searched from the end of the string, which finds all its offsets in one pass.
+            try self.append(content, isBackward: lookaround.isAhead)
+            guard self.programs.count <= Self.maximumLookarounds else {
+                throw PatternError(message: "the pattern has more than \(Self.maximumLookarounds) lookarounds")
             }
-            try self.append(.surroundings(self.programs.count - 1, surroundings.isNegated), to: &program)
+            try self.append(.lookaround(self.programs.count - 1, lookaround.isNegated), to: &program)
         }
     }
 

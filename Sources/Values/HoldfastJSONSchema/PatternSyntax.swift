@@ -2,12 +2,12 @@
 
 /// A part of a pattern.
 indirect enum PatternTree {
-    /// A place in a text.
-    enum Place: UInt8, Sendable {
+    /// A position that a pattern asserts.
+    enum Anchor: UInt8, Sendable {
         case start
         case end
         case wordBoundary
-        case insideOrOutsideOfWord
+        case notWordBoundary
     }
 
     case characters(PatternCharacters)
@@ -15,14 +15,14 @@ indirect enum PatternTree {
     case choice([PatternTree])
     /// A part that is repeated, without a maximum if that is `nil`.
     case repetition(PatternTree, Int, Int?)
-    case place(Place)
-    /// What must or must not stand behind or in front of a place.
-    case surroundings(PatternTree, PatternSurroundings)
+    case anchor(Anchor)
+    /// What must or must not follow or precede the current position.
+    case lookaround(PatternTree, Lookaround)
 }
 
-/// A condition for the text on one side of a place.
-struct PatternSurroundings: Sendable {
-    /// Whether the text behind the place is meant, and not the text in front of it.
+/// The direction and sense of a lookahead or lookbehind.
+struct Lookaround: Sendable {
+    /// True for a lookahead, false for a lookbehind.
     let isAhead: Bool
     let isNegated: Bool
 }
@@ -86,9 +86,9 @@ struct PatternSyntax {
                 parts.append(part)
                 continue
             }
-            if case .place = part {
+            if case .anchor = part {
                 self.position = start
-                throw self.error("a place in the text cannot be repeated")
+                throw self.error("an anchor cannot be repeated")
             }
             parts.append(.repetition(part, minimum, maximum))
         }
@@ -106,23 +106,23 @@ struct PatternSyntax {
         self.position += 1
         switch next {
         case ".": return .characters(.dot)
-        case "^": return .place(.start)
-        case "$": return .place(.end)
+        case "^": return .anchor(.start)
+        case "$": return .anchor(.end)
         default: return .characters(PatternCharacters(next.value))
         }
     }
 
     private mutating func readGroup() throws(PatternError) -> PatternTree {
         let start = self.position
-        var surroundings: PatternSurroundings?
+        var lookaround: Lookaround?
         if self.skip("(?=") {
-            surroundings = PatternSurroundings(isAhead: true, isNegated: false)
+            lookaround = Lookaround(isAhead: true, isNegated: false)
         } else if self.skip("(?!") {
-            surroundings = PatternSurroundings(isAhead: true, isNegated: true)
+            lookaround = Lookaround(isAhead: true, isNegated: true)
         } else if self.skip("(?<=") {
-            surroundings = PatternSurroundings(isAhead: false, isNegated: false)
+            lookaround = Lookaround(isAhead: false, isNegated: false)
         } else if self.skip("(?<!") {
-            surroundings = PatternSurroundings(isAhead: false, isNegated: true)
+            lookaround = Lookaround(isAhead: false, isNegated: true)
         } else if self.skip("(?<") {
             let name = self.characters[self.position...].prefix { $0 != ">" }
             self.position += name.count
@@ -139,7 +139,7 @@ struct PatternSyntax {
             self.position = start
             throw self.error("a \"(\" has no \")\"")
         }
-        return surroundings.map { .surroundings(content, $0) } ?? content
+        return lookaround.map { .lookaround(content, $0) } ?? content
     }
 
     // MARK: - Quantifiers
@@ -191,8 +191,8 @@ struct PatternSyntax {
     // MARK: - Characters
 
     private mutating func readEscape() throws(PatternError) -> PatternTree {
-        if self.skip("\\b") { return .place(.wordBoundary) }
-        if self.skip("\\B") { return .place(.insideOrOutsideOfWord) }
+        if self.skip("\\b") { return .anchor(.wordBoundary) }
+        if self.skip("\\B") { return .anchor(.notWordBoundary) }
         let start = self.position
         self.position += 1
         if let next = self.next, ("1"..."9").contains(next) || next == "k" {

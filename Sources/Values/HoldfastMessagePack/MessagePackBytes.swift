@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A growing buffer that writes MessagePack's scalars, texts and headers.
+/// A growing buffer that writes MessagePack's scalars, strings and headers.
 ///
 /// Writes go through a pointer. Each of them first makes room for all of its bytes.
 struct MessagePackBytes: ~Copyable {
@@ -33,7 +33,7 @@ struct MessagePackBytes: ~Copyable {
         self.count += count
     }
 
-    /// Moves bytes to a place that exists already.
+    /// Moves bytes to an offset that exists already.
     mutating func move(_ range: Range<Int>, to offset: Int) {
         (self.start + offset).copyMemory(from: self.start + range.lowerBound, byteCount: range.count)
     }
@@ -108,7 +108,7 @@ struct MessagePackBytes: ~Copyable {
         self.write(MessagePackFormat.int64, number: value)
     }
 
-    /// Writes a text of less than 4 GiB.
+    /// Writes a string of less than 4 GiB.
     @inline(__always)
     mutating func write(text: String) {
         let isWritten: Void? = text.utf8.withContiguousStorageIfAvailable {

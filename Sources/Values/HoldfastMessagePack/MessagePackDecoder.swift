@@ -3,7 +3,7 @@
 /// Decodes values from MessagePack.
 ///
 /// Every encoding of a value is accepted, not only the shortest: integers of any width, whole floating-point numbers for
-/// integers, and for dates timestamps, seconds since 1970 and ISO 8601. Keys may be texts or integers. Keys that the type
+/// integers, and for dates timestamps, seconds since 1970 and ISO 8601. Keys may be strings or integers. Keys that the type
 /// does not ask for are ignored, and a map with a key twice is an error.
 public struct MessagePackDecoder: Sendable {
     /// Whether `str` is accepted for `Data` and `[UInt8]`, as programs wrote it before MessagePack had binary data.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The kind, size and place of a value, read from its first bytes.
+/// The kind, size and offset of a value, read from its first bytes.
 struct MessagePackHeader {
     enum Kind: UInt8 {
         case null
@@ -209,7 +209,7 @@ final class MessagePackDocument {
 
     private static let truncation = "The document ends inside of the value"
 
-    // MARK: - Places
+    // MARK: - Positions
 
     /// The header of a value, which every value has since the document was checked.
     @inline(__always)
@@ -217,7 +217,7 @@ final class MessagePackDocument {
         MessagePackHeader(in: self.bytes, at: Int(position.offset)) ?? MessagePackHeader(.null, size: 1)
     }
 
-    /// The place behind a value.
+    /// The position after a value.
     @inline(__always)
     func end(of position: Position) -> Position {
         let header = self.header(at: position)
@@ -229,14 +229,14 @@ final class MessagePackDocument {
         return Position(offset: position.offset + size, container: position.container)
     }
 
-    /// The place of the first value in a container.
+    /// The position of the first value in a container.
     @inline(__always)
     func content(of position: Position) -> Position {
         let size = UInt32(truncatingIfNeeded: self.header(at: position).size)
         return Position(offset: position.offset + size, container: position.container + 1)
     }
 
-    /// The content of a text, binary value or extension.
+    /// The content of a string, binary value or extension.
     @inline(__always)
     func content(of header: MessagePackHeader, at position: Position) -> UnsafeRawBufferPointer {
         let start = Int(position.offset) + header.size
@@ -276,7 +276,7 @@ final class MessagePackDocument {
         return path
     }
 
-    /// The place behind a value, or `nil` if the offset lies in the value.
+    /// The position after a value, or `nil` if the offset lies in the value.
     private func end(of position: Position, before offset: UInt32) -> Position? {
         if position.offset >= offset { return nil }
         let index = Int(position.container)

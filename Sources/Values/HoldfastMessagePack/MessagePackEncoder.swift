@@ -3,7 +3,7 @@
 /// Encodes values as MessagePack.
 ///
 /// Structures and dictionaries are maps, whose entries are left out for `nil` as in JSON. Integers have their shortest
-/// form, texts are `str`, `Data` and `[UInt8]` are `bin`. `URL`, `UUID` and `Decimal` are texts, and so are 128-bit
+/// form, strings are `str`, `Data` and `[UInt8]` are `bin`. `URL`, `UUID` and `Decimal` are strings, and so are 128-bit
 /// integers that do not fit into 64 bits.
 ///
 /// ```swift
@@ -17,7 +17,7 @@ public struct MessagePackEncoder: Sendable {
         case timestamp
         /// As a floating-point number of seconds since 1970, which is rounded to a quarter of a microsecond.
         case secondsSince1970
-        /// As a text such as `2026-12-21T07:00:00Z`, with up to nine digits of the second.
+        /// As a string such as `2026-12-21T07:00:00Z`, with up to nine digits of the second.
         case iso8601
     }
 
@@ -26,7 +26,7 @@ public struct MessagePackEncoder: Sendable {
 
     /// Whether the entries of maps are sorted by their keys, so that equal values have equal bytes.
     ///
-    /// Integer keys come first, then texts in the order of their UTF-8. The elements of a `Set` have no order, and are
+    /// Integer keys come first, then strings in the order of their UTF-8. The elements of a `Set` have no order, and are
     /// not sorted.
     public var sortsKeys = false
 

@@ -63,7 +63,7 @@ struct MessagePackKey: CodingKey {
 struct MessagePackKeyOrder {
     /// The first bytes in network order, filled up with zeros, or the integer with its sign bit inverted.
     let prefix: UInt64
-    /// The number of bytes; -1 for an integer, which comes before all texts.
+    /// The number of bytes; -1 for an integer, which comes before all strings.
     let length: Int
 
     init(integer: Int64) {
@@ -107,12 +107,12 @@ extension MessagePackKeyOrder {
         return hasher.finalize()
     }
 
-    /// Whether a key comes before another one: integers by value, then texts by their bytes.
+    /// Whether a key comes before another one: integers by value, then strings by their bytes.
     ///
     /// - Parameters:
     ///   - other: The other key.
-    ///   - text: All bytes of this key if it is a text.
-    ///   - otherText: All bytes of the other key if it is a text.
+    ///   - text: All bytes of this key if it is a string.
+    ///   - otherText: All bytes of the other key if it is a string.
     /// - Returns: Whether this key is the smaller one.
     func precedes(_ other: MessagePackKeyOrder, text: UnsafeRawBufferPointer, otherText: UnsafeRawBufferPointer) -> Bool
     {

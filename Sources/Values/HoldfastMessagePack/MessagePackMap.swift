@@ -33,9 +33,9 @@ final class MessagePackMap {
         // The document has two bytes for each entry at least, since it was checked.
         var entries: [Entry] = []
         entries.reserveCapacity(header.count)
-        var place = document.content(of: position)
+        var cursor = document.content(of: position)
         for _ in 0..<header.count {
-            let (key, value) = (place, document.end(of: place))
+            let (key, value) = (cursor, document.end(of: cursor))
             let keyHeader = document.header(at: key)
             if keyHeader.kind == .text {
                 let order = MessagePackKeyOrder(text: document.content(of: keyHeader, at: key))
@@ -43,7 +43,7 @@ final class MessagePackMap {
             } else if keyHeader.kind == .integer, let integer = document.integer(at: key, as: Int64.self) {
                 entries.append(Entry(order: MessagePackKeyOrder(integer: integer), key: key, value: value))
             }
-            place = document.end(of: value)
+            cursor = document.end(of: value)
         }
         self.entries = entries
         if let repeated = self.repeatedKey() {

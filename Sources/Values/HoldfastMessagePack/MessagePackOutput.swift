@@ -47,7 +47,7 @@ final class MessagePackOutput {
     }
 
     /// The position of a nested output in the value around it.
-    struct Place {
+    struct Origin {
         let output: MessagePackOutput
         let level: Int
         let key: Int
@@ -68,7 +68,7 @@ final class MessagePackOutput {
     private var nextID = 1
     /// How many levels there are around this output.
     private var depth = 0
-    private var place: Place?
+    private var origin: Origin?
     /// An output that is used for the next nested container.
     private var spare: MessagePackOutput?
     /// Why a container could not be created, where the function that creates it cannot throw.
@@ -193,7 +193,7 @@ final class MessagePackOutput {
         self.keys.append(Key(order: MessagePackKeyOrder(text: text), start: start))
     }
 
-    /// The content of a text that was written.
+    /// The content of a string that was written.
     @inline(__always)
     private func text(at start: Int, length: Int) -> UnsafeRawBufferPointer {
         let header = length < 32 ? 1 : length <= 0xff ? 2 : length <= 0xffff ? 3 : 5
@@ -217,7 +217,7 @@ final class MessagePackOutput {
         self.spare = nil
         output.depth = self.depth + self.levels.count
         let level = self.levels.count - 1
-        output.place = Place(output: self, level: level, key: self.keys.count - 1, index: self.levels[level].count)
+        output.origin = Origin(output: self, level: level, key: self.keys.count - 1, index: self.levels[level].count)
         self.nested.append(Nested(output: output, offset: self.bytes.count))
         self.levels[level].count += 1
         return output.begin()
@@ -236,7 +236,7 @@ final class MessagePackOutput {
         self.spare = output
     }
 
-    /// Inserts the nested outputs of the innermost level at their places.
+    /// Inserts the nested outputs of the innermost level at their offsets.
     private func insertNested(from firstNested: Int, firstKey: Int) {
         self.settleNested()
         let nested = self.nested[firstNested...]
@@ -261,7 +261,7 @@ final class MessagePackOutput {
     /// Ends all levels of a nested output, after which nobody can write to it.
     private func finish(_ output: MessagePackOutput) {
         while !output.levels.isEmpty { output.end() }
-        output.place = nil
+        output.origin = nil
         if let failure = output.failure { self.failure = failure }
         output.failure = nil
         if output.hidesNil { self.hidesNil = true }
@@ -273,7 +273,7 @@ final class MessagePackOutput {
     /// Forgets all levels and nested outputs, which refer to this one.
     func abandon() {
         for each in self.nested { each.output.abandon() }
-        (self.nested, self.levels, self.place) = ([], [], nil)
+        (self.nested, self.levels, self.origin) = ([], [], nil)
     }
 
     // MARK: - Entries of maps
@@ -349,7 +349,7 @@ final class MessagePackOutput {
 
     /// The keys of the elements that are being written in the outermost levels.
     func path(to depth: Int) -> [any CodingKey] {
-        var path = self.place?.path ?? []
+        var path = self.origin?.path ?? []
         for index in 0..<min(depth, self.levels.count) {
             let key = (index + 1 < self.levels.count ? self.levels[index + 1].firstKey : self.keys.count) - 1
             path += self.element(at: index, key: key, index: self.levels[index].count)

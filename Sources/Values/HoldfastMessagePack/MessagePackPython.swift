@@ -18,8 +18,8 @@ extension MessagePackOutput {
     func write<Value: Encodable>(forPython value: Value) throws -> Bool {
         if let uuid = sameValue(value, as: UUID.self) {
             self.bytes.write(text: uuid.uuidString.lowercased())
-        } else if PickleKeyStyle.of(Value.self) == .pairs, let dictionary = value as? any TextKeyEncodable {
-            try self.encode(nested: dictionary.withTextKeys())
+        } else if PickleKeyStyle.of(Value.self) == .pairs, let dictionary = value as? any StringKeyEncodable {
+            try self.encode(nested: dictionary.withStringKeys())
         } else {
             return false
         }
@@ -66,8 +66,8 @@ extension MessagePackDocument {
     func read<Value: Decodable>(forPython type: Value.Type, at position: Position) throws -> Value {
         let (decoder, header) = (MessagePackValueDecoder(document: self, position: position), self.header(at: position))
         let style = PickleKeyStyle.of(type)
-        if style == .pairs, header.kind == .map, let dictionary = type as? any TextKeyDecodable.Type,
-            let value = try dictionary.init(textKeysFrom: decoder) as? Value
+        if style == .pairs, header.kind == .map, let dictionary = type as? any StringKeyDecodable.Type,
+            let value = try dictionary.init(stringKeysFrom: decoder) as? Value
         {
             return value
         }

@@ -51,7 +51,7 @@ extension MessagePackDocument {
             return same(try self.date(at: position))
         } else if type == URL.self {
             guard let url = URL(string: try self.text(at: position)) else {
-                throw self.damage(at: Int(position.offset), "The text is no URL")
+                throw self.damage(at: Int(position.offset), "The string is not a URL")
             }
             return same(url)
         } else if type == Decimal.self {
@@ -180,13 +180,13 @@ extension MessagePackDocument {
         return decimal
     }
 
-    // MARK: - Texts and bytes
+    // MARK: - Strings and bytes
 
     func text(at position: Position) throws -> String {
         let header = self.header(at: position)
         guard header.kind == .text else { throw self.mismatch(String.self, expected: "text", at: position) }
         guard let text = self.validText(self.content(of: header, at: position)) else {
-            throw self.damage(at: Int(position.offset), "The text is not valid UTF-8")
+            throw self.damage(at: Int(position.offset), "The string is not valid UTF-8")
         }
         return text
     }
@@ -221,11 +221,11 @@ extension MessagePackDocument {
         let header = self.header(at: position)
         guard header.kind == .array else { throw self.mismatch([Element].self, expected: "an array", at: position) }
         // The document has a byte for each element at least, since it was checked.
-        var (list, place) = ([Element](), self.content(of: position))
+        var (list, cursor) = ([Element](), self.content(of: position))
         list.reserveCapacity(header.count)
         for _ in 0..<header.count {
-            list.append(try read(self, place))
-            place = self.end(of: place)
+            list.append(try read(self, cursor))
+            cursor = self.end(of: cursor)
         }
         return list
     }

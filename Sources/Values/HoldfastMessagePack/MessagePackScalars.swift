@@ -69,8 +69,8 @@ extension MessagePackOutput {
             try self.write(list: numbers) { $0.bytes.write(signed: Int64($1)) }
         } else if let numbers = sameValue(value, as: [Double].self) {
             try self.write(list: numbers) { $0.write(double: $1) }
-        } else if let texts = sameValue(value, as: [String].self) {
-            try self.write(list: texts) { $0.bytes.write(text: $1) }
+        } else if let strings = sameValue(value, as: [String].self) {
+            try self.write(list: strings) { $0.bytes.write(text: $1) }
         } else if let date = sameValue(value, as: Date.self) {
             try self.write(date: date)
         } else if let url = sameValue(value, as: URL.self) {

@@ -12,7 +12,7 @@ extension MessagePackValue: CustomStringConvertible {
     /// The value as JSON on one line.
     ///
     /// What JSON lacks is an object that names it: `{"$binary":"AQI="}` in Base64, `{"$timestamp":"2026-12-21T07:00:00Z"}`,
-    /// `{"$extension":5,"data":"AQI="}` and `{"$double":"NaN"}`. Keys that are no texts are written as texts. Characters
+    /// `{"$extension":5,"data":"AQI="}` and `{"$double":"NaN"}`. Keys that are not strings are written as strings. Characters
     /// that could change what a terminal shows are escaped.
     public var description: String {
         var text = ""

@@ -34,9 +34,9 @@ public enum MessagePackValue: Sendable, Hashable {
     case unsigned(UInt64)
     /// A floating-point number.
     case double(Double)
-    /// A text.
+    /// A string.
     case text(String)
-    /// Binary data, or a text that is not valid UTF-8.
+    /// Binary data, or a string that is not valid UTF-8.
     case binary([UInt8])
     /// A time, in seconds since 1970 and nanoseconds.
     case timestamp(seconds: Int64, nanoseconds: UInt32)
@@ -89,19 +89,19 @@ extension MessagePackDocument {
                 data: Array(content)
             )
         case .array:
-            var place = self.content(of: position)
+            var cursor = self.content(of: position)
             return .array(
                 (0..<header.count).map { _ in
-                    defer { place = self.end(of: place) }
-                    return self.value(at: place)
+                    defer { cursor = self.end(of: cursor) }
+                    return self.value(at: cursor)
                 }
             )
         case .map:
-            var place = self.content(of: position)
+            var cursor = self.content(of: position)
             return .map(
                 (0..<header.count).map { _ in
-                    let (key, value) = (place, self.end(of: place))
-                    place = self.end(of: value)
+                    let (key, value) = (cursor, self.end(of: cursor))
+                    cursor = self.end(of: value)
                     return MessagePackValue.Entry(key: self.value(at: key), value: self.value(at: value))
                 }
             )

@@ -53,8 +53,8 @@ struct PickleCodingKey: CodingKey {
 package enum PickleKeyStyle {
     /// The names of properties.
     case names
-    /// The texts of a Swift dictionary.
-    case texts
+    /// The strings of a Swift dictionary.
+    case strings
     /// The integers of a Swift dictionary.
     case integers
     /// The strings that the keys of a Swift dictionary make of themselves as `CodingKeyRepresentable`.
@@ -83,7 +83,7 @@ private protocol PickleKeyedByValues {
 
 extension Dictionary: PickleKeyedByValues {
     fileprivate static var pickleKeyStyle: PickleKeyStyle {
-        if Key.self == String.self { return .texts }
+        if Key.self == String.self { return .strings }
         if Key.self == Int.self { return .integers }
         return Key.self is any CodingKeyRepresentable.Type ? .codingKeys : .pairs
     }

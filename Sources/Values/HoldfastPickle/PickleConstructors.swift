@@ -188,7 +188,7 @@ extension PickleMachine {
 
     private mutating func datetime(_ item: PickleItem?, zone: PickleItem?) throws(PickleError) -> PythonDateTime {
         if case .namedZone(let name)? = zone {
-            guard let datetime = try self.datetime(item, zone: nil).placed(inZone: name) else {
+            guard let datetime = try self.datetime(item, zone: nil).localized(inZone: name) else {
                 throw PickleError(.unsupportedValue, message: "a time zone of the pickle is unknown; install tzdata")
             }
             return datetime

@@ -116,10 +116,10 @@ private struct PickleValueDecoder: Decoder {
 
     private func decode<T: Decodable>(container type: T.Type) throws -> T {
         var (style, value) = (PickleKeyStyle.of(type), self.value)
-        if style == .integers, self.options.isJSON { style = .texts }
+        if style == .integers, self.options.isJSON { style = .strings }
         if style == .pairs, case .dictionary(let pairs) = value {
-            if self.options.isJSON, let dictionary = type as? any TextKeyDecodable.Type,
-                let result = try dictionary.init(textKeysFrom: self) as? T
+            if self.options.isJSON, let dictionary = type as? any StringKeyDecodable.Type,
+                let result = try dictionary.init(stringKeysFrom: self) as? T
             {
                 return result
             }
@@ -200,13 +200,13 @@ extension PickleValueDecoder {
             let isKey: (PythonValue) -> Bool
             switch decoder.keyStyle {
             case .names, .codingKeys, .pairs, .set: return
-            case .texts: isKey = { $0.text != nil }
+            case .strings: isKey = { $0.text != nil }
             case .integers: isKey = { $0.int != nil }
             }
             if let key = pairs.first(where: { !isKey($0.key) })?.key {
                 throw decoder.inner(key, at: decoder.path).mismatch(
-                    decoder.keyStyle == .texts ? String.self : Int.self,
-                    expected: decoder.keyStyle == .texts ? "a text as key" : "an integer as key"
+                    decoder.keyStyle == .strings ? String.self : Int.self,
+                    expected: decoder.keyStyle == .strings ? "a string as key" : "an integer as key"
                 )
             }
         }

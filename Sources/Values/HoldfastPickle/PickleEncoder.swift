@@ -150,7 +150,7 @@ private final class PickleEncodedNode {
             var pairs = zip(self.keys, self.contents).map { (key: $0, value: $1.value) }
             switch self.keyStyle {
             case .names, .pairs, .set: break
-            case .texts, .codingKeys: pairs.sort { $0.key.text ?? "" < $1.key.text ?? "" }
+            case .strings, .codingKeys: pairs.sort { $0.key.text ?? "" < $1.key.text ?? "" }
             case .integers: pairs.sort { $0.key.int ?? 0 < $1.key.int ?? 0 }
             }
             return .dictionary(PythonDictionary(pairs))
@@ -198,10 +198,10 @@ private struct PickleValueEncoder: Encoder {
         }
         var style = PickleKeyStyle.of(T.self)
         if context.target == .json {
-            if style == .pairs, let dictionary = value as? any TextKeyEncodable {
-                return try Self.encode(dictionary.withTextKeys(), at: path, context: context)
+            if style == .pairs, let dictionary = value as? any StringKeyEncodable {
+                return try Self.encode(dictionary.withStringKeys(), at: path, context: context)
             }
-            style = style == .integers ? .texts : style == .set ? .names : style
+            style = style == .integers ? .strings : style == .set ? .names : style
         }
         let encoder = Self(node: PickleEncodedNode(keyStyle: style), path: path, context: context)
         try value.encode(to: encoder)

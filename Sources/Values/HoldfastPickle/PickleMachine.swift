@@ -6,7 +6,7 @@ struct PickleMachine {
     var objects: PickleObjects
     /// What the pickle may ask for at most.
     let limits: PickleLimits
-    /// The bytes of texts that constructors have looked at.
+    /// The bytes of strings that constructors have looked at.
     var convertedBytes = 0
     private let forms: [String: PickleForm]
     private let replacesSurrogates: Bool
@@ -131,7 +131,7 @@ struct PickleMachine {
         }
     }
 
-    /// An error at the current place.
+    /// An error at the current offset.
     func damaged(_ problem: String) -> PickleError {
         PickleError(.damaged, message: "\(problem) (byte \(self.input.offset))")
     }
@@ -313,12 +313,12 @@ extension PickleMachine {
     private mutating func text(_ bytes: some Collection<UInt8>) throws(PickleError) -> String {
         if let text = String(validating: bytes, as: UTF8.self) { return text }
         guard let text = String(validating: PickleText.replacingSurrogates(in: bytes), as: UTF8.self) else {
-            throw self.damaged("a text of the pickle is not UTF-8")
+            throw self.damaged("a string of the pickle is not UTF-8")
         }
         guard self.replacesSurrogates else {
             throw PickleError(
                 .unsupportedValue,
-                message: "a text of the pickle has a lone surrogate, which is no character"
+                message: "a string of the pickle has a lone surrogate, which is no character"
             )
         }
         return text
@@ -379,7 +379,7 @@ extension PickleMachine {
 
     private mutating func pushNamedType() throws(PickleError) {
         guard case .value(.text(let name)) = try self.pop(), case .value(.text(let module)) = try self.pop() else {
-            throw self.damaged("the name of a type is no text")
+            throw self.damaged("the name of a type is not a string")
         }
         try self.push(.type(self.type(module: module, name: name)))
     }

@@ -121,13 +121,13 @@ struct PickleObjects {
         return items
     }
 
-    /// A place between two items of a container.
+    /// A position between two items of a container.
     struct Cursor {
         fileprivate var part: Int
         fileprivate var index = 0
     }
 
-    /// The place before the first item of a container.
+    /// The position before the first item of a container.
     func cursor(of object: Int) -> Cursor { Cursor(part: Int(self.objects[object].firstPart)) }
 
     /// Returns the next item, or `nil` after the last one.

@@ -16,9 +16,9 @@ public struct PickleReader: Sendable {
     /// Further Python types, by module and name, such as `["dogpile.cache.api.CachedValue": .tuple]`.
     public var forms: [String: PickleForm]
 
-    /// Whether a lone surrogate, which Python allows in a text and Swift does not, becomes `U+FFFD`.
+    /// Whether a lone surrogate, which Python allows in a string and Swift does not, becomes `U+FFFD`.
     ///
-    /// Otherwise a text with one is an error.
+    /// Otherwise a string with one is an error.
     public var replacesSurrogates = false
 
     /// Creates a reader.

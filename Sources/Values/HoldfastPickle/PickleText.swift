@@ -2,7 +2,7 @@
 
 /// The notations of text and bytes in pickles.
 enum PickleText {
-    /// Returns the UTF-8 of a text in which characters are written as `\u1234` or `\U00012345`, and others as Latin-1.
+    /// Returns the UTF-8 of a string in which characters are written as `\u1234` or `\U00012345`, and others as Latin-1.
     ///
     /// This is Python's `raw-unicode-escape`. A surrogate gets the three bytes that Python gives it.
     static func unescapedUnicode(_ line: ArraySlice<UInt8>) -> [UInt8] {
@@ -85,7 +85,7 @@ enum PickleText {
         return result
     }
 
-    /// Returns the bytes of a text whose characters are below 256, or `nil` if others are in it.
+    /// Returns the bytes of a string whose characters are below 256, or `nil` if others are in it.
     static func latin1(_ text: String) -> [UInt8]? {
         var result: [UInt8] = []
         result.reserveCapacity(text.utf8.count)

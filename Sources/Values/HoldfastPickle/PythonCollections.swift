@@ -45,7 +45,7 @@ public struct PythonDictionary: Sendable, Sequence {
         }
     }
 
-    /// The value of a text, which is the usual kind of key.
+    /// The value of a string, which is the usual kind of key.
     func value(ofText name: String) -> PythonValue? {
         for index in self.pairs.indices.reversed() {
             if case .text(let text) = self.pairs[index].key, text == name { return self.pairs[index].value }

@@ -2,7 +2,7 @@
 
 /// How Python's cache libraries store an integer: as decimal text, which Redis can increment, and not as a pickle.
 ///
-/// These libraries look for such a text before they decode a value. A value of any other format that looks like one is
+/// These libraries look for such a string before they decode a value. A value of any other format that looks like one is
 /// read wrongly: the byte `0x35`, which is 53 in MessagePack, becomes 5.
 public enum PythonIntegerText: Hashable, Sendable, CaseIterable {
     /// django-redis and Django's own Redis cache: whatever `int()` accepts, such as ` 12 ` and `1_000`.
@@ -20,7 +20,7 @@ public enum PythonIntegerText: Hashable, Sendable, CaseIterable {
         let text: String
         switch value {
         case .int(let number): text = String(number)
-        // CPython refuses to read longer texts.
+        // CPython refuses to read longer strings.
         case .largeInt(let number) where number.littleEndianBytes.count <= 1785: text = number.description
         default: return nil
         }

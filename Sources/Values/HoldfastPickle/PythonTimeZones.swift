@@ -8,7 +8,7 @@ extension PythonDateTime {
     private static let zones = Mutex<[String: TimeZoneRules]>([:])
 
     /// The same local time in a zone such as `Europe/Berlin`; `nil` if the system does not know the zone.
-    func placed(inZone name: String) -> Self? {
+    func localized(inZone name: String) -> Self? {
         guard let rules = Self.zones.withLock({ $0[name] }) ?? (try? TimeZoneRules(name: name)) else { return nil }
         Self.zones.withLock { $0[name] = rules }
         let seconds = (self.time.hour * 60 + self.time.minute) * 60 + self.time.second

@@ -94,14 +94,14 @@ struct PythonValuePrinter {
         self.append("}")
     }
 
-    /// Prints a text between quotation marks.
+    /// Prints a string between quotation marks.
     mutating func write(quoted value: String) {
         self.append("\"")
         self.write(unquoted: value)
         self.append("\"")
     }
 
-    /// Prints a text with escaped characters where a terminal would not show them.
+    /// Prints a string with escaped characters where a terminal would not show them.
     mutating func write(unquoted value: String) {
         for character in value.unicodeScalars {
             guard !self.isFull else { return }

@@ -177,7 +177,7 @@ extension PythonValue: ExpressibleByFloatLiteral, ExpressibleByStringInterpolati
     /// - Parameter value: The value.
     public init(floatLiteral value: Double) { self = .float(value) }
 
-    /// Creates a text.
+    /// Creates a string.
     ///
     /// - Parameter value: The text.
     public init(stringLiteral value: String) { self = .text(value) }

@@ -4,7 +4,7 @@
 ///
 /// Do not use it for security.
 package enum SHA1 {
-    /// Hashes a text.
+    /// Hashes a string.
     ///
     /// - Parameter text: The text.
     /// - Returns: Forty lower-case hexadecimal digits.

@@ -34,7 +34,7 @@ extension AccessPolicy {
 
     private static func read(_ json: LocatedJSON) throws(AccessPolicyError) -> AccessPolicy {
         var members = try PolicyMembers(json, of: "a policy")
-        let note = try members.text("note", as: \.self)
+        let note = try members.string("note", as: \.self)
         let proxies = try Self.proxies(&members)
         let list = members.take("clients") ?? LocatedJSON(.object([]))
         try members.end()
@@ -57,13 +57,13 @@ extension AccessPolicy {
 
     private static func proxies(_ members: inout PolicyMembers) throws(AccessPolicyError) -> TrustedProxies {
         var proxies = TrustedProxies()
-        let networks = try members.texts("proxies") { text throws(AccessPolicyError) -> IPNetwork? in
+        let networks = try members.strings("proxies") { text throws(AccessPolicyError) -> IPNetwork? in
             text == Self.unixSocket ? nil : try IPNetwork(text)
         }
         proxies.networks = networks?.compactMap(\.self) ?? []
         proxies.usesUnixSocket = networks?.contains(nil) ?? false
         proxies.header =
-            try members.text("proxyHeader") { text throws(AccessPolicyError) in
+            try members.string("proxyHeader") { text throws(AccessPolicyError) in
                 guard
                     let header = TrustedProxies.Header.allCases.first(where: {
                         $0.rawValue.lowercased() == text.lowercased()
@@ -97,9 +97,9 @@ extension RegisteredClient {
     fileprivate init(_ json: LocatedJSON, name: String) throws(AccessPolicyError) {
         var members = try PolicyMembers(json, of: "a client")
         self.name = name
-        self.note = try members.text("note", as: \.self)
+        self.note = try members.string("note", as: \.self)
         self.certificates =
-            try members.texts("certificates") { text throws(AccessPolicyError) in
+            try members.strings("certificates") { text throws(AccessPolicyError) in
                 guard !text.isEmpty else { throw AccessPolicyError("the name of a certificate is empty") }
                 return text
             } ?? []
@@ -133,7 +133,7 @@ extension RegisteredClient {
 extension RegisteredClient.StoredToken {
     fileprivate init(_ json: LocatedJSON) throws(AccessPolicyError) {
         var members = try PolicyMembers(json, of: "a token")
-        let hash = try members.text("sha256") { text throws(AccessPolicyError) in
+        let hash = try members.string("sha256") { text throws(AccessPolicyError) in
             // The text is not quoted: it can be the token itself.
             guard let hash = Self.bytes(of: text) else {
                 throw AccessPolicyError("'sha256' needs 64 hexadecimal digits: printf %s TOKEN | sha256sum")
@@ -142,7 +142,7 @@ extension RegisteredClient.StoredToken {
         }
         self.created = try members.time("created")
         self.expires = try members.time("expires")
-        self.note = try members.text("note", as: \.self)
+        self.note = try members.string("note", as: \.self)
         try members.end()
         guard let hash else { throw members.failure("a token needs the member 'sha256'") }
         self.hash = hash
@@ -165,11 +165,11 @@ extension RegisteredClient.StoredToken {
 extension AccessRule {
     fileprivate init(_ json: LocatedJSON) throws(AccessPolicyError) {
         var members = try PolicyMembers(json, of: "a rule")
-        let role = try members.text("role", as: AccessRole.init(text:))
-        let locks = try members.texts("locks", as: ResourcePattern.init(locks:))
-        let caches = try members.texts("caches", as: ResourcePattern.init(caches:))
-        let networks = try members.texts("from", as: IPNetwork.init)
-        let note = try members.text("note", as: \.self)
+        let role = try members.string("role", as: AccessRole.init(text:))
+        let locks = try members.strings("locks", as: ResourcePattern.init(locks:))
+        let caches = try members.strings("caches", as: ResourcePattern.init(caches:))
+        let networks = try members.strings("from", as: IPNetwork.init)
+        let note = try members.string("note", as: \.self)
         try members.end()
         guard let role else { throw members.failure("a rule needs the member 'role': \(AccessRole.names)") }
         self.init(role, locks: locks, caches: caches, networks: networks, note: note)
@@ -245,7 +245,7 @@ private struct JSONMembers {
 
     mutating func add(_ text: String?, as name: String) { self.add(text.map { LocatedJSON(.string($0)) }, as: name) }
 
-    mutating func add(_ texts: [String]?, as name: String) {
-        self.add(texts.map { LocatedJSON(.list($0.map { LocatedJSON(.string($0)) })) }, as: name)
+    mutating func add(_ strings: [String]?, as name: String) {
+        self.add(strings.map { LocatedJSON(.list($0.map { LocatedJSON(.string($0)) })) }, as: name)
     }
 }

@@ -37,8 +37,8 @@ struct PolicyMembers {
         return self.members.remove(at: index).value
     }
 
-    /// Takes a text out, and converts it.
-    mutating func text<Result>(
+    /// Takes a string out, and converts it.
+    mutating func string<Result>(
         _ name: String,
         as convert: (String) throws(AccessPolicyError) -> Result
     ) throws(AccessPolicyError) -> Result? {
@@ -46,8 +46,8 @@ struct PolicyMembers {
         return try Self.converted(json, named: name, convert)
     }
 
-    /// Takes a list of texts out, and converts each; a single text is a list of one.
-    mutating func texts<Result>(
+    /// Takes a list of strings out, and converts each; a single string is a list of one.
+    mutating func strings<Result>(
         _ name: String,
         as convert: (String) throws(AccessPolicyError) -> Result
     ) throws(AccessPolicyError) -> [Result]? {
@@ -70,7 +70,7 @@ struct PolicyMembers {
 
     /// Takes a time out.
     mutating func time(_ name: String) throws(AccessPolicyError) -> Date? {
-        try self.text(name) { text throws(AccessPolicyError) in
+        try self.string(name) { text throws(AccessPolicyError) in
             // A day without a time means its end.
             let full = text.utf8.count == 10 ? text + "T23:59:59Z" : text
             guard let time = Self.time(full) else {

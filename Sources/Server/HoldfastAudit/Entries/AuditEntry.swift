@@ -48,7 +48,7 @@ public enum AuditOutcome: Sendable, Hashable {
 /// audit.record(entry)
 /// ```
 ///
-/// Texts can come from clients: they are escaped, and cut when they are too long. Never put secrets into them.
+/// Strings can come from clients: they are escaped, and cut when they are too long. Never put secrets into them.
 public struct AuditEntry: Sendable, Hashable {
     /// What was done.
     public var action: AuditAction
@@ -106,7 +106,7 @@ extension AuditEntry {
     /// The longest name, role, address or detail in bytes.
     static let maximumText = 256
 
-    /// The entry with short texts, so that a queue of entries has a limited size.
+    /// The entry with short strings, so that a queue of entries has a limited size.
     var limited: AuditEntry {
         var entry = self
         entry.action = AuditAction(Self.limited(self.action.name), kind: self.action.kind)
@@ -136,7 +136,7 @@ extension AuditEntry {
         max(detail.key.utf8.count, detail.value.utf8.count) > Self.maximumText
     }
 
-    /// Cuts a text at the start of a character.
+    /// Cuts a string at the start of a character.
     private static func limited(_ text: String, to limit: Int = maximumText) -> String {
         guard text.utf8.count > limit else { return text }
         var bytes = Array(text.utf8.prefix(limit + 1))

@@ -18,12 +18,12 @@ import Foundation
 /// ```
 ///
 /// `hash` is the SHA-256 hash of all bytes before `,"hash"`, and `prev` that of the entry before. `sig` is the
-/// HMAC-SHA-256 code of `812:HASH`. Members at the start and the end have fixed places, so that a reader of the chain
+/// HMAC-SHA-256 code of `812:HASH`. Members at the start and the end have fixed positions, so that a reader of the chain
 /// need not parse JSON.
 enum AuditLine {
     /// The longest line in bytes.
     ///
-    /// All texts of an entry together are shorter, even if every byte is escaped.
+    /// All strings of an entry together are shorter, even if every byte is escaped.
     static let maximumLength = 1 << 16
 
     /// How every line begins.
@@ -48,7 +48,7 @@ enum AuditLine {
     /// Encodes an entry.
     ///
     /// - Parameters:
-    ///   - entry: The entry, whose texts have a limited length.
+    ///   - entry: The entry, whose strings have a limited length.
     ///   - previous: The entry before.
     ///   - key: The key that signs it.
     /// - Returns: The line with its end, and the new end of the chain.

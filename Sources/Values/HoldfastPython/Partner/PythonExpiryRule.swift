@@ -26,11 +26,11 @@ public struct PythonExpiryRule: Sendable, Hashable {
     /// How long a value of the partner stays fresh.
     ///
     /// - Parameters:
-    ///   - life: Its remaining life on the server; `nil` without an end.
+    ///   - ttl: Its remaining TTL on the server; `nil` without an end.
     ///   - age: The time since its write; `nil` if unknown.
     /// - Returns: The time, zero if it is over.
-    func remaining(onServer life: Duration?, since age: Duration?) -> Duration {
-        let onServer = life ?? self.unlimitedLife - (age ?? .zero)
+    func remaining(onServer ttl: Duration?, since age: Duration?) -> Duration {
+        let onServer = ttl ?? self.unlimitedLife - (age ?? .zero)
         guard let lifeAfterWrite, let age else { return max(.zero, onServer) }
         return max(.zero, min(onServer, lifeAfterWrite - age))
     }

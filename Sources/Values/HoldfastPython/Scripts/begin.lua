@@ -1,7 +1,7 @@
 -- SPDX-License-Identifier: Apache-2.0
--- Creates the marks of a namespace before a load, so that its write can detect their loss.
+-- Creates the generations of a namespace before a load, so that its write can detect their loss.
 --
--- KEYS: the marks. If the server accepts no writes, the read succeeds all the same.
+-- KEYS: the generations. If the server accepts no writes, the read succeeds all the same.
 if not redis.call('HGET', KEYS[1], 'current') and redis.pcall('HSET', KEYS[1], 'current', digits(now)) == 1 then
-  redis.call('PEXPIRE', KEYS[1], MARK_LIFE)
+  redis.call('PEXPIRE', KEYS[1], GENERATION_TTL)
 end

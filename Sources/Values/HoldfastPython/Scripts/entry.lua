@@ -38,10 +38,10 @@ local function read_entry()
     entry.version, entry.token, entry.head = math.max(entry.version + 1, now), ZERO, ''
     return entry
   end
-  local life = redis.call('PTTL', KEYS[1])
-  if life ~= -2 then
-    entry.size, entry.life = size, life
-    local ends = life < 0 and 0 or now + life * 1000
+  local ttl = redis.call('PTTL', KEYS[1])
+  if ttl ~= -2 then
+    entry.size, entry.ttl = size, ttl
+    local ends = ttl < 0 and 0 or now + ttl * 1000
     local digest = digest_of_value(size, ends)
     local is_moved = size > LONGEST_HASHED and math.abs(ends - entry.ends) > TOLERANCE
     if digest ~= entry.digest or is_moved then
@@ -52,7 +52,7 @@ local function read_entry()
   elseif entry.digest ~= NO_VALUE then
     if entry.ends == 0 or now < entry.ends - TOLERANCE then
       entry.version = math.max(entry.version + 1, now)
-      entry.removed = math.max(entry.removed, now + TOMBSTONE_LIFE * 1000)
+      entry.removed = math.max(entry.removed, now + TOMBSTONE_TTL * 1000)
     end
     entry.token, entry.base, entry.ends = ZERO, digits(entry.version), 0
     entry.digest, entry.head, entry.is_changed = NO_VALUE, '', true
@@ -67,7 +67,7 @@ end
 local function save(entry)
   if entry.version == 0 then return redis.call('DEL', KEYS[2]) end
   local ends = math.max(entry.ends, entry.removed)
-  if entry.digest ~= NO_VALUE and entry.ends == 0 then ends = math.max(ends, now + TOMBSTONE_LIFE * 1000) end
+  if entry.digest ~= NO_VALUE and entry.ends == 0 then ends = math.max(ends, now + TOMBSTONE_TTL * 1000) end
   local note = digits(entry.version) .. entry.token .. entry.base .. digits(entry.ends) .. digits(entry.removed)
   redis.call('SET', KEYS[2], note .. entry.digest .. entry.head, 'PX', math.max(1, math.ceil((ends - now) / 1000)))
 end

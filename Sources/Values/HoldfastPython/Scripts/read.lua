@@ -3,7 +3,7 @@
 --
 -- KEYS: the value, the note. ARGV: how long the key must keep a version for a load, in ms, or 0.
 --
--- Returns the version, the head of the envelope, the age in µs, the remaining life of the value in ms, -1 for no end,
+-- Returns the version, the head of the envelope, the age in µs, the remaining TTL of the value in ms, -1 for no end,
 -- and 1 if there is a value.
 local entry, reservation = read_entry(), tonumber(ARGV[1])
 if reservation > 0 then
@@ -16,4 +16,4 @@ elseif reservation > 0 then
   -- If the server accepts no writes, the read succeeds all the same.
   pcall(save, entry)
 end
-return { entry.version, entry.head, math.max(0, now - entry.version), entry.life or 0, entry.size and 1 or 0 }
+return { entry.version, entry.head, math.max(0, now - entry.version), entry.ttl or 0, entry.size and 1 or 0 }

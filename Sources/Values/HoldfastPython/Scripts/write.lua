@@ -1,15 +1,15 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Writes an entry.
 --
--- KEYS: the value, the note, the marks. ARGV: 'always' or the expected version (20 digits), the token (20 digits), the
--- life in ms, the invalidation generation (20 digits), the head of the envelope, what to store, the value.
+-- KEYS: the value, the note, the generations. ARGV: 'always' or the expected version (20 digits), the token (20 digits),
+-- the TTL in ms, the invalidation generation (20 digits), the head of the envelope, what to store, the value.
 -- What to store is 'none', 'value', or 'dated' for a value after the metadata of dogpile.cache, which contain the time.
 --
 -- Returns { 1, new version }, or { 0, current version } if the condition is not met, or if something was invalidated
 -- after the value was loaded: the partner does not know generations and would read it. Without a head and a value, the
--- write is a removal that has to be remembered for its life.
+-- write is a removal that has to be remembered for its TTL.
 local entry = read_entry()
-local condition, token, life, head = ARGV[1], ARGV[2], tonumber(ARGV[3]), ARGV[5]
+local condition, token, ttl, head = ARGV[1], ARGV[2], tonumber(ARGV[3]), ARGV[5]
 local has_value, base, is_refused = ARGV[6] ~= 'none', condition, false
 if condition ~= 'always' and entry.version > 0 then
   local have_tokens = entry.token ~= ZERO and token ~= ZERO
@@ -23,7 +23,7 @@ if condition ~= 'always' and entry.version > 0 then
 end
 local current = redis.call('HGET', KEYS[3], 'current')
 if has_value and ARGV[4] < (current or ZERO) then is_refused = true end
--- The note or the marks that the writer has read are gone. The server may have evicted a removal or an invalidation.
+-- The note or the generations that the writer has read are gone. The server may have evicted a removal or an invalidation.
 local is_lost = (condition ~= 'always' and condition ~= ZERO and entry.version == 0) or (ARGV[4] ~= ZERO and not current)
 if is_lost and head ~= '' and tonumber(ARGV[4]) < 2 ^ 53 then
   -- This reports a server that could not store the note.
@@ -36,11 +36,11 @@ if is_refused then
 end
 entry.version = math.max(entry.version + 1, now)
 entry.base = condition == 'always' and digits(entry.version) or base
-entry.token, entry.head, entry.ends, entry.digest = token, head, now + life * 1000, NO_VALUE
+entry.token, entry.head, entry.ends, entry.digest = token, head, now + ttl * 1000, NO_VALUE
 if has_value then
   local value = ARGV[7]
   if ARGV[6] == 'dated' then value = string.format('{"ct": %.6f, "v": 2}|', now / 1000000) .. value end
-  local reply = redis.pcall('SET', KEYS[1], value, 'PX', life)
+  local reply = redis.pcall('SET', KEYS[1], value, 'PX', ttl)
   if reply.err then
     -- A server without free memory must not keep the value that the writer has declared outdated.
     if condition == 'always' then redis.pcall('DEL', KEYS[1]) end

@@ -14,12 +14,12 @@ struct PlainWrite: Sendable {
     private let value: ValueSeal.Closed?
     /// The envelope without the value; empty for a removal.
     private let head: [UInt8]
-    private let life: Int64
+    private let ttl: Int64
     private let generation: UInt64
 
     /// Takes a write apart.
     ///
-    /// - Throws: `CacheError` with code `invalidArgument` if a plain value has no place for what the cache stores.
+    /// - Throws: `CacheError` with code `invalidArgument` if a plain value cannot carry what the cache stores.
     init(_ write: TierWrite, in namespace: String, tier: PythonCacheTier) throws(CacheError) {
         let envelope: Envelope
         do throws(Envelope.Fault) {
@@ -52,13 +52,13 @@ struct PlainWrite: Sendable {
         self.value = isFresh && !envelope.isNotFound ? tier.seal.close(envelope.payload, key: self.key) : nil
         guard isFresh else {
             self.head = []
-            self.life = max(write.timeToLive, CacheLimits.tombstoneLife).redisMilliseconds
+            self.ttl = max(write.timeToLive, CacheLimits.tombstoneLife).redisMilliseconds
             return
         }
         var head = envelope
         head.payload = []
         self.head = head.encoded(for: write.key, in: namespace)
-        self.life = min(write.timeToLive, .nanoseconds(envelope.freshFor)).redisMilliseconds
+        self.ttl = min(write.timeToLive, .nanoseconds(envelope.freshFor)).redisMilliseconds
     }
 
     /// Writes the arguments of the script.
@@ -68,14 +68,14 @@ struct PlainWrite: Sendable {
         case .version(let version): encoder.part(Self.digits(version))
         }
         encoder.part(Self.digits(self.original.token))
-        encoder.part(self.life)
+        encoder.part(self.ttl)
         encoder.part(Self.digits(self.generation))
         encoder.part(self.head)
         encoder.part(self.value.map { $0.isDated ? "dated" : "value" } ?? "none")
         encoder.part(self.value?.bytes ?? [])
     }
 
-    /// A number with as many digits as the largest one, so that texts compare like numbers.
+    /// A number with as many digits as the largest one, so that strings compare like numbers.
     private static func digits(_ number: UInt64) -> String {
         let text = String(number)
         return String(repeating: "0", count: 20 - text.utf8.count) + text

@@ -9,7 +9,7 @@ extension PythonCacheTier {
     /// The `COUNT` of a `SCAN`, which occupies the server for about half a millisecond.
     private static let keysPerScan = 1000
 
-    /// Reads entries and marks; see `CacheTier/read(_:in:)`.
+    /// Reads entries and generations; see `CacheTier/read(_:in:)`.
     ///
     /// Takes one round trip, and another one for values that the partner has changed since the last read. A value that the
     /// partner has written is fresh until it ends on the server. A load takes another one to reserve a key that is missing or
@@ -18,17 +18,17 @@ extension PythonCacheTier {
     /// - Parameters:
     ///   - keys: The keys.
     ///   - namespace: The namespace.
-    /// - Returns: An entry for each key, in order, and marks that are not newer than the entries.
+    /// - Returns: An entry for each key, in order, and generations that are not newer than the entries.
     /// - Throws: `CacheError`.
     public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
         try CacheLimits.check(keys, in: namespace)
         return try await withCacheErrors { () async throws(LockError) in
             let reading = try await self.reading(of: keys, in: namespace)
             guard reading.marks.current == 0, TierReadPurpose.current?.reservation != nil else { return reading }
-            let marks = self.keys(namespace).marks
+            let key = self.keys(namespace).generations
             _ = try await self.client.send(to: .any) { encoder, isKnown in
                 PythonTierScripts.begin.begin(&encoder, keys: 1, arguments: 0, isKnown: isKnown)
-                encoder.part(marks)
+                encoder.part(key)
             }
             return try await self.reading(of: keys, in: namespace)
         }
@@ -39,27 +39,27 @@ extension PythonCacheTier {
         let valueKeys = keys.map { names.value($0) }
         // A note is read before its value, so that a change in between makes them differ.
         let replies = try await self.readInOrder(
-            [["HGETALL", names.marks], ["TIME"]] + valueKeys.map { ["GET", names.note($0)] }
+            [["HGETALL", names.generations], ["TIME"]] + valueKeys.map { ["GET", names.note($0)] }
                 + valueKeys.map { ["PTTL", $0] } + valueKeys.map { Self.get($0) }
         )
         guard replies.count == 2 + 3 * keys.count, let time = replies[1].elements, time.count == 2,
             let seconds = time[0].text.flatMap({ Int64($0) }), let rest = time[1].text.flatMap({ Int64($0) }),
             seconds < 1 << 40
         else { throw .unreadableReply }
-        let marks = try Self.marks(replies[0])
+        let generations = try Self.generations(replies[0])
         var known = keys.indices.map { index in
-            let (note, life) = (replies[2 + index], replies[2 + keys.count + index])
+            let (note, ttl) = (replies[2 + index], replies[2 + keys.count + index])
             let value = replies[2 + 2 * keys.count + index]
-            return Self.entry(note: note, life: life, value: value, now: seconds * 1_000_000 + rest)
+            return Self.entry(note: note, ttl: ttl, value: value, now: seconds * 1_000_000 + rest)
         }
         let reservation = TierReadPurpose.current?.reservation
         let unknown = known.indices.filter { index in
             guard let entry = known[index] else { return true }
             guard reservation != nil else { return false }
             let envelope = try? Envelope(entry.head, for: keys[index], in: namespace, limit: 0)
-            guard entry.value != nil else { return envelope?.generation != marks.current }
+            guard entry.value != nil else { return envelope?.generation != generations.current }
             return envelope.map {
-                TierReadPurpose.endsSoon(.milliseconds(entry.life), loadTime: .nanoseconds($0.loadTime))
+                TierReadPurpose.endsSoon(.milliseconds(entry.ttl), loadTime: .nanoseconds($0.loadTime))
             }
                 ?? false
         }
@@ -68,22 +68,22 @@ extension PythonCacheTier {
         }
         for (index, entry) in zip(unknown, found) { known[index] = entry }
         let entries = zip(keys, known).map { key, entry in
-            self.entry(entry ?? .absent, for: key, in: namespace, generation: marks.current)
+            self.entry(entry ?? .absent, for: key, in: namespace, generation: generations.current)
         }
-        return TierReading(entries: entries, marks: marks)
+        return TierReading(entries: entries, marks: generations)
     }
 
     private static func get(_ valueKey: String) -> [String] { ["GETRANGE", valueKey, "0", String(Self.maximumValue)] }
 
-    /// The entry of a note, a life and a value; `nil` if they do not belong together.
-    private static func entry(note: RedisReply, life: RedisReply, value: RedisReply, now: Int64) -> StoredEntry? {
-        guard let life = life.number, case .string(let value) = value, value.count <= Self.maximumValue else {
+    /// The entry of a note, a TTL and a value; `nil` if they do not belong together.
+    private static func entry(note: RedisReply, ttl: RedisReply, value: RedisReply, now: Int64) -> StoredEntry? {
+        guard let ttl = ttl.number, case .string(let value) = value, value.count <= Self.maximumValue else {
             return nil
         }
-        let isThere = life != -2
+        let isThere = ttl != -2
         switch note {
         case .null: return isThere ? nil : .absent
-        case .string(let note): return StoredNote(note)?.entry(value: isThere ? value : nil, life: life, now: now)
+        case .string(let note): return StoredNote(note)?.entry(value: isThere ? value : nil, ttl: ttl, now: now)
         default: return nil
         }
     }
@@ -98,9 +98,9 @@ extension PythonCacheTier {
             encoder.part(reservation?.redisMilliseconds ?? 0)
         }
         guard let parts = answer.reply.elements, parts.count == 5, let version = parts[0].version,
-            case .string(let head) = parts[1], let age = parts[2].number, let life = parts[3].number
+            case .string(let head) = parts[1], let age = parts[2].number, let ttl = parts[3].number
         else { throw .unreadableReply }
-        var entry = StoredEntry(version: version, head: head, age: age, life: life)
+        var entry = StoredEntry(version: version, head: head, age: age, ttl: ttl)
         guard parts[4] == .integer(1) else { return entry }
         // If the value changes in between, it is newer than its version, and no conditional write replaces it.
         if case .string(let value) = try await self.client.run(Self.get(valueKey)) { entry.value = value }
@@ -118,8 +118,8 @@ extension PythonCacheTier {
         var entry = TierEntry(payload: nil, version: stored.version, age: .microseconds(stored.age))
         let known = try? Envelope(stored.head, for: key, in: namespace, limit: 0)
         guard let value = stored.value else {
-            // The head says that the source has no value. No invalidation deletes it and marks can be lost, so it ends with
-            // any change of the marks.
+            // The head says that the source has no value. No invalidation deletes it and generations can be lost, so it ends with
+            // any change of the generations.
             entry.payload = known.flatMap { $0.isNotFound && $0.generation == generation ? stored.head : nil }
             return entry
         }
@@ -135,7 +135,7 @@ extension PythonCacheTier {
             envelope.generation = generation
             let now = Double(stored.version) / 1_000_000 + Double(stored.age) / 1_000_000
             let remaining = self.partner.expiry.remaining(
-                onServer: stored.life < 0 ? nil : .milliseconds(stored.life),
+                onServer: stored.ttl < 0 ? nil : .milliseconds(stored.ttl),
                 since: opened.writtenAt.map { .seconds(min(max(0, now - $0), 1e9)) }
             )
             envelope.freshFor = (entry.age + remaining).nanoseconds
@@ -146,25 +146,27 @@ extension PythonCacheTier {
         return entry
     }
 
-    private static func marks(_ reply: RedisReply) throws(LockError) -> TierMarks {
+    private static func generations(_ reply: RedisReply) throws(LockError) -> TierMarks {
         guard let parts = reply.elements, parts.count.isMultiple(of: 2) else { throw .unreadableReply }
-        var marks = TierMarks()
+        var generations = TierMarks()
         for index in stride(from: 0, to: parts.count, by: 2) {
             guard let field = parts[index].text, let digits = parts[index + 1].text?.prefix(20),
-                let mark = UInt64(digits)
+                let generation = UInt64(digits)
             else { throw .unreadableReply }
             switch field {
-            case "current": marks.current = mark
-            case "all": marks.all = mark
+            case "current": generations.current = generation
+            case "all": generations.all = generation
             default:
                 let prefix = String(field.unicodeScalars.dropFirst())
                 // Swift's `String` can treat different bytes as equal. In this case, invalidate everything rather than too
                 // little.
-                if let other = marks.prefixes[prefix] { marks.all = max(marks.all, mark, other) }
-                marks.prefixes[prefix] = mark
+                if let other = generations.prefixes[prefix] {
+                    generations.all = max(generations.all, generation, other)
+                }
+                generations.prefixes[prefix] = generation
             }
         }
-        return marks
+        return generations
     }
 
     // MARK: - Listing
@@ -180,7 +182,7 @@ extension PythonCacheTier {
     public func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage {
         try CacheLimits.check([prefix], in: namespace)
         guard UInt64(cursor ?? "0") != nil else {
-            throw CacheError(.invalidArgument, "the cursor is not a place in the list of keys of the python tier")
+            throw CacheError(.invalidArgument, "the cursor is not a position in the list of keys of the python tier")
         }
         return try await withCacheErrors { () async throws(LockError) in
             try await self.scan(from: cursor ?? "0", prefix: prefix, in: namespace)
@@ -206,8 +208,8 @@ extension PythonCacheTier {
         var prefix = ""
         if case .prefix(let start) = scope { prefix = start }
         var cursor: String? = "0"
-        while let place = cursor {
-            let page = try await self.scan(from: place, prefix: prefix, in: namespace)
+        while let position = cursor {
+            let page = try await self.scan(from: position, prefix: prefix, in: namespace)
             cursor = page.next
             var keys = page.keys
             if case .tag(let tag) = scope { keys = try await self.keys(keys, with: tag, in: namespace) }

@@ -25,7 +25,7 @@ import NIOPosix
 ///
 /// A note needs about 300 bytes. Clusters are not supported.
 ///
-/// **Eviction.** A value that is being loaded is not stored if the server loses its note or the marks meanwhile: by
+/// **Eviction.** A value that is being loaded is not stored if the server loses its note or the generations meanwhile: by
 /// eviction, or by `FLUSHDB`, which `cache.clear()` of Django sends. A value whose note was evicted looks like one of the
 /// partner, so on a server that has evicted keys, the invalidation of a tag also deletes the values of the partner. Without
 /// ``deletesInvalidated``, a server that may evict keys is refused unless `RedisConfiguration/allowsEviction` is set.
@@ -157,8 +157,8 @@ public final class PythonCacheTier: CacheTier {
     ///   - writes: The writes of a shared cache with ``PythonPartner/codec()``.
     ///   - namespace: The namespace.
     /// - Returns: A reply for each write, in order.
-    /// - Throws: `CacheError`, with code `invalidArgument` if the cache has another codec, or settings for which a plain value
-    ///   has no place; any of the writes may have taken effect otherwise.
+    /// - Throws: `CacheError`, with code `invalidArgument` if the cache has another codec, or settings that a plain value
+    ///   cannot carry; any of the writes may have taken effect otherwise.
     public func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
         try CacheLimits.check(writes.map(\.key), in: namespace)
         var plain: [PlainWrite] = []
@@ -168,7 +168,7 @@ public final class PythonCacheTier: CacheTier {
             try await self.client.concurrently(plain) { write throws(LockError) in
                 let answer = try await self.client.send(to: .any) { encoder, isKnown in
                     PythonTierScripts.write.begin(&encoder, keys: 3, arguments: 7, isKnown: isKnown)
-                    for key in [write.key, keys.note(write.key), keys.marks] { encoder.part(key) }
+                    for key in [write.key, keys.note(write.key), keys.generations] { encoder.part(key) }
                     write.encode(&encoder)
                 }
                 guard let parts = answer.reply.elements, parts.count == 2, let version = parts[1].version else {
@@ -213,9 +213,9 @@ public final class PythonCacheTier: CacheTier {
         }
     }
 
-    // MARK: - Marks
+    // MARK: - Generations
 
-    /// Invalidates entries by a new mark, and deletes them if ``deletesInvalidated`` is set; see
+    /// Invalidates entries by a new generation, and deletes them if ``deletesInvalidated`` is set; see
     /// `CacheTier/invalidate(_:in:keepFor:)`.
     ///
     /// Values that the partner has written carry no tags.
@@ -223,38 +223,38 @@ public final class PythonCacheTier: CacheTier {
     /// - Parameters:
     ///   - scope: The entries.
     ///   - namespace: The namespace.
-    ///   - keepFor: How long the mark stays.
-    /// - Returns: The new mark.
-    /// - Throws: `CacheError`; the mark may have been set then.
+    ///   - keepFor: How long the generation stays.
+    /// - Returns: The new generation.
+    /// - Throws: `CacheError`; the generation may have been set then.
     public func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64 {
         try CacheLimits.check(scope, in: namespace)
         let names = self.keys(namespace)
         let (keys, word, prefix) =
             switch scope {
-            case .all: ([names.marks], "all", "")
-            case .prefix(let prefix): ([names.marks], "prefix", prefix)
-            case .tag(let tag): ([names.marks, names.tag(tag)], "tag", "")
+            case .all: ([names.generations], "all", "")
+            case .prefix(let prefix): ([names.generations], "prefix", prefix)
+            case .tag(let tag): ([names.generations, names.tag(tag)], "tag", "")
             }
         return try await withCacheErrors { () async throws(LockError) in
             let answer = try await self.client.send(to: .any) { encoder, isKnown in
-                PythonTierScripts.mark.begin(&encoder, keys: keys.count, arguments: 3, isKnown: isKnown)
+                PythonTierScripts.invalidate.begin(&encoder, keys: keys.count, arguments: 3, isKnown: isKnown)
                 for key in keys { encoder.part(key) }
                 encoder.part(word)
                 encoder.part(keepFor.redisMilliseconds)
                 encoder.part(prefix)
             }
-            guard let mark = answer.reply.version else { throw .unreadableReply }
+            guard let generation = answer.reply.version else { throw .unreadableReply }
             if self.deletesInvalidated { try await self.delete(scope, in: namespace) }
-            return mark
+            return generation
         }
     }
 
-    /// Reads the marks of tags; see `CacheTier/marks(of:in:)`.
+    /// Reads the generations of tags; see `CacheTier/marks(of:in:)`.
     ///
     /// - Parameters:
     ///   - tags: The tags.
     ///   - namespace: The namespace.
-    /// - Returns: The mark of each tag, in order; 0 for a tag that was never invalidated.
+    /// - Returns: The generation of each tag, in order; 0 for a tag that was never invalidated.
     /// - Throws: `CacheError`.
     public func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {
         try CacheLimits.check(tags: tags, in: namespace)
@@ -262,18 +262,18 @@ public final class PythonCacheTier: CacheTier {
         let names = self.keys(namespace)
         return try await withCacheErrors { () async throws(LockError) in
             let reply = try await self.client.run(["MGET"] + tags.map { names.tag($0) })
-            guard let marks = reply.elements, marks.count == tags.count else { throw .unreadableReply }
-            return marks.map { mark in
-                if case .null = mark { return 0 }
-                // A damaged mark makes all entries with the tag invalid.
-                return mark.text.flatMap { UInt64($0) } ?? TierMarks.unreadable
+            guard let generations = reply.elements, generations.count == tags.count else { throw .unreadableReply }
+            return generations.map { generation in
+                if case .null = generation { return 0 }
+                // A damaged generation makes all entries with the tag invalid.
+                return generation.text.flatMap { UInt64($0) } ?? TierMarks.unreadable
             }
         }
     }
 }
 
 extension Duration {
-    /// The longest life of a key.
+    /// The longest TTL of a key.
     private static let longest: Duration = .seconds(10 * 365 * 24 * 60 * 60)
 
     /// The duration as Redis takes it.
@@ -281,7 +281,7 @@ extension Duration {
 }
 
 extension RedisReply {
-    /// The reply as a version or mark.
+    /// The reply as a version or generation.
     var version: UInt64? { self.number.flatMap { UInt64(exactly: $0) } }
 }
 

@@ -18,10 +18,10 @@ struct PythonKeys: Sendable {
     /// The key of the note about the value at a key.
     func note(_ valueKey: String) -> String { "\(Self.own)n:\(valueKey)" }
 
-    /// The key of the marks.
-    var marks: String { "\(Self.own)m:\(self.start)" }
+    /// The key of the generations.
+    var generations: String { "\(Self.own)m:\(self.start)" }
 
-    /// The key of the mark of a tag.
+    /// The key of the generation of a tag.
     func tag(_ tag: String) -> String { "\(Self.own)t:\(self.start)\(tag)" }
 
     /// The key of the cache for a key on the server; `nil` for other keys.

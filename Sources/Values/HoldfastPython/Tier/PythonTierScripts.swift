@@ -11,8 +11,8 @@ enum PythonTierScripts {
     /// The limits that the scripts share with the Swift code.
     private static let constants = """
         local MAXIMUM_VALUE, MAXIMUM_PREFIXES = \(PythonCacheTier.maximumValue), \(CacheLimits.maximumPrefixes)
-        local TOMBSTONE_LIFE = \(CacheLimits.tombstoneLife.millisecondsRoundedUp)
-        local MARK_LIFE = \(CacheLimits.markLife.millisecondsRoundedUp)
+        local TOMBSTONE_TTL = \(CacheLimits.tombstoneLife.millisecondsRoundedUp)
+        local GENERATION_TTL = \(CacheLimits.markLife.millisecondsRoundedUp)
 
         """
     private static let common = constants + text(PackageResources.common_lua)
@@ -22,7 +22,7 @@ enum PythonTierScripts {
     static let write = RedisScript(entry + text(PackageResources.write_lua), keys: 3, arguments: 7)
     static let remove = RedisScript(entry + text(PackageResources.remove_lua), keys: 2, arguments: 1)
     static let begin = RedisScript(common + text(PackageResources.begin_lua), keys: 1, arguments: 0)
-    static let mark = RedisScript(common + text(PackageResources.mark_lua), keys: 1, arguments: 3)
+    static let invalidate = RedisScript(common + text(PackageResources.invalidate_lua), keys: 1, arguments: 3)
 
     private static func text(_ file: [UInt8]) -> String { String(decoding: file, as: UTF8.self) }
 }

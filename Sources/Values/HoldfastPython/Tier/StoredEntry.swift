@@ -12,8 +12,8 @@ struct StoredEntry: Sendable, Hashable {
     var head: [UInt8] = []
     /// The time since the write in µs.
     var age: Int64 = 0
-    /// The remaining life of the value in ms; -1 for no end.
-    var life: Int64 = 0
+    /// The remaining TTL of the value in ms; -1 for no end.
+    var ttl: Int64 = 0
 
     /// Nothing.
     static let absent = StoredEntry()
@@ -40,8 +40,8 @@ struct StoredNote: Sendable, Hashable {
     /// Parses a note; `nil` if it is damaged.
     init?(_ bytes: [UInt8]) {
         guard bytes.count >= Self.headStart else { return nil }
-        func number(_ place: Int) -> Int64? {
-            Int64(String(decoding: bytes[place * Self.digits..<(place + 1) * Self.digits], as: UTF8.self))
+        func number(_ field: Int) -> Int64? {
+            Int64(String(decoding: bytes[field * Self.digits..<(field + 1) * Self.digits], as: UTF8.self))
         }
         guard let version = number(0), version > 0, let ends = number(3), let removed = number(4) else { return nil }
         (self.version, self.ends, self.removed) = (UInt64(version), ends, removed)
@@ -53,11 +53,11 @@ struct StoredNote: Sendable, Hashable {
     ///
     /// - Parameters:
     ///   - value: The value; `nil` without one.
-    ///   - life: Its remaining life in ms; -1 for no end.
+    ///   - ttl: Its remaining TTL in ms; -1 for no end.
     ///   - now: The time of the server in µs.
     /// - Returns: The entry; `nil` if the partner has changed the value or it has ended, which `read.lua` writes down.
-    func entry(value: [UInt8]?, life: Int64, now: Int64) -> StoredEntry? {
-        var entry = StoredEntry(value: value, version: self.version, head: Array(self.head), life: life)
+    func entry(value: [UInt8]?, ttl: Int64, now: Int64) -> StoredEntry? {
+        var entry = StoredEntry(value: value, version: self.version, head: Array(self.head), ttl: ttl)
         entry.age = max(0, now - Int64(self.version))
         guard let value else {
             guard self.digest.elementsEqual(Self.noValue) else { return nil }
@@ -65,7 +65,7 @@ struct StoredNote: Sendable, Hashable {
             return self.removed > now ? entry : nil
         }
         let isLong = value.count > Self.longestHashed
-        if isLong, life < 0 || abs(now + life * 1000 - self.ends) > Self.tolerance { return nil }
+        if isLong, ttl < 0 || abs(now + ttl * 1000 - self.ends) > Self.tolerance { return nil }
         let half = Self.longestHashed / 2
         let hashed = isLong ? Array("\(value.count):".utf8) + value.prefix(half) + value.suffix(half) : value
         let start = String(SHA1.start(hashed[...]), radix: 16)

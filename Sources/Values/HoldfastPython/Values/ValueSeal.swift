@@ -92,7 +92,7 @@ struct ValueSeal: Sendable {
 }
 
 extension PythonIntegerText {
-    /// CPython reads no longer texts as integers.
+    /// CPython reads no longer strings as integers.
     private static var longestText: Int { 4400 }
 
     /// The integer that bytes stand for, found out quickly for other values.

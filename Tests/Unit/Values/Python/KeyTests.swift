@@ -32,7 +32,7 @@ struct KeyTests {
         #expect(PythonKeys(PythonKeyRule(), cache: "a").key(from: one.value("c")) == nil)
         let all = PythonKeys(PythonKeyRule(includesCacheName: false), cache: "x")
         #expect(all.key(from: all.note("k")) == nil)
-        #expect(all.key(from: all.marks) == nil)
+        #expect(all.key(from: all.generations) == nil)
     }
 
     @Test func `patterns match prefixes only as they are`() {

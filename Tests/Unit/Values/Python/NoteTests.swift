@@ -21,31 +21,31 @@ struct NoteTests {
     @Test func `a value is known by its digest`() throws {
         // The SHA-1 of "7".
         let note = try self.note(digest: "902ba3cda1883801594b6e1b452790cc53948fda", head: "head")
-        let entry = try #require(note.entry(value: Array("7".utf8), life: 100, now: Self.now))
+        let entry = try #require(note.entry(value: Array("7".utf8), ttl: 100, now: Self.now))
         #expect(entry.version == 1_797_840_780_000_000 && entry.age == 2_000_000 && entry.head == Array("head".utf8))
-        #expect(note.entry(value: Array("8".utf8), life: 100, now: Self.now) == nil)
-        #expect(note.entry(value: nil, life: -2, now: Self.now) == nil)
+        #expect(note.entry(value: Array("8".utf8), ttl: 100, now: Self.now) == nil)
+        #expect(note.entry(value: nil, ttl: -2, now: Self.now) == nil)
     }
 
     @Test func `a long value is known by its length, both ends of its bytes, and its end`() throws {
         let value = (0..<2000).map { UInt8(truncatingIfNeeded: $0 / 8) }
         // The SHA-1 of "2000:", the first 256 bytes and the last 256.
         let note = try self.note(digest: "97b3038a29dd51209fab1cbf78f6d13a7931eef1", ends: Self.now + 100_000)
-        #expect(note.entry(value: value, life: 100, now: Self.now) != nil)
-        #expect(note.entry(value: value, life: 98, now: Self.now) != nil)
-        #expect(note.entry(value: value, life: 90, now: Self.now) == nil)
-        #expect(note.entry(value: value, life: -1, now: Self.now) == nil)
-        #expect(note.entry(value: value + [1], life: 100, now: Self.now) == nil)
+        #expect(note.entry(value: value, ttl: 100, now: Self.now) != nil)
+        #expect(note.entry(value: value, ttl: 98, now: Self.now) != nil)
+        #expect(note.entry(value: value, ttl: 90, now: Self.now) == nil)
+        #expect(note.entry(value: value, ttl: -1, now: Self.now) == nil)
+        #expect(note.entry(value: value + [1], ttl: 100, now: Self.now) == nil)
     }
 
     @Test func `a removal counts until its end, and then the server decides`() throws {
         let removal = try self.note(digest: Self.nothing, removed: Self.now + 1)
-        #expect(removal.entry(value: nil, life: -2, now: Self.now)?.version == 1_797_840_780_000_000)
-        #expect(removal.entry(value: nil, life: -2, now: Self.now + 1) == nil)
-        #expect(removal.entry(value: [1], life: 100, now: Self.now) == nil)
+        #expect(removal.entry(value: nil, ttl: -2, now: Self.now)?.version == 1_797_840_780_000_000)
+        #expect(removal.entry(value: nil, ttl: -2, now: Self.now + 1) == nil)
+        #expect(removal.entry(value: [1], ttl: 100, now: Self.now) == nil)
         let negative = try self.note(digest: Self.nothing, ends: Self.now + 1, head: "head")
-        #expect(negative.entry(value: nil, life: -2, now: Self.now)?.head == Array("head".utf8))
-        #expect(negative.entry(value: nil, life: -2, now: Self.now + 1) == nil)
+        #expect(negative.entry(value: nil, ttl: -2, now: Self.now)?.head == Array("head".utf8))
+        #expect(negative.entry(value: nil, ttl: -2, now: Self.now + 1) == nil)
     }
 
     @Test func `damaged notes are no notes`() {

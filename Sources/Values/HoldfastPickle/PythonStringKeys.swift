@@ -6,18 +6,18 @@ internal import HoldfastCache
 // strings as keys: `7`, `true`, or the string of a UUID.
 
 /// A dictionary that can be encoded with strings as keys.
-package protocol TextKeyEncodable {
+package protocol StringKeyEncodable {
     /// The same dictionary with strings as keys.
-    func withTextKeys() throws -> any Encodable
+    func withStringKeys() throws -> any Encodable
 }
 
 /// A dictionary that can be decoded from one with strings as keys.
-package protocol TextKeyDecodable {
-    init(textKeysFrom decoder: any Decoder) throws
+package protocol StringKeyDecodable {
+    init(stringKeysFrom decoder: any Decoder) throws
 }
 
-extension Dictionary: TextKeyEncodable where Key: Encodable, Value: Encodable {
-    package func withTextKeys() throws -> any Encodable {
+extension Dictionary: StringKeyEncodable where Key: Encodable, Value: Encodable {
+    package func withStringKeys() throws -> any Encodable {
         var result: [String: Value] = [:]
         for (key, value) in self {
             let python = try PickleEncoder().convert(key, for: .json).value
@@ -37,8 +37,8 @@ extension Dictionary: TextKeyEncodable where Key: Encodable, Value: Encodable {
     }
 }
 
-extension Dictionary: TextKeyDecodable where Key: Decodable, Value: Decodable {
-    package init(textKeysFrom decoder: any Decoder) throws {
+extension Dictionary: StringKeyDecodable where Key: Decodable, Value: Decodable {
+    package init(stringKeysFrom decoder: any Decoder) throws {
         let (container, keys) = (try decoder.singleValueContainer(), PickleDecoder())
         self.init()
         for (text, value) in try container.decode([String: Value].self) {
