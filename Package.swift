@@ -205,6 +205,7 @@ support("CommandTestSupport", in: "Command", uses: ["HoldfastTestSupport", "Hold
 support("WebTestSupport", in: "Web", uses: ["HoldfastTestSupport", "HoldfastHummingbird"] + web)
 
 tests("Base/Core", .unit)
+tests("Base/JSON", .unit)
 tests("Locks/Engine", .unit, uses: recorders)
 tests("Locks/Stores", .integration, .fault, uses: stores + ["HoldfastSQLite", "HoldfastViews", "RedisTestSupport"])
 tests("Locks/SQLite", .integration, .fault, uses: ["HoldfastSQLite"] + commands)

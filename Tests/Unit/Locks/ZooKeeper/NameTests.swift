@@ -91,6 +91,17 @@ struct NameTests {
     }
 
     @Test
+    func `the data of a node has fixed bytes`() {
+        let process = ProcessIdentity(instance: 7, host: "h\"é", pid: 1, started: 2, program: "p\\")
+        let owner = OwnerID(process: process, serial: 1, label: "l/")
+        let data = NodeData(owner: owner, holding: ["\n\t\u{1B}\u{7F}\u{202E}", "a"], token: 3)
+        let expected =
+            #"{"holdfast":1,"host":"h\"é","pid":1,"started":2,"program":"p\\","id":"0000000000000007-1","label":"l/","#
+            + #""holding":["\u000A\u0009\u001B"# + "\u{7F}\u{202E}" + #"","a"],"token":3}"#
+        #expect(String(decoding: data.bytes(with: OwnerCache()), as: UTF8.self) == expected)
+    }
+
+    @Test
     func `a wish that a holder lets go is found in nodes of all kinds, and a word alone is none`() {
         let process = ProcessIdentity(instance: 7, host: "h", pid: 1, started: 0, program: "p")
         func data(label: String? = nil, revoke: Bool = false) -> [UInt8] {

@@ -89,12 +89,21 @@ struct PolicyTextTests {
         ("", 1, "too early"), ("{\n\"note\": \"a", 2, "too early"),
         ("{\"note\": \"a\n\"}", 1, "does not end on its line"),
         ("{\"note\": \"\\x\"}", 1, "escape"), ("{\"note\": \"\\ud83d\"}", 1, "escape"), ("[]", 1, "object"),
-        ("nul", 1, "JSON"),
+        ("nul", 1, "JSON"), ("{\"proxies\":\n10.0.0.1}", 2, "double quotation"),
+        ("{\"note\":\n2027-01-31}", 2, "double quotation"), ("{\"note\": nightly}", 1, "double quotation"),
+        ("\u{FEFF}{\"note\": \"\\n\",\n\"n\\u006fte\": 1}", 2, "'note' is there twice"),
+        ("\u{FEFF}{\"note\": \"\\n\",\n\n\"other\":\n1e999}", 3, "no member 'other'"),
         (String(repeating: "[", count: 100_000), 1, "nested"),
     ])
     func `a mistake is reported with its line and its cause`(text: String, line: Int, cause: String) throws {
         let message = try #require(problem(with: text))
         #expect(message.hasPrefix("access.json: line \(line): ") && message.contains(cause), "\(message)")
+    }
+
+    @Test
+    func `control characters are written as escapes`() throws {
+        let note = #""\"\u000a\u001b\u007f\u0085é""#
+        #expect(try AccessPolicy("{\"note\": \(note)}").text.contains(note))
     }
 
     @Test
