@@ -111,7 +111,7 @@ extension Double: PythonConvertible {
 }
 
 extension Float: PythonConvertible {
-    init?(python value: PythonValue) {
+    package init?(python value: PythonValue) {
         guard let double = Double(python: value) else { return nil }
         self.init(double)
         guard Double(self) == double || double.isNaN || Double(self.description) == double else { return nil }
@@ -120,7 +120,7 @@ extension Float: PythonConvertible {
     var pythonValue: PythonValue? { .float(self.decimalDouble) }
 
     /// The `Double` that prints like this number: 0.1, and not 0.10000000149011612.
-    var decimalDouble: Double {
+    package var decimalDouble: Double {
         guard self != self.rounded(), let short = Double(self.description), Float(short) == self else {
             return Double(self)
         }

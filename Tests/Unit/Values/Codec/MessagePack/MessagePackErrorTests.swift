@@ -55,7 +55,7 @@ import Testing
         #expect(self.refusal([Int].self, [0x80]) == ": Expected an array, but found a map.")
         #expect(
             self.refusal([String].self, [0x92, 0xa1, 0x61, 0xa1, 0xff])
-                == "Index 1: The text is not valid UTF-8, at byte 3."
+                == "Index 1: The string is not valid UTF-8, at byte 3."
         )
         #expect(self.refusal(Date.self, [0xd4, 1, 0]) == ": Expected a timestamp, but found an extension.")
         #expect(self.refusal(Decimal.self, [0xa3, 0x31, 0x2d, 0x32]) == ": The value is no decimal number, at byte 0.")
