@@ -33,6 +33,13 @@
     @usableFromInline let unescaped: UnsafeRawBufferPointer
     @usableFromInline package let entries: UnsafeBufferPointer<JSONEntry>
 
+    @usableFromInline
+    init(bytes: UnsafeRawBufferPointer, unescaped: UnsafeRawBufferPointer, entries: UnsafeBufferPointer<JSONEntry>) {
+        self.bytes = bytes
+        self.unescaped = unescaped
+        self.entries = entries
+    }
+
     /// Reads a document without copying it.
     ///
     /// - Parameters:
@@ -41,16 +48,25 @@
     ///   - body: Uses the document.
     /// - Returns: The result of `body`.
     /// - Throws: ``JSONSyntaxError``.
-    package static func read<Result>(
+    @inlinable package static func read<Result>(
         _ bytes: UnsafeRawBufferPointer,
         rules: JSONRules,
         body: (JSONView) -> Result
     ) throws(JSONSyntaxError) -> Result {
+        let (entries, unescaped) = try Self.parts(of: bytes, rules: rules)
+        return unescaped.withUnsafeBytes { unescaped in
+            entries.withUnsafeBufferPointer { body(JSONView(bytes: bytes, unescaped: unescaped, entries: $0)) }
+        }
+    }
+
+    @usableFromInline
+    static func parts(
+        of bytes: UnsafeRawBufferPointer,
+        rules: JSONRules
+    ) throws(JSONSyntaxError) -> (entries: [JSONEntry], unescaped: [UInt8]) {
         var reader = JSONReader(bytes, rules: rules)
         try reader.readDocument()
-        return reader.unescaped.withUnsafeBytes { unescaped in
-            reader.entries.withUnsafeBufferPointer { body(JSONView(bytes: bytes, unescaped: unescaped, entries: $0)) }
-        }
+        return (reader.entries, reader.unescaped)
     }
 
     @inlinable @inline(__always)

@@ -10,6 +10,16 @@ struct JSONReader {
         case string(String, object: Int)
     }
 
+    /// An open array or object.
+    ///
+    /// Until it is closed, its entry keeps the index and the count of the one around it, so that no stack is needed.
+    private struct Container {
+        var index = 0
+        var isObject = false
+        /// The number of values so far.
+        var count: UInt32 = 0
+    }
+
     private let bytes: UnsafeRawBufferPointer
     private let rules: JSONRules
     private var offset = 0
@@ -23,6 +33,7 @@ struct JSONReader {
     /// The bytes of each entry, if the rules ask for them.
     private(set) var ranges: [Range<Int>] = []
 
+    @inline(__always)
     init(_ bytes: UnsafeRawBufferPointer, rules: JSONRules) {
         self.bytes = bytes
         self.rules = rules
@@ -33,21 +44,16 @@ struct JSONReader {
     /// Reads exactly one value.
     mutating func readDocument() throws(JSONSyntaxError) {
         guard self.bytes.count < Int(UInt32.max) else { throw self.fault(.tooLong) }
-        /// The entry of the array or object around the current value. While it is open, its ``JSONEntry/next`` is the
-        /// entry around it.
-        var container = 0
-        var isObject = false
+        var container = Container()
         repeat {
             // A value starts here.
             self.skipSpace()
             let (start, byte) = (self.offset, self.current)
             var isEmpty = false
             if byte == UInt8(ascii: "{") || byte == UInt8(ascii: "[") {
-                isObject = byte == UInt8(ascii: "{")
-                isEmpty = try self.open(isObject: isObject, in: container)
-                container = self.entries.count - 1
+                isEmpty = try self.open(&container, isObject: byte == UInt8(ascii: "{"))
                 if !isEmpty {
-                    if isObject { try self.readName(in: container) }
+                    if container.isObject { try self.readName(in: container.index) }
                     continue
                 }
             } else {
@@ -57,16 +63,15 @@ struct JSONReader {
 
             // A value or an empty container has ended, perhaps with the containers around it.
             while self.depth > 0 {
-                if !isEmpty { self.entries[container].count += 1 }
+                if !isEmpty { container.count &+= 1 }
                 isEmpty = false
                 self.skipSpace()
                 if self.current == UInt8(ascii: ",") {
                     self.offset += 1
-                    if isObject { try self.readName(in: container) }
+                    if container.isObject { try self.readName(in: container.index) }
                     break
                 }
-                container = try self.close(container, isObject: isObject)
-                isObject = self.entries[container].kind == .object
+                try self.close(&container)
             }
         } while self.depth > 0
         self.skipSpace()
@@ -77,10 +82,12 @@ struct JSONReader {
 
     /// Reads an opening bracket, and returns whether the closing one follows.
     @inline(__always)
-    private mutating func open(isObject: Bool, in outer: Int) throws(JSONSyntaxError) -> Bool {
+    private mutating func open(_ container: inout Container, isObject: Bool) throws(JSONSyntaxError) -> Bool {
         let limit = self.rules.maximumDepth
         if self.depth >= limit, self.rules.countsEmptyContainers { throw self.fault(.tooDeep(limit: limit)) }
-        self.entries.append(JSONEntry(kind: isObject ? .object : .array, next: UInt32(truncatingIfNeeded: outer)))
+        let outer = UInt32(truncatingIfNeeded: container.index)
+        self.entries.append(JSONEntry(kind: isObject ? .object : .array, count: container.count, next: outer))
+        container = Container(index: self.entries.count - 1, isObject: isObject)
         if self.rules.recordsRanges { self.recordRange(from: self.offset) }
         self.depth += 1
         self.offset += 1
@@ -90,18 +97,20 @@ struct JSONReader {
         return false
     }
 
-    /// Reads a closing bracket, and returns the entry of the container around it.
+    /// Reads a closing bracket, and continues with the container around it.
     @inline(__always)
-    private mutating func close(_ container: Int, isObject: Bool) throws(JSONSyntaxError) -> Int {
-        guard self.current == (isObject ? UInt8(ascii: "}") : UInt8(ascii: "]")) else {
-            throw self.fault(.expectedComma(orBracket: isObject ? "}" : "]"))
+    private mutating func close(_ container: inout Container) throws(JSONSyntaxError) {
+        guard self.current == (container.isObject ? UInt8(ascii: "}") : UInt8(ascii: "]")) else {
+            throw self.fault(.expectedComma(orBracket: container.isObject ? "}" : "]"))
         }
         self.offset += 1
         self.depth -= 1
-        if self.rules.recordsRanges { self.ranges[container] = self.ranges[container].lowerBound..<self.offset }
-        let outer = Int(self.entries[container].next)
-        self.entries[container].next = UInt32(truncatingIfNeeded: self.entries.count)
-        return outer
+        let (index, open) = (container.index, self.entries[container.index])
+        if self.rules.recordsRanges { self.ranges[index] = self.ranges[index].lowerBound..<self.offset }
+        let next = UInt32(truncatingIfNeeded: self.entries.count)
+        self.entries[index] = JSONEntry(kind: open.kind, count: container.count, next: next)
+        let outer = Int(open.next)
+        container = Container(index: outer, isObject: self.entries[outer].kind == .object, count: open.count)
     }
 
     /// Reads the name of a property and the colon.

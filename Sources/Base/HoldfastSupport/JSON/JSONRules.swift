@@ -3,7 +3,7 @@
 /// What a reader of JSON requires beyond RFC 8259, and what it records.
 ///
 /// All readers refuse a byte order mark, invalid UTF-8 and half of a surrogate pair.
-package struct JSONRules: Sendable {
+@usableFromInline package struct JSONRules: Sendable {
     /// When two members of an object have the same name.
     package enum NameComparison: Sendable {
         /// When the names are written with the same bytes.

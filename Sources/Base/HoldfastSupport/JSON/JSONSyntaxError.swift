@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// Why bytes are not a JSON document.
-package struct JSONSyntaxError: Error {
+@usableFromInline package struct JSONSyntaxError: Error {
     /// What is wrong.
     package enum Cause: Sendable, Hashable {
         case tooLong
