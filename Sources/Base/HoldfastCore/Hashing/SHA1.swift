@@ -4,12 +4,12 @@
 ///
 /// Do not use it for security.
 package enum SHA1 {
-    /// Hashes a text.
+    /// Hashes a string.
     ///
     /// - Parameter text: The text.
     /// - Returns: Forty lower-case hexadecimal digits.
     package static func hex(_ text: String) -> String {
-        Hex.text(of: DigestBlocks.bytes(of: Self.words(text.utf8), isBigEndian: true))
+        Hex.text(of: DigestBlocks.bytes(of: Self.words(text.utf8)))
     }
 
     /// Hashes bytes.

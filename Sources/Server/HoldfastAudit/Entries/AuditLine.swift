@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Crypto
 import HoldfastCore
+import HoldfastSupport
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials
@@ -16,12 +18,12 @@ import Foundation
 /// ```
 ///
 /// `hash` is the SHA-256 hash of all bytes before `,"hash"`, and `prev` that of the entry before. `sig` is the
-/// HMAC-SHA-256 code of `812:HASH`. Members at the start and the end have fixed places, so that a reader of the chain
+/// HMAC-SHA-256 code of `812:HASH`. Members at the start and the end have fixed positions, so that a reader of the chain
 /// need not parse JSON.
 enum AuditLine {
     /// The longest line in bytes.
     ///
-    /// All texts of an entry together are shorter, even if every byte is escaped.
+    /// All strings of an entry together are shorter, even if every byte is escaped.
     static let maximumLength = 1 << 16
 
     /// How every line begins.
@@ -32,12 +34,21 @@ enum AuditLine {
     private static let signatureName = Array(#"","sig":""#.utf8)
     private static let end = Array(#""}"#.utf8)
 
+    private static func hash(of bytes: ArraySlice<UInt8>) -> String {
+        var hasher = Crypto.SHA256()
+        bytes.withUnsafeBytes { hasher.update(bufferPointer: $0) }
+        return Hex.text(of: Array(hasher.finalize()))
+    }
+
     // MARK: - Writing
+
+    /// Escapes the characters that could harm a terminal or hide text.
+    private static let escaper = JSONEscaper(isUppercase: true, alsoEscapes: TerminalText.isUnsafe)
 
     /// Encodes an entry.
     ///
     /// - Parameters:
-    ///   - entry: The entry, whose texts have a limited length.
+    ///   - entry: The entry, whose strings have a limited length.
     ///   - previous: The entry before.
     ///   - key: The key that signs it.
     /// - Returns: The line with its end, and the new end of the chain.
@@ -71,7 +82,7 @@ enum AuditLine {
         Self.write(entry.details, to: &line)
         Self.write(key?.id, as: "key", to: &line)
         Self.write(previous.hash, as: "prev", to: &line)
-        let hash = Hex.text(of: SHA256.hash(line))
+        let hash = Self.hash(of: line[...])
         Self.write(hash, as: "hash", to: &line)
         let signature = key?.signature(of: sequence, hash: hash)
         Self.write(signature, as: "sig", to: &line)
@@ -84,9 +95,9 @@ enum AuditLine {
         line += #","details":{"#.utf8
         for (index, detail) in details.sorted(by: { $0.key < $1.key }).enumerated() {
             if index > 0 { line.append(UInt8(ascii: ",")) }
-            Self.write(detail.key, to: &line)
+            Self.escaper.write(detail.key, to: &line)
             line.append(UInt8(ascii: ":"))
-            Self.write(detail.value, to: &line)
+            Self.escaper.write(detail.value, to: &line)
         }
         line.append(UInt8(ascii: "}"))
     }
@@ -95,46 +106,9 @@ enum AuditLine {
     private static func write(_ value: String?, as name: String, to line: inout [UInt8]) {
         guard let value else { return }
         line.append(UInt8(ascii: ","))
-        Self.write(name, to: &line)
+        Self.escaper.write(name, to: &line)
         line.append(UInt8(ascii: ":"))
-        Self.write(value, to: &line)
-    }
-
-    /// Writes a string, with escapes for characters that could harm a terminal or hide text.
-    private static func write(_ text: String, to line: inout [UInt8]) {
-        line.append(UInt8(ascii: "\""))
-        defer { line.append(UInt8(ascii: "\"")) }
-        guard !text.utf8.allSatisfy({ Self.isPlain($0) }) else {
-            line += text.utf8
-            return
-        }
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"", "\\":
-                line.append(UInt8(ascii: "\\"))
-                line.append(UInt8(truncatingIfNeeded: scalar.value))
-            case " "..."~": line.append(UInt8(truncatingIfNeeded: scalar.value))
-            case _ where Self.isUnsafe(scalar):
-                for unit in UTF16.encode(scalar) ?? UTF16.encodedReplacementCharacter {
-                    line += "\\u".utf8
-                    line += Hex.text(of: UInt8(unit >> 8)).utf8
-                    line += Hex.text(of: UInt8(unit & 0xFF)).utf8
-                }
-            default: line += UTF8.encode(scalar) ?? UTF8.encodedReplacementCharacter
-            }
-        }
-    }
-
-    /// Whether a byte is an ASCII character that stands for itself in a string.
-    private static func isPlain(_ byte: UInt8) -> Bool {
-        (0x20...0x7E).contains(byte) && byte != UInt8(ascii: "\"") && byte != UInt8(ascii: "\\")
-    }
-
-    private static func isUnsafe(_ scalar: Unicode.Scalar) -> Bool {
-        switch scalar.properties.generalCategory {
-        case .control, .format, .lineSeparator, .paragraphSeparator, .surrogate, .privateUse, .unassigned: true
-        default: false
-        }
+        Self.escaper.write(value, to: &line)
     }
 
     /// A time as `2026-01-31T14:03:07.250Z`.
@@ -182,7 +156,7 @@ enum AuditLine {
             head: AuditHead(sequence: sequence, hash: hash, signature: signature),
             previousHash: previous,
             keyID: signature == nil ? nil : Self.keyID(at: rest),
-            isUnchanged: Hex.text(of: SHA256.hash(Array(hashed))) == hash
+            isUnchanged: Self.hash(of: hashed) == hash
         )
     }
 
