@@ -2,7 +2,7 @@
 
 /// The SHA-256 hash (FIPS 180-4), for the placement of keys and the names of items only.
 ///
-/// Hashes that protect something come from swift-crypto.
+/// It spares caches the compilation of BoringSSL. Hashes of tokens, signatures and the audit log come from swift-crypto.
 package enum SHA256 {
     private static let constants: [UInt32] = [
         0x428A_2F98, 0x7137_4491, 0xB5C0_FBCF, 0xE9B5_DBA5, 0x3956_C25B, 0x59F1_11F1, 0x923F_82A4, 0xAB1C_5ED5,
