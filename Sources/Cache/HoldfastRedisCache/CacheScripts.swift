@@ -24,7 +24,7 @@ enum CacheScripts {
     static let write = RedisScript(entry + text(PackageResources.write_lua), keys: 1, arguments: 5)
     static let remove = RedisScript(entry + text(PackageResources.remove_lua), keys: 1, arguments: 1)
     static let peek = RedisScript(entry + text(PackageResources.peek_lua), keys: 1, arguments: 2)
-    static let mark = RedisScript(generations + text(PackageResources.mark_lua), keys: 2, arguments: 3)
+    static let mark = RedisScript(generations + text(PackageResources.invalidate_lua), keys: 2, arguments: 3)
     static let epoch = RedisScript(generations + text(PackageResources.epoch_lua), keys: 2, arguments: 1)
     static let tags = RedisScript(generations + text(PackageResources.tags_lua), keys: 4, arguments: 1)
     static let append = RedisScript(text(PackageResources.append_lua), keys: 1, arguments: 7)
