@@ -8,9 +8,12 @@ import Synchronization
 /// GRDB calls the observer on the queue of the writing connection. A statement that fails can leave changes that did
 /// not happen. They are reported with the next commit, which costs an unnecessary load.
 final class CommitObserver: TransactionObserver, Sendable {
+    /// A weak reference, because the writer retains its observers.
+    private struct WeakWriter: Sendable { weak var value: (any DatabaseWriter)? }
+
     private let currentSchema: Mutex<ObservedSchema>
     private let statements: WritingStatements
-    private weak let writer: (any DatabaseWriter)?
+    private let writer: WeakWriter
     private let onCommit: @Sendable (TableChanges) -> Void
     /// The changes of the current transaction.
     private let changes = Mutex(TableChanges())
@@ -32,7 +35,7 @@ final class CommitObserver: TransactionObserver, Sendable {
     ) {
         self.currentSchema = Mutex(schema)
         self.statements = WritingStatements(of: db)
-        self.writer = writer
+        self.writer = WeakWriter(value: writer)
         self.onCommit = onCommit
     }
 
@@ -85,7 +88,7 @@ final class CommitObserver: TransactionObserver, Sendable {
             unconfirmed.append(changes)
             return unconfirmed.count == 1
         }
-        if isFirst { self.writer?.asyncWriteWithoutTransaction { _ in self.confirm() } }
+        if isFirst { self.writer.value?.asyncWriteWithoutTransaction { _ in self.confirm() } }
     }
 
     func databaseDidCommit(_ db: Database) {

@@ -20,7 +20,7 @@ package final class DependentCaches: Sendable {
     }
 
     private struct Reference: Sendable {
-        weak let cache: (any DependentCache)?
+        weak var cache: (any DependentCache)?
     }
 
     /// The lock of all dependencies, because a loader may read the caches of another service.
@@ -37,7 +37,7 @@ package final class DependentCaches: Sendable {
         _ = Self.lock.withLock { _ in
             self.direct.withLock { direct in
                 let known = direct.compactMap(\.cache)
-                if !known.contains(where: { $0 === cache }) { direct = (known + [cache]).map(Reference.init) }
+                if !known.contains(where: { $0 === cache }) { direct = (known + [cache]).map { Reference(cache: $0) } }
                 return known
             }
         }
