@@ -136,10 +136,6 @@ extension StoreContract {
     /// Then any client can repeat a request, and all clients see the details of a grant.
     @Sendable static func keepsLeases(_ abilities: StoreCapabilities) -> Bool { abilities.sessionLease == nil }
 
-    @Sendable static func queuesAndKeepsLeases(_ abilities: StoreCapabilities) -> Bool {
-        abilities.queues && keepsLeases(abilities)
-    }
-
     @Sendable static func prioritizes(_ abilities: StoreCapabilities) -> Bool {
         abilities.queues && abilities.prioritizes
     }
