@@ -32,7 +32,7 @@ public enum Limits {
     /// When a holder's lease ends, the waiters check one after the other instead of all at once. The total delay is
     /// limited by ``maximumCheckSpread``.
     public static let checkSpread: Duration = .milliseconds(5)
-    /// The largest delay of a waiter's check due to its place in the queue.
+    /// The largest delay of a waiter's check due to its position in the queue.
     public static let maximumCheckSpread: Duration = .milliseconds(500)
     /// The largest number of waiters for one resource in a store.
     ///

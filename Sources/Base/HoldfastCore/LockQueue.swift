@@ -5,56 +5,57 @@ struct Wait: Sendable {
     let request: LockRequest
     let since: Timestamp
     var until: Timestamp
-    let place: LockQueue.Place
+    let sortKey: LockQueue.SortKey
 }
 
 /// The requests that wait for one resource, in the order in which they are granted.
 ///
-/// Requests are found by id, and places by binary search, so that joining and leaving a long queue is fast. Most locks
-/// have no waiting requests; an empty queue has no lists to copy.
+/// Requests are found by id, and their positions by binary search, so that joining and leaving a long queue is fast.
+/// Most locks have no waiting requests; an empty queue has no lists to copy.
 struct LockQueue: Sendable {
-    /// A place in the queue: the arrival time minus the head start of the priority, then the number of the arrival.
-    struct Place: Sendable, Comparable {
+    /// The key by which the queue is sorted: the arrival time minus the head start of the priority, then the number of
+    /// the arrival.
+    struct SortKey: Sendable, Comparable {
         let rank: Int64
         let number: Int
         let id: RequestID
 
-        static func < (left: Place, right: Place) -> Bool { (left.rank, left.number) < (right.rank, right.number) }
+        static func < (left: SortKey, right: SortKey) -> Bool { (left.rank, left.number) < (right.rank, right.number) }
     }
 
     /// The time at which a request leaves the queue.
     private struct Limit: Sendable, Comparable {
         let time: Timestamp
-        let place: Place
+        let sortKey: SortKey
 
-        init(_ wait: Wait) { (self.time, self.place) = (wait.until, wait.place) }
+        init(_ wait: Wait) { (self.time, self.sortKey) = (wait.until, wait.sortKey) }
 
-        static func < (left: Limit, right: Limit) -> Bool { (left.time, left.place) < (right.time, right.place) }
+        static func < (left: Limit, right: Limit) -> Bool { (left.time, left.sortKey) < (right.time, right.sortKey) }
     }
 
     private struct Lists: Sendable {
         var waits: [RequestID: Wait] = [:]
-        var places = SortedList<Place>()
-        /// The places of fair requests, which other requests cannot overtake.
-        var fairPlaces = SortedList<Place>()
+        var order = SortedList<SortKey>()
+        /// The sort keys of fair requests, which other requests cannot overtake.
+        var fairOrder = SortedList<SortKey>()
         var limits = SortedList<Limit>()
         var arrivals = 0
 
-        func wait(at place: Place?) -> Wait? { place.flatMap { self.waits[$0.id] } }
+        func wait(at sortKey: SortKey?) -> Wait? { sortKey.flatMap { self.waits[$0.id] } }
 
         mutating func insert(_ wait: Wait) {
             self.arrivals += 1
             self.waits[wait.request.id] = wait
-            self.places.insert(wait.place)
+            self.order.insert(wait.sortKey)
             self.limits.insert(Limit(wait))
-            if wait.request.fairness == .fair { self.fairPlaces.insert(wait.place) }
+            if wait.request.fairness == .fair { self.fairOrder.insert(wait.sortKey) }
         }
 
         mutating func remove(_ id: RequestID) -> Wait? {
             guard let wait = self.waits.removeValue(forKey: id) else { return nil }
-            self.places.remove(wait.place)
+            self.order.remove(wait.sortKey)
             self.limits.remove(Limit(wait))
-            self.fairPlaces.remove(wait.place)
+            self.fairOrder.remove(wait.sortKey)
             return wait
         }
     }
@@ -65,25 +66,25 @@ struct LockQueue: Sendable {
     var count: Int { self.lists?.waits.count ?? 0 }
     var isEmpty: Bool { self.lists == nil }
     /// The first request.
-    var first: Wait? { self.lists?.wait(at: self.lists?.places.first) }
+    var first: Wait? { self.lists?.wait(at: self.lists?.order.first) }
     /// The second request.
-    var second: Wait? { self.lists?.wait(at: self.lists?.places.prefix(2).dropFirst().first) }
+    var second: Wait? { self.lists?.wait(at: self.lists?.order.prefix(2).dropFirst().first) }
     /// All requests in order.
-    var all: [Wait] { (self.lists?.places.all ?? []).compactMap { self.lists?.waits[$0.id] } }
+    var all: [Wait] { (self.lists?.order.all ?? []).compactMap { self.lists?.waits[$0.id] } }
 
     subscript(id: RequestID) -> Wait? { self.lists?.waits[id] }
 
-    /// Returns the place that a new request would get: after all requests of the same rank.
-    func place(for request: LockRequest, at now: Timestamp) -> Place {
+    /// Returns the sort key that a new request would get: after all requests of the same rank.
+    func sortKey(for request: LockRequest, at now: Timestamp) -> SortKey {
         let rank = now.nanoseconds - Limits.priorityHeadStart.nanoseconds * Int64(request.priority)
-        return Place(rank: rank, number: self.lists?.arrivals ?? 0, id: request.id)
+        return SortKey(rank: rank, number: self.lists?.arrivals ?? 0, id: request.id)
     }
 
-    /// Returns the number of requests before a place.
-    func position(of place: Place) -> Int { self.lists?.places.position(of: place) ?? 0 }
+    /// Returns the number of requests before a sort key.
+    func position(of sortKey: SortKey) -> Int { self.lists?.order.position(of: sortKey) ?? 0 }
 
-    /// Returns whether a fair request waits before a place.
-    func hasFairWait(before place: Place) -> Bool { self.lists?.fairPlaces.first.map { $0 < place } ?? false }
+    /// Returns whether a fair request waits before a sort key.
+    func hasFairWait(before sortKey: SortKey) -> Bool { self.lists?.fairOrder.first.map { $0 < sortKey } ?? false }
 
     mutating func insert(_ wait: Wait) {
         if self.lists == nil { self.lists = Lists() }
@@ -109,6 +110,6 @@ struct LockQueue: Sendable {
     /// Removes and returns a request whose wait limit has been reached, if there is one.
     mutating func removeEnded(at now: Timestamp) -> Wait? {
         guard let limit = self.lists?.limits.first, limit.time <= now else { return nil }
-        return self.remove(limit.place.id)
+        return self.remove(limit.sortKey.id)
     }
 }

@@ -10,7 +10,7 @@ public struct LockRequest: Sendable, Hashable, Identifiable {
         case queue
     }
 
-    /// Whether a request keeps its place in the queue or competes with others for a free lock.
+    /// Whether a request keeps its position in the queue or competes with others for a free lock.
     public enum Fairness: String, Sendable, Hashable, Codable {
         /// Requests are granted in order of arrival, and none starves.
         case fair
@@ -37,8 +37,8 @@ public struct LockRequest: Sendable, Hashable, Identifiable {
     public var contention: Contention
     /// The longest time for which the request is queued, or `nil` for no limit.
     ///
-    /// The limit starts again whenever the request is sent again. The store can keep the place for longer. The engine
-    /// withdraws the request at its own deadline.
+    /// The limit starts again whenever the request is sent again. The store can keep the position for longer. The
+    /// engine withdraws the request at its own deadline.
     public var waitLimit: Duration?
     /// How long the requester has to claim the lock after a hand-over, by sending the request again.
     ///
@@ -57,7 +57,7 @@ public struct LockRequest: Sendable, Hashable, Identifiable {
     /// The request is queued as if it had arrived that much earlier. With 0, requests are served in order of arrival.
     /// No request starves, because the head start of later requests is limited.
     public var priority: Int
-    /// Whether the request keeps its place in the queue or competes with others for a free lock.
+    /// Whether the request keeps its position in the queue or competes with others for a free lock.
     public var fairness: Fairness
     /// Whether the requester holds a lock that is handed over to it without claiming it first.
     ///
@@ -84,7 +84,7 @@ public struct LockRequest: Sendable, Hashable, Identifiable {
     ///   - claimTimeout: How long the requester has to claim the lock after a hand-over.
     ///   - lockDelay: How long the resource stays blocked if this grant ends without a release.
     ///   - priority: How far the request is moved forward in the queue.
-    ///   - fairness: Whether the request keeps its place in the queue or competes with others for a free lock.
+    ///   - fairness: Whether the request keeps its position in the queue or competes with others for a free lock.
     ///   - holding: The references of the grants that are held while this request waits, the innermost first.
     ///   - acceptsUnasked: Whether the requester holds a lock that is handed over to it without claiming it first.
     public init(

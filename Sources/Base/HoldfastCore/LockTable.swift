@@ -13,7 +13,7 @@
 ///   compatible with the holders and no request waits before it. A waiting writer therefore blocks new readers.
 /// - The queue is ordered by arrival and priority. When the holders or the queue change, waiters are granted from the
 ///   front of the queue until the first one that is incompatible.
-/// - A barging request does not keep its place in the queue. It is granted whenever it asks and its mode is
+/// - A barging request does not keep its position in the queue. It is granted whenever it asks and its mode is
 ///   compatible with the holders, even if others wait. Other requests can overtake it. When it reaches the front of the
 ///   queue, it is notified to ask again, and leaves the queue unless it does so within its claim timeout.
 /// - A request leaves the queue at its wait limit, which starts again whenever the request is sent again.
@@ -30,20 +30,20 @@ public struct LockTable: Sendable {
     private struct Entry {
         var holders = LockHolders()
         var queue = LockQueue()
-        var restUntil: Timestamp?
+        var lockDelayEnd: Timestamp?
 
-        var isIdle: Bool { self.holders.isEmpty && self.queue.isEmpty && self.restUntil == nil }
+        var isIdle: Bool { self.holders.isEmpty && self.queue.isEmpty && self.lockDelayEnd == nil }
 
         /// Returns whether a mode is compatible with the holders.
         ///
         /// Waiting requests are ignored.
         func fits(_ mode: LockMode) -> Bool {
-            self.restUntil == nil && self.holders.upgrading == nil && self.holders.admit(mode)
+            self.lockDelayEnd == nil && self.holders.upgrading == nil && self.holders.admit(mode)
         }
 
-        /// Returns whether a request can be granted at its place in the queue.
-        func admits(_ request: LockRequest, at place: LockQueue.Place) -> Bool {
-            self.fits(request.mode) && (request.fairness == .barging || !self.queue.hasFairWait(before: place))
+        /// Returns whether a request can be granted at its position in the queue.
+        func admits(_ request: LockRequest, at sortKey: LockQueue.SortKey) -> Bool {
+            self.fits(request.mode) && (request.fairness == .barging || !self.queue.hasFairWait(before: sortKey))
         }
     }
 
@@ -83,25 +83,25 @@ public struct LockTable: Sendable {
             return .granted(hold.token)
         }
         if let wait = entry.queue[request.id] {
-            guard entry.admits(wait.request, at: wait.place) else {
+            guard entry.admits(wait.request, at: wait.sortKey) else {
                 entry.queue.limit(request.id, to: Self.end(of: request, from: now))
-                return .waiting(Self.waiting(at: entry.queue.position(of: wait.place), in: entry, at: now))
+                return .waiting(Self.waiting(at: entry.queue.position(of: wait.sortKey), in: entry, at: now))
             }
             entry.queue.remove(request.id)
             let token = self.grant(request, in: &entry, at: now)
             self.promote(&entry, at: now, signals: &signals)
             return .granted(token)
         }
-        let place = entry.queue.place(for: request, at: now)
-        if entry.admits(request, at: place) { return .granted(self.grant(request, in: &entry, at: now)) }
+        let sortKey = entry.queue.sortKey(for: request, at: now)
+        if entry.admits(request, at: sortKey) { return .granted(self.grant(request, in: &entry, at: now)) }
         guard request.contention == .queue else { return .busy(blockers: Self.blockers(in: entry, at: now)) }
         guard entry.queue.count < Limits.maximumWaiters else {
             throw LockError(.limitReached, "\(entry.queue.count) requests wait for \(request.resource) already")
         }
         entry.queue.insert(
-            Wait(request: request, since: now, until: Self.end(of: request, from: now), place: place)
+            Wait(request: request, since: now, until: Self.end(of: request, from: now), sortKey: sortKey)
         )
-        return .waiting(Self.waiting(at: entry.queue.position(of: place), in: entry, at: now))
+        return .waiting(Self.waiting(at: entry.queue.position(of: sortKey), in: entry, at: now))
     }
 
     /// Renews the lease of a grant.
@@ -193,13 +193,13 @@ public struct LockTable: Sendable {
         if hold.mode != mode {
             // A holder that vanished can still be active. An upgrade waits for the end of the lock delay, like a new
             // request.
-            let mayEnter = mode != .exclusive || entry.restUntil == nil
+            let mayEnter = mode != .exclusive || entry.lockDelayEnd == nil
             guard mayEnter, entry.holders.admit(mode) else {
-                let place = Self.waiting(at: 0, in: entry, at: now)
+                let waiting = Self.waiting(at: 0, in: entry, at: now)
                 let waits = conversion.contention == .queue && mode == .exclusive && hold.mode == .update
                 if waits { hold.upgrade = Hold.Upgrade(since: hold.upgrade?.since ?? now, holding: conversion.holding) }
                 entry.holders.insert(hold)
-                return waits ? .waiting(place) : .busy(blockers: place.blockers)
+                return waits ? .waiting(waiting) : .busy(blockers: waiting.blockers)
             }
             hold.mode = mode
             if mode == .exclusive { hold.token = self.nextToken() }
@@ -257,7 +257,7 @@ public struct LockTable: Sendable {
         for hold in holds {
             self.finished.insert(hold.request.id)
             signals.append(.lost(hold.request.id, .forced))
-            if hold.isAccepted { Self.rest(&entry, from: now, for: hold.request.lockDelay) }
+            if hold.isAccepted { Self.startLockDelay(&entry, from: now, for: hold.request.lockDelay) }
         }
         self.promote(&entry, at: now, signals: &signals)
         return holds.map { Self.holder($0, at: now) }
@@ -272,7 +272,7 @@ public struct LockTable: Sendable {
             holders: holds.map { Self.holder($0, at: now) },
             waiters: holds.compactMap { Self.upgrader($0, at: now) }
                 + entry.queue.all.filter { $0.until > now }.map { Self.waiter($0, at: now) },
-            restingFor: entry.restUntil.flatMap { $0 > now ? now.duration(to: $0) : nil }
+            restingFor: entry.lockDelayEnd.flatMap { $0 > now ? now.duration(to: $0) : nil }
         )
     }
 
@@ -344,12 +344,12 @@ public struct LockTable: Sendable {
         var isChanged = false
         while let hold = entry.holders.takeEnded(at: now) {
             // A hold that was never claimed did no work, so it needs no lock delay.
-            if hold.isAccepted { Self.rest(&entry, from: hold.expires, for: hold.request.lockDelay) }
+            if hold.isAccepted { Self.startLockDelay(&entry, from: hold.expires, for: hold.request.lockDelay) }
             isChanged = true
         }
         while entry.queue.removeEnded(at: now) != nil { isChanged = true }
-        if let restUntil = entry.restUntil, restUntil <= now {
-            entry.restUntil = nil
+        if let lockDelayEnd = entry.lockDelayEnd, lockDelayEnd <= now {
+            entry.lockDelayEnd = nil
             isChanged = true
         }
         if isChanged { self.promote(&entry, at: now, signals: &signals) }
@@ -378,7 +378,7 @@ public struct LockTable: Sendable {
     /// Completes an upgrade if one waits; otherwise grants waiters from the front until the first incompatible one.
     private mutating func promote(_ entry: inout Entry, at now: Timestamp, signals: inout [StoreSignal]) {
         if let upgrading = entry.holders.upgrading {
-            guard entry.holders.count == 1, entry.restUntil == nil, var hold = entry.holders.take(upgrading) else {
+            guard entry.holders.count == 1, entry.lockDelayEnd == nil, var hold = entry.holders.take(upgrading) else {
                 return
             }
             (hold.mode, hold.token, hold.upgrade) = (.exclusive, self.nextToken(), nil)
@@ -415,14 +415,14 @@ public struct LockTable: Sendable {
         }
     }
 
-    private static func rest(_ entry: inout Entry, from start: Timestamp, for delay: Duration) {
+    private static func startLockDelay(_ entry: inout Entry, from start: Timestamp, for delay: Duration) {
         guard delay > .zero else { return }
-        entry.restUntil = max(entry.restUntil ?? start, start.advanced(by: delay))
+        entry.lockDelayEnd = max(entry.lockDelayEnd ?? start, start.advanced(by: delay))
     }
 
     /// Returns the reply for a request in the queue or a holder that waits for an upgrade.
     private static func waiting(at position: Int, in entry: Entry, at now: Timestamp) -> AcquireReply.Waiting {
-        let change = max(entry.holders.firstEnd ?? now, entry.restUntil ?? now, now)
+        let change = max(entry.holders.firstEnd ?? now, entry.lockDelayEnd ?? now, now)
         let spread = min(Limits.checkSpread * (position + 1), Limits.maximumCheckSpread)
         return AcquireReply.Waiting(
             position: position,

@@ -136,8 +136,8 @@ extension OwnerID: CustomStringConvertible {
 
     /// The owner in the form `program[pid]@host`, followed by the label if there is one.
     public var description: String {
-        let place = self.process.name
-        return self.label.map { "\(place) (\($0))" } ?? place
+        let process = self.process.name
+        return self.label.map { "\(process) (\($0))" } ?? process
     }
 }
 

@@ -9,7 +9,7 @@ package struct RateLimitTable: Sendable {
     private static let smallestSweep = 1024
 
     private var arrivals: [Resource: Timestamp] = [:]
-    /// The number of names at which the next removal takes place.
+    /// The number of names at which the next removal runs.
     ///
     /// It is twice the number that the last one left, so that removals cost little for each new name.
     private var nextSweep = Self.smallestSweep

@@ -16,8 +16,8 @@ public protocol RateLimitingStore: LockStore {
     ///
     /// - Parameters:
     ///   - permits: The number of permits, 0 to ``RateLimit/capacity``. With 0, the call only reads.
-    ///   - resource: The name. All who use it share its permits.
-    ///   - limit: The limit, which the store does not keep. All who use the name must use the same one.
+    ///   - resource: The name. All clients that use it share its permits.
+    ///   - limit: The limit, which the store does not keep. All clients that use the name must use the same one.
     /// - Returns: The decision.
     /// - Throws: ``LockError``. It is then unknown whether the permits were taken, unless the code of the error states
     ///   that nothing was sent.

@@ -2,9 +2,9 @@
 
 /// A store that treats records differently from locks.
 ///
-/// A record is a lock under which nobody works: it says that some work is completed, and expires by itself. Its loss
-/// can repeat the work, but cannot make two holders overlap. It may therefore last for ``Limits/maximumLease`` even if
-/// the locks of the store must be shorter. Other stores keep records as ordinary locks.
+/// A record is a lock that guards no work: it shows that some work is completed, and expires by itself. Its loss can
+/// repeat the work, but cannot make two holders overlap. It may therefore last for ``Limits/maximumLease`` even if the
+/// locks of the store must be shorter. Other stores keep records as ordinary locks.
 package protocol RecordStore: LockStore {
     /// Reads a record.
     ///

@@ -60,10 +60,10 @@ public struct Resource: Sendable, Hashable, Comparable {
 
     /// Creates a resource from any text by percent-encoding the characters that a name must not contain.
     ///
-    /// Control characters, braces and percent signs become `%XX`. Different texts result in different names. A result
-    /// that is longer than ``maximumLength`` is truncated and ends with a 64-bit FNV-1a hash of the whole text. Two
-    /// long texts that were constructed to collide can therefore have the same name; do not use this function for long
-    /// untrusted input. An empty text becomes `%`.
+    /// Control characters, braces and percent signs become `%XX`. Different strings result in different names. A result
+    /// that is longer than ``maximumLength`` is truncated and ends with a 64-bit FNV-1a hash of the whole string. Two
+    /// long strings that were constructed to collide can therefore have the same name; do not use this function for
+    /// long untrusted input. An empty string becomes `%`.
     ///
     /// - Parameter text: Any text.
     public init(escaping text: String) {

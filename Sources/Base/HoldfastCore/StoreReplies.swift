@@ -16,7 +16,7 @@ public enum AcquireReply: Sendable, Hashable {
     /// The reply is to a late copy of the request. No lock is held.
     case finished
 
-    /// The place of a request in the queue.
+    /// The position of a request in the queue.
     public struct Waiting: Sendable, Hashable {
         /// The number of requests before this one; 0 for the next in line.
         public var position: Int
@@ -28,7 +28,7 @@ public enum AcquireReply: Sendable, Hashable {
         /// The holders that block the request.
         public var blockers: [Holder]
 
-        /// Creates a place in the queue.
+        /// Creates a position in the queue.
         ///
         /// - Parameters:
         ///   - position: The number of requests before this one.

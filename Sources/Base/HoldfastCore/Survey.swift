@@ -79,7 +79,7 @@ public struct Waiter: Sendable, Hashable, Codable {
     public var waitingFor: Duration?
     /// The priority of the request, if the store keeps it.
     public var priority: Int
-    /// Whether the request keeps its place in the queue or competes with others for a free lock.
+    /// Whether the request keeps its position in the queue or competes with others for a free lock.
     public var fairness: LockRequest.Fairness
     /// The references of the grants that are held while this request waits; see ``LockRequest/holding``.
     public var holding: [String]
@@ -94,7 +94,7 @@ public struct Waiter: Sendable, Hashable, Codable {
     ///   - mode: The requested lock mode.
     ///   - waitingFor: How long the request has been waiting.
     ///   - priority: The priority of the request.
-    ///   - fairness: Whether the request keeps its place in the queue or competes with others for a free lock.
+    ///   - fairness: Whether the request keeps its position in the queue or competes with others for a free lock.
     ///   - holding: The references of the grants that are held while this request waits.
     ///   - note: A description of a waiter that uses another library.
     public init(
@@ -163,7 +163,7 @@ public struct SurveyPage: Sendable, Hashable {
     public var resources: [ResourceStatus]
     /// The start of the next page, or `nil` after the last page.
     public var next: Cursor?
-    /// The number of places that could not be read, because the store denies this user access to them.
+    /// The number of keys or nodes that could not be read, because the store denies this user access to them.
     public var hidden: Int
 
     /// Creates a page.

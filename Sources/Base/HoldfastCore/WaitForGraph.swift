@@ -29,7 +29,7 @@ public struct WaitForGraph: Sendable {
         public let grant: Holder?
     }
 
-    /// The waiting requests, ordered by resource name and place in the queue.
+    /// The waiting requests, ordered by resource name and position in the queue.
     public let nodes: [Node]
     private let needs: [WaitNeed]
     private let stuck: [Bool]
@@ -52,19 +52,19 @@ public struct WaitForGraph: Sendable {
             statuses += byName.values.sorted { $0.resource < $1.resource }
         }
         var nodes: [Node] = []
-        var keepers: [String: [Int]] = [:]
+        var holdingWaiters: [String: [Int]] = [:]
         var firsts: [Int] = []
         for status in statuses {
             firsts.append(nodes.count)
             for waiter in status.waiters {
-                for reference in waiter.holding { keepers[reference, default: []].append(nodes.count) }
+                for reference in waiter.holding { holdingWaiters[reference, default: []].append(nodes.count) }
                 nodes.append(Node(resource: status.resource, waiter: waiter))
             }
         }
         var needs: [WaitNeed] = []
         for (status, first) in zip(statuses, firsts) {
             for index in status.waiters.indices {
-                needs.append(WaitNeed(of: index, in: status, first: first, keepers: keepers))
+                needs.append(WaitNeed(of: index, in: status, first: first, holdingWaiters: holdingWaiters))
             }
         }
         self.nodes = nodes
@@ -147,12 +147,12 @@ public struct WaitForGraph: Sendable {
 
     private func deadlock(among members: Set<Int>, ignoringAges ignoresAges: Bool = false) -> Deadlock? {
         // Only a request that keeps a grant that another member waits for can resolve the deadlock by giving up.
-        let keepers = Set(
+        let holdingWaiters = Set(
             members.flatMap { self.stuckEdges(of: $0) }.filter { $0.grant != nil && members.contains($0.node) }.map(
                 \.node
             )
         )
-        guard let victim = keepers.min(by: { self.givesUp($0, before: $1, ignoringAges: ignoresAges) }) else {
+        guard let victim = holdingWaiters.min(by: { self.givesUp($0, before: $1, ignoringAges: ignoresAges) }) else {
             return nil
         }
         return Deadlock(cycle: self.cycle(from: victim, within: members))

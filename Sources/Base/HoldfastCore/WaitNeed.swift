@@ -5,12 +5,12 @@ struct WaitNeed {
     /// A blocking holder, and the waiting requests that keep its grant.
     private struct Obstacle {
         let holder: Holder
-        let keepers: [Int]
+        let holdingWaiters: [Int]
     }
 
     /// The requests before this one in the queue.
     private let before: Range<Int>
-    /// Whether the request competes for a free lock instead of keeping its place in the queue.
+    /// Whether the request competes for a free lock instead of keeping its position in the queue.
     private let isBarging: Bool
     /// The holders that are incompatible with the requested mode.
     private let obstacles: [Obstacle]
@@ -23,8 +23,8 @@ struct WaitNeed {
     ///   - index: The index of the waiter in the resource's queue.
     ///   - status: The state of the resource.
     ///   - first: The index of the resource's first waiter among all waiting requests.
-    ///   - keepers: For each grant, the waiting requests that keep it.
-    init(of index: Int, in status: ResourceStatus, first: Int, keepers: [String: [Int]]) {
+    ///   - holdingWaiters: For each grant, the waiting requests that keep it.
+    init(of index: Int, in status: ResourceStatus, first: Int, holdingWaiters: [String: [Int]]) {
         let waiter = status.waiters[index]
         let holders = status.holders.filter { $0.reference == nil || $0.reference != waiter.reference }
         let permits = holders.filter(\.mode.isPermit)
@@ -40,7 +40,7 @@ struct WaitNeed {
             self.goings = inTheWay.count
         }
         self.obstacles = inTheWay.map { holder in
-            Obstacle(holder: holder, keepers: holder.reference.flatMap { keepers[$0] } ?? [])
+            Obstacle(holder: holder, holdingWaiters: holder.reference.flatMap { holdingWaiters[$0] } ?? [])
         }
         self.isBarging = waiter.fairness == .barging
         self.before = first..<(self.isBarging ? first : first + index)
@@ -53,11 +53,11 @@ struct WaitNeed {
     ///   - isOfInterest: Selects the requests to return.
     /// - Returns: The requests, each with the grant that it keeps, or `nil` when it is before this one in the queue.
     func edges(among needs: [WaitNeed], _ isOfInterest: (Int) -> Bool) -> [(node: Int, grant: Holder?)] {
-        let keepers = self.obstacles.flatMap { obstacle in
-            obstacle.keepers.filter(isOfInterest).map { (node: $0, grant: Optional(obstacle.holder)) }
+        let holdingWaiters = self.obstacles.flatMap { obstacle in
+            obstacle.holdingWaiters.filter(isOfInterest).map { (node: $0, grant: Optional(obstacle.holder)) }
         }
         let before = self.before.filter { !needs[$0].isBarging && isOfInterest($0) }
-        return keepers + before.map { (node: $0, grant: nil) }
+        return holdingWaiters + before.map { (node: $0, grant: nil) }
     }
 
     /// Removes requests that can proceed until no more can be removed.
@@ -80,6 +80,6 @@ struct WaitNeed {
     private func canGoOn(among needs: [WaitNeed], _ stuck: [Bool]) -> Bool {
         // It is enough to check the last fair request, which proceeds only after all fair requests before it.
         if let last = self.before.last(where: { !needs[$0].isBarging }), stuck[last] { return false }
-        return self.obstacles.count { obstacle in obstacle.keepers.allSatisfy { !stuck[$0] } } >= self.goings
+        return self.obstacles.count { obstacle in obstacle.holdingWaiters.allSatisfy { !stuck[$0] } } >= self.goings
     }
 }

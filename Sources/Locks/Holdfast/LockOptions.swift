@@ -27,7 +27,7 @@ public struct LockOptions: Sendable, Hashable {
     ///
     /// Functions that never wait ignore this setting.
     public var priority: Int
-    /// Whether the request keeps its place in the queue or competes with others for a free lock.
+    /// Whether the request keeps its position in the queue or competes with others for a free lock.
     ///
     /// Functions that never wait and functions that acquire several locks ignore this setting.
     public var fairness: LockRequest.Fairness
@@ -51,7 +51,7 @@ public struct LockOptions: Sendable, Hashable {
     ///   - waitLimit: The longest time to wait for the lock, or `nil` for no limit.
     ///   - lease: How long the lock stays held after its holder died; `nil` for the configured lease.
     ///   - priority: By how many seconds the request is moved forward in the queue.
-    ///   - fairness: Whether the request keeps its place in the queue or competes with others for a free lock.
+    ///   - fairness: Whether the request keeps its position in the queue or competes with others for a free lock.
     ///   - lockDelay: How long the resource stays blocked after the holder vanished without releasing it.
     ///   - label: A human-readable name of the owner.
     public init(

@@ -105,7 +105,7 @@ public final class LockService: Sendable {
     ///     tried once. If the service is not running yet, the request waits at least 1 s for it; see
     ///     ``LockServiceConfiguration/startupTimeout``.
     ///   - priority: By how many seconds the request is moved forward in the queue, from -100 to 100.
-    ///   - fairness: Whether the request keeps its place in the queue or competes with others for a free lock.
+    ///   - fairness: Whether the request keeps its position in the queue or competes with others for a free lock.
     ///   - lockDelay: How long the resource stays blocked after this holder vanished without releasing it, 0 to 60 s.
     ///   - label: A human-readable name of the owner, shown to operators and to requests that wait for the lock.
     /// - Returns: The lease of the lock.

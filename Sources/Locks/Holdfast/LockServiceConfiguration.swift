@@ -14,7 +14,7 @@ public struct LockServiceConfiguration: Sendable {
     /// How long a waiting request has to claim a lock that the store handed over to it; 1 s by default.
     ///
     /// A waiter that died delays the queue by at most this time. A request whose process is too busy to answer within
-    /// this time loses its place in the queue.
+    /// this time loses its position in the queue.
     public var claimTimeout: Duration = Limits.defaultClaimTimeout
     /// The former name of ``claimTimeout``.
     @available(*, deprecated, renamed: "claimTimeout")

@@ -19,7 +19,8 @@ public struct Survey: AsyncSequence, Sendable {
         private let pattern: ResourcePattern
         private var page: ArraySlice<ResourceStatus> = []
         private var next: Next = .first
-        /// The number of places that could not be read so far, because the store denies this user access to them.
+        /// The number of keys or nodes that could not be read so far, because the store denies this user access to
+        /// them.
         public private(set) var hidden = 0
 
         private enum Next {

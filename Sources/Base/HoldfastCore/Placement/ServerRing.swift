@@ -57,7 +57,7 @@ public struct ServerRing: Sendable, Hashable {
     }
 
     private struct Point: Sendable, Hashable {
-        let place: UInt64
+        let position: UInt64
         let node: Int
     }
 
@@ -84,14 +84,16 @@ public struct ServerRing: Sendable, Hashable {
         }
         self.placement = placement
         self.seeds = placement == .rendezvous ? Self.seeds(self.nodes) : []
-        // Where two points are at one place, the later server has it, as in the ring of redis-rb.
-        self.points = Self.points(self.nodes, placement: placement).sorted { ($0.place, $0.node) < ($1.place, $1.node) }
+        // Where two points are at one position, the later server has it, as in the ring of redis-rb.
+        self.points = Self.points(self.nodes, placement: placement).sorted {
+            ($0.position, $0.node) < ($1.position, $1.node)
+        }
     }
 
     /// Returns the server that has a key.
     ///
     /// - Parameter key: The key.
-    /// - Returns: The place of the server in ``nodes``; 0 if there is none.
+    /// - Returns: The index of the server in ``nodes``; 0 if there is none.
     public func index(of key: String) -> Int {
         guard self.nodes.count > 1 else { return 0 }
         switch self.placement {
@@ -110,7 +112,7 @@ public struct ServerRing: Sendable, Hashable {
     private static func seeds(_ nodes: [Node]) -> [Point] {
         nodes.enumerated().flatMap { index, node in
             (0..<node.weight).map { share in
-                Point(place: PlacementHash.mixed(FNV1a.hash("\(node.name)\n\(share)".utf8)), node: index)
+                Point(position: PlacementHash.mixed(FNV1a.hash("\(node.name)\n\(share)".utf8)), node: index)
             }
         }
     }
@@ -119,7 +121,7 @@ public struct ServerRing: Sendable, Hashable {
     private func highest(for hash: UInt64) -> Int {
         var best = (score: UInt64(0), node: 0)
         for seed in self.seeds {
-            let score = PlacementHash.mixed(hash ^ seed.place)
+            let score = PlacementHash.mixed(hash ^ seed.position)
             if score > best.score { best = (score, seed.node) }
         }
         return best.node
@@ -148,18 +150,18 @@ public struct ServerRing: Sendable, Hashable {
             case .libmemcachedConsistent:
                 return (0..<100).map { number in
                     let hash = PlacementHash.oneAtATime("\(Self.short(node.name))-\(number)".utf8)
-                    return Point(place: UInt64(hash), node: index)
+                    return Point(position: UInt64(hash), node: index)
                 }
             case .libmemcachedMD5:
                 return (0..<100).map { number in
-                    Point(place: UInt64(MD5.words("\(Self.short(node.name))-\(number)".utf8)[0]), node: index)
+                    Point(position: UInt64(MD5.words("\(Self.short(node.name))-\(number)".utf8)[0]), node: index)
                 }
             case .redisRuby:
                 return (0..<160).map { number in
-                    Point(place: UInt64(PlacementHash.crc32("\(node.name):\(number)".utf8)), node: index)
+                    Point(position: UInt64(PlacementHash.crc32("\(node.name):\(number)".utf8)), node: index)
                 }
             case .djangoRedis:
-                return (0..<128).map { Point(place: SHA256.start("\(node.name):\($0)".utf8), node: index) }
+                return (0..<128).map { Point(position: SHA256.start("\(node.name):\($0)".utf8), node: index) }
             }
         }
     }
@@ -167,7 +169,7 @@ public struct ServerRing: Sendable, Hashable {
     /// Returns four points for each hash.
     private static func four(_ name: String, count: Int, node: Int) -> [Point] {
         (0..<count).flatMap { number in
-            MD5.words("\(name)-\(number)".utf8).map { Point(place: UInt64($0), node: node) }
+            MD5.words("\(name)-\(number)".utf8).map { Point(position: UInt64($0), node: node) }
         }
     }
 
@@ -176,15 +178,15 @@ public struct ServerRing: Sendable, Hashable {
         name.hasSuffix(":11211") ? String(name.dropLast(6)) : name
     }
 
-    /// Returns the server of the first point at a place or above it, and past the last point that of the first one.
-    private func atOrAbove(_ place: UInt64) -> Int {
-        let index = self.count { $0.place < place }
+    /// Returns the server of the first point at a position or above it, and past the last point that of the first one.
+    private func atOrAbove(_ position: UInt64) -> Int {
+        let index = self.count { $0.position < position }
         return self.points.isEmpty ? 0 : self.points[index == self.points.count ? 0 : index].node
     }
 
-    /// Returns the server of the last point at a place or below it, and before the first point that of the last one.
-    private func atOrBelow(_ place: UInt64) -> Int {
-        let index = self.count { $0.place <= place }
+    /// Returns the server of the last point at a position or below it, and before the first point that of the last one.
+    private func atOrBelow(_ position: UInt64) -> Int {
+        let index = self.count { $0.position <= position }
         return self.points.isEmpty ? 0 : self.points[index == 0 ? self.points.count - 1 : index - 1].node
     }
 

@@ -10,7 +10,7 @@ public import Foundation
 
 /// The state of a scheduled job in this process, reported when its schedule starts and after each run.
 public struct JobEvent: Sendable {
-    /// What became of a time of the schedule.
+    /// The outcome of one scheduled time.
     public enum Outcome: String, Sendable, Hashable, CaseIterable {
         /// The job returned while this process held its lock.
         case succeeded
@@ -37,7 +37,7 @@ public struct JobEvent: Sendable {
     public struct Run: Sendable {
         /// The time of the schedule.
         public let time: Date
-        /// What became of it.
+        /// The outcome.
         public let outcome: Outcome
         /// How long the job ran in this process, or `nil` if it did not.
         public let duration: Duration?

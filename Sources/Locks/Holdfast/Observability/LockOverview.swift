@@ -34,7 +34,7 @@ package struct LockOverview: Sendable {
 
     /// The same resources, by name.
     package let statuses: [Resource: ResourceStatus]
-    /// The places in ``resources`` of the requests that wait while they keep a grant, by the reference of the grant.
+    /// The indices in ``resources`` of the requests that wait while they keep a grant, by the reference of the grant.
     private let waitsByGrant: [String: [Int]]
 
     /// Summarizes a read.
@@ -44,9 +44,9 @@ package struct LockOverview: Sendable {
         let statuses = Dictionary(resources.lazy.map { ($0.resource, $0) }) { $1 }.filter { !$0.value.isFree }
         let resources = statuses.values.sorted { $0.resource < $1.resource }
         var waitsByGrant: [String: [Int]] = [:]
-        for (place, status) in resources.enumerated() {
+        for (index, status) in resources.enumerated() {
             for waiter in status.waiters {
-                for reference in waiter.holding { waitsByGrant[reference, default: []].append(place) }
+                for reference in waiter.holding { waitsByGrant[reference, default: []].append(index) }
             }
         }
         self.resources = resources
@@ -67,26 +67,26 @@ package struct LockOverview: Sendable {
     ) -> [Blocker] {
         let deadlocked = Set(deadlocks.flatMap { $0.cycle.compactMap(\.grant?.reference) })
         // A request that waits for one resource can be the holder of others, whose waiters are behind it too.
-        var placesByGrant: [String: Int] = [:]
+        var indexByGrant: [String: Int] = [:]
         if !waitsByGrant.isEmpty {
-            for (place, status) in resources.enumerated() {
-                for holder in status.holders { if let grant = holder.reference { placesByGrant[grant] = place } }
+            for (index, status) in resources.enumerated() {
+                for holder in status.holders { if let grant = holder.reference { indexByGrant[grant] = index } }
             }
         }
         var blockers: [Blocker] = []
-        for (place, status) in resources.enumerated() where !status.waiters.isEmpty {
+        for (index, status) in resources.enumerated() where !status.waiters.isEmpty {
             let inTheWay = status.holders.filter { holder in
                 guard let grant = holder.reference else { return true }
                 return waitsByGrant[grant] == nil || deadlocked.contains(grant)
             }
             guard !inTheWay.isEmpty else { continue }
             var (blocked, longest): (Int, Duration?) = (0, nil)
-            var (next, seen): ([Int], Set<Int>) = ([place], [place])
-            while let place = next.popLast() {
-                for waiter in resources[place].waiters {
+            var (next, seen): ([Int], Set<Int>) = ([index], [index])
+            while let index = next.popLast() {
+                for waiter in resources[index].waiters {
                     blocked += 1
                     longest = [longest, waiter.waitingFor].compactMap(\.self).max()
-                    next += waiter.holding.compactMap { placesByGrant[$0] }.filter { seen.insert($0).inserted }
+                    next += waiter.holding.compactMap { indexByGrant[$0] }.filter { seen.insert($0).inserted }
                 }
             }
             blockers += inTheWay.map { holder in

@@ -59,7 +59,7 @@ public final class Barrier: Sendable {
         lease: Duration? = nil
     ) throws(LockError) {
         guard (1...Self.maximumParties).contains(parties) else {
-            throw LockError(.invalidArgument, "a barrier has 1 to \(Self.maximumParties) parties, not \(parties)")
+            throw LockError(.invalidArgument, "a barrier must have 1 to \(Self.maximumParties) parties, not \(parties)")
         }
         self.resource = resource
         self.parties = parties
@@ -116,14 +116,14 @@ public final class Barrier: Sendable {
             while true {
                 switch try await polling.wait({ try await self.verdict(on: hold) }) {
                 case .complete:
-                    let mark = try await self.locks.acquireForNewOwner(
+                    let passMarker = try await self.locks.acquireForNewOwner(
                         AcquireCall(
                             resource: self.passed,
                             mode: .shared,
                             options: LockOptions(lease: self.lease, label: hold.owner.label)
                         )
                     )
-                    return BarrierPass(hold: hold, mark: mark, on: self.locks)
+                    return BarrierPass(hold: hold, passMarker: passMarker, on: self.locks)
                 case .elsewhere:
                     await hold.release()
                     hold = try await self.come(within: polling)
@@ -158,7 +158,7 @@ public final class Barrier: Sendable {
     /// The state of a party that waits for its round.
     private enum Verdict {
         case complete
-        /// An older round has a free place.
+        /// An older round has a free slot.
         ///
         /// The party has to move there, because its own round might never fill up.
         case elsewhere
@@ -166,11 +166,11 @@ public final class Barrier: Sendable {
 
     private func isOpen(_ round: Round) -> Bool { !round.hasPassed && round.count < self.parties }
 
-    /// Joins the oldest round with a free place, or starts a new round.
+    /// Joins the oldest round with a free slot, or starts a new round.
     ///
-    /// Only one party does this at a time, so that two parties cannot take the same last place.
+    /// Only one party does this at a time, so that two parties cannot take the same last slot.
     private func come(within polling: Polling) async throws -> Lease {
-        let turn = try await self.locks.acquireForNewOwner(
+        let entryLock = try await self.locks.acquireForNewOwner(
             AcquireCall(
                 resource: self.entry,
                 options: LockOptions(waitLimit: polling.remaining, lease: Self.turnLease)
@@ -187,14 +187,14 @@ public final class Barrier: Sendable {
                     options: LockOptions(waitLimit: polling.remaining, lease: self.lease, label: round)
                 )
             )
-            guard turn.core.isValid(at: self.locks.engine.now) else {
+            guard entryLock.core.isValid(at: self.locks.engine.now) else {
                 await hold.release()
-                throw self.locks.engine.lossError(of: turn.core)
+                throw self.locks.engine.lossError(of: entryLock.core)
             }
-            await turn.release()
+            await entryLock.release()
             return hold
         } catch {
-            await turn.release()
+            await entryLock.release()
             throw error
         }
     }
@@ -209,8 +209,8 @@ public final class Barrier: Sendable {
 
     /// Returns the rounds that have parties, the oldest first.
     ///
-    /// The parties are read before the marks in ``passed``. A party takes its mark before it leaves, so a round that
-    /// has become smaller is always seen as passed.
+    /// The parties are read before the markers in ``passed``. A party takes its marker before it leaves, so a round
+    /// that has become smaller is always seen as passed.
     private func rounds() async throws -> [Round] {
         let names = try await BarrierPass.rounds(of: self.resource, self.locks)
         let passed = Set(try await BarrierPass.rounds(of: self.passed, self.locks))

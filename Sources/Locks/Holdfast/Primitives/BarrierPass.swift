@@ -2,22 +2,22 @@
 
 public import HoldfastCore
 
-/// A party's place inside a barrier, from ``Barrier/enter(waitingAtMost:)`` to ``leave(waitingAtMost:)``.
+/// A party's stay inside a barrier, from ``Barrier/enter(waitingAtMost:)`` to ``leave(waitingAtMost:)``.
 ///
 /// Its leases are renewed in the background. If the pass is destroyed before the party has left, the party counts as
 /// gone when the leases expire.
 public final class BarrierPass: Sendable {
     private let hold: Lease
-    private let mark: Lease
+    private let passMarker: Lease
     private let locks: LockService
 
-    init(hold: Lease, mark: Lease, on locks: LockService) {
+    init(hold: Lease, passMarker: Lease, on locks: LockService) {
         self.hold = hold
-        self.mark = mark
+        self.passMarker = passMarker
         self.locks = locks
     }
 
-    var leases: [Lease] { [self.hold, self.mark] }
+    var leases: [Lease] { [self.hold, self.passMarker] }
 
     /// The name of the round, which is the same for all its parties.
     public var round: String { self.hold.owner.label ?? "" }
@@ -30,7 +30,7 @@ public final class BarrierPass: Sendable {
     ///   has left.
     public func checkValid() throws(LockError) {
         try self.hold.checkValid()
-        try self.mark.checkValid()
+        try self.passMarker.checkValid()
     }
 
     /// Leaves the barrier and waits until all parties have left.
@@ -47,14 +47,14 @@ public final class BarrierPass: Sendable {
             let polling = try Polling(for: waitingAtMost, in: self.locks.engine)
             await self.hold.release()
             let isEmpty = try await polling.wait {
-                try self.mark.checkValid()
+                try self.passMarker.checkValid()
                 let rounds = try await Self.rounds(of: self.hold.resource, self.locks)
                 return rounds.contains(self.round) ? nil : true
             }
             guard isEmpty == true else {
                 throw LockError(.timeout, "not all parties have left \(self.hold.resource) in time")
             }
-            await self.mark.release()
+            await self.passMarker.release()
         } catch {
             await self.abandon()
             throw error

@@ -60,7 +60,7 @@ public final class LeaderElection: Sendable {
         if let candidate, !OwnerID.carries(candidate) {
             throw LockError(
                 .invalidArgument,
-                "a candidate's name has at most \(OwnerID.maximumLabelLength) bytes and no control characters"
+                "a candidate's name must have at most \(OwnerID.maximumLabelLength) bytes and no control characters"
             )
         }
         self.resource = resource

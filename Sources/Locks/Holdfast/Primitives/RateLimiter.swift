@@ -46,7 +46,7 @@ public final class RateLimiter: Sendable {
     ///
     /// Such a call is made directly, which is much faster than one with a time limit of its own.
     private static let freshness: Duration = .milliseconds(100)
-    /// How long a limiter that goes on without the store waits until it asks the store again.
+    /// How long a limiter that continues without the store waits until it asks the store again.
     private static let outagePause: Duration = .seconds(1)
 
     private struct State {
@@ -70,7 +70,7 @@ public final class RateLimiter: Sendable {
     private let engine: Engine
     private let store: any RateLimitingStore
     private let state = Mutex(State())
-    private let lines = WaitingLines()
+    private let waitQueues = WaiterQueues()
 
     /// Creates a limiter.
     ///
@@ -164,10 +164,12 @@ public final class RateLimiter: Sendable {
         let now = self.engine.now
         let deadline = waitingAtMost.map { now.advanced(by: min($0, Limits.maximumWait)) }
         var request = Request(permits: permits, name: self.name(for: key), deadline: deadline, nextAttempt: now)
-        if !self.lines.exists(for: request.name), let decision = try await self.attempt(&request) { return decision }
-        let place = self.lines.enter(request.name)
-        defer { self.lines.leave(request.name, place: place) }
-        guard try await place.awaitTurn(until: deadline?.clockInstant, on: self.engine.clock) else {
+        if !self.waitQueues.exists(for: request.name), let decision = try await self.attempt(&request) {
+            return decision
+        }
+        let ticket = self.waitQueues.enter(request.name)
+        defer { self.waitQueues.leave(request.name, ticket: ticket) }
+        guard try await ticket.waitUntilFirst(until: deadline?.clockInstant, on: self.engine.clock) else {
             throw self.timeout(of: request)
         }
         while true {

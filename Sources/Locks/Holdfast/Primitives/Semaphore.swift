@@ -176,7 +176,10 @@ public final class Semaphore: Sendable {
 
     private static func check(_ permits: Int) throws(LockError) {
         guard (1...Self.maximumPermits).contains(permits) else {
-            throw LockError(.invalidArgument, "a semaphore has 1 to \(Self.maximumPermits) permits, not \(permits)")
+            throw LockError(
+                .invalidArgument,
+                "a semaphore must have 1 to \(Self.maximumPermits) permits, not \(permits)"
+            )
         }
     }
 }

@@ -6,20 +6,20 @@ import Synchronization
 
 /// The tasks of a process that wait for something with a name, in order of arrival.
 ///
-/// The first task of a line acts, and the others wait until it leaves.
-final class WaitingLines: Sendable {
-    /// The place of a task in a line.
-    struct Place: Sendable {
+/// The first task of a queue acts, and the others wait until it leaves.
+final class WaiterQueues: Sendable {
+    /// The entry of a task in a queue.
+    struct Ticket: Sendable {
         fileprivate let event = OneShotEvent()
 
-        /// Waits until the task is the first of its line.
+        /// Waits until the task is the first of its queue.
         ///
         /// - Parameters:
         ///   - deadline: When to stop waiting, or `nil` for no limit.
         ///   - clock: The clock of the deadline.
         /// - Returns: Whether the task is the first now.
         /// - Throws: `CancellationError`.
-        func awaitTurn(until deadline: ContinuousClock.Instant?, on clock: any LeaseClock) async throws -> Bool {
+        func waitUntilFirst(until deadline: ContinuousClock.Instant?, on clock: any LeaseClock) async throws -> Bool {
             guard let deadline else { return try Self.isFirst(await self.event.wait()) }
             let event = self.event
             let reasons = await withTaskGroup(of: Void.self) { group in
@@ -39,38 +39,38 @@ final class WaitingLines: Sendable {
         }
     }
 
-    private let lines = Mutex<[Resource: Deque<Place>]>([:])
+    private let queues = Mutex<[Resource: Deque<Ticket>]>([:])
 
     /// Returns whether any task waits.
-    func exists(for name: Resource) -> Bool { self.lines.withLock { $0[name] != nil } }
+    func exists(for name: Resource) -> Bool { self.queues.withLock { $0[name] != nil } }
 
-    /// Adds a task to the end of a line.
+    /// Adds a task to the end of a queue.
     ///
     /// - Parameter name: The name.
-    /// - Returns: Its place, which must be left.
-    func enter(_ name: Resource) -> Place {
-        let place = Place()
-        self.lines.withLock { lines in
-            if lines[name] == nil { place.event.wake(.admitted) }
-            lines[name, default: []].append(place)
+    /// - Returns: Its ticket, which must be passed to ``leave(_:ticket:)``.
+    func enter(_ name: Resource) -> Ticket {
+        let ticket = Ticket()
+        self.queues.withLock { queues in
+            if queues[name] == nil { ticket.event.wake(.admitted) }
+            queues[name, default: []].append(ticket)
         }
-        return place
+        return ticket
     }
 
     /// Removes a task from a line.
     ///
-    /// If it was the first, it is the turn of the next one.
+    /// If it was the first, the next task is resumed.
     ///
     /// - Parameters:
     ///   - name: The name.
-    ///   - place: The place of the task.
-    func leave(_ name: Resource, place: Place) {
-        let next = self.lines.withLock { lines -> Place? in
-            guard var line = lines.removeValue(forKey: name) else { return nil }
-            let index = line.firstIndex { $0.event === place.event }
-            if let index { line.remove(at: index) }
-            if !line.isEmpty { lines[name] = line }
-            return index == 0 ? line.first : nil
+    ///   - ticket: The ticket of the task.
+    func leave(_ name: Resource, ticket: Ticket) {
+        let next = self.queues.withLock { queues -> Ticket? in
+            guard var queue = queues.removeValue(forKey: name) else { return nil }
+            let index = queue.firstIndex { $0.event === ticket.event }
+            if let index { queue.remove(at: index) }
+            if !queue.isEmpty { queues[name] = queue }
+            return index == 0 ? queue.first : nil
         }
         next?.event.wake(.admitted)
     }

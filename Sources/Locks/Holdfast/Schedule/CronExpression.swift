@@ -162,7 +162,7 @@ struct CronExpression: Sendable, Hashable {
         }
 
         private func number(_ text: Substring) throws(LockError) -> Int {
-            if let place = self.words.firstIndex(of: text.lowercased()) { return place + self.firstWord }
+            if let index = self.words.firstIndex(of: text.lowercased()) { return index + self.firstWord }
             guard let number = Int(text), self.range.contains(number) else {
                 let words = self.words.first.map { " or a name such as '\($0)'" } ?? ""
                 throw CronExpression.error(

@@ -45,17 +45,17 @@ extension LockService {
         _ work: @escaping @Sendable (Lease) async throws -> Result
     ) async throws -> Result? {
         try self.engine.checkDetaching()
-        let mark = try DoneMark("\(resource.name)/done", retention: retention, on: self)
-        if try await mark.isSet(waitingAtMost: options.waitLimit) { return nil }
+        let completion = try DoneMark("\(resource.name)/done", retention: retention, on: self)
+        if try await completion.isSet(waitingAtMost: options.waitLimit) { return nil }
         let recorded = Mutex<Result?>(nil)
         do {
             return try await self.withLock(resource, options: options) { lease in
                 // Another may have done it while this one waited.
-                if try await mark.isSet(waitingAtMost: nil) { return nil }
+                if try await completion.isSet(waitingAtMost: nil) { return nil }
                 try lease.checkValid()
                 let result = try await work(lease)
                 guard self.engine.isStillHeld(lease) else { throw self.engine.lossError(of: lease.core) }
-                try await mark.set(.done)
+                try await completion.set(.done)
                 recorded.withLock { $0 = .some(result) }
                 return result
             }

@@ -50,7 +50,7 @@ extension LockService {
     /// - Parameters:
     ///   - name: The name of the job, the same on all hosts, at most 490 bytes.
     ///   - schedule: The times, the same on all hosts.
-    ///   - options: The time limit of a run, whether to go on after a failed one, and the other settings.
+    ///   - options: The time limit of a run, whether to continue after a failed one, and the other settings.
     ///   - work: The job. It is cancelled before the lock can pass to another process.
     /// - Throws: Unless ``ScheduleOptions/continuesAfterFailure`` is set, the error of the job, or ``LockError`` with
     ///   code ``LockError/Code/lost`` for a run that reached its time limit. ``LockError`` if the store refuses a

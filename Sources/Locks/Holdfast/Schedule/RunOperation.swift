@@ -15,7 +15,7 @@ final class RunOperation: Sendable {
     private static let pauseAfterOutage: Duration = .seconds(1)
     /// How often a run in progress is looked for; see ``StartWindow``.
     private static let watchInterval: Duration = .seconds(10)
-    /// How often a process that stops looks whether another one has copied its record.
+    /// How often a process that stops checks whether another one has copied its record.
     private static let handOverInterval: Duration = .milliseconds(20)
 
     /// The end of an attempt to run the job.
@@ -39,7 +39,7 @@ final class RunOperation: Sendable {
     private let time: Date
     private let progress: JobProgress
     private let work: ScheduledJob.Work
-    private let mark: DoneMark
+    private let completion: DoneMark
     private let window: Mutex<StartWindow>
     /// The end of the present attempt, once it is known.
     private let ending = Mutex<Ending?>(nil)
@@ -57,7 +57,7 @@ final class RunOperation: Sendable {
         self.time = Date(seconds: time)
         self.progress = progress
         self.work = work
-        self.mark = try job.mark(of: time)
+        self.completion = try job.completionRecord(of: time)
         self.window = Mutex(StartWindow(time: time, next: job.schedule.next(after: time), missed: job.missed))
     }
 
@@ -113,7 +113,7 @@ final class RunOperation: Sendable {
 
     /// Returns whether the job still has to run, and otherwise ends the attempt.
     private func isDue() async throws -> Bool {
-        if let record = try await self.mark.read() {
+        if let record = try await self.completion.read() {
             self.end(Ending(outcome: record == .done ? .succeededElsewhere : .failedElsewhere))
             return false
         }
@@ -170,7 +170,7 @@ final class RunOperation: Sendable {
 
     private func write(_ record: DoneMark.Kind) async -> Result<Void, any Error> {
         do {
-            try await self.mark.set(record) { self.isOpen }
+            try await self.completion.set(record) { self.isOpen }
             return .success(())
         } catch {
             return .failure(error)
@@ -202,7 +202,7 @@ final class RunOperation: Sendable {
             do {
                 let holders = try await self.locks.holders(of: self.job.name)
                 guard holders.contains(where: { $0.owner?.label == self.label }) else { continue }
-                guard try await self.mark.read() == nil else { return }
+                guard try await self.completion.read() == nil else { return }
                 self.window.withLock { $0.noteRunning(asked: asked, answered: self.job.clock()) }
             } catch {
                 self.window.withLock { $0.noteOutage() }
@@ -222,7 +222,7 @@ final class RunOperation: Sendable {
             return (error as? LockError)?.isOutage == true ? nil : error
         }
         let isLeaving = Task.isCancelled || (record == .failed && !self.job.continuesAfterFailure)
-        if isLeaving, self.mark.endsWithProcess { await self.awaitCopy() }
+        if isLeaving, self.completion.endsWithProcess { await self.awaitCopy() }
         return nil
     }
 
@@ -230,7 +230,7 @@ final class RunOperation: Sendable {
     private func awaitCopy() async {
         let deadline = self.engine.now.advanced(by: self.engine.configuration.outageTimeout)
         while (try? await self.locks.status(of: self.job.name).isFree) == false,
-            (try? await self.locks.holders(of: self.mark.resource).count) == 1,
+            (try? await self.locks.holders(of: self.completion.resource).count) == 1,
             self.engine.now < deadline
         {
             guard await self.engine.pauseUncancelled(for: Self.handOverInterval) else { return }

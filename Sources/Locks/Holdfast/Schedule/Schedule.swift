@@ -61,7 +61,7 @@ public struct Schedule: Sendable, Hashable {
     /// - Parameter date: The date.
     /// - Returns: A time of the schedule, in whole seconds.
     public func next(after date: Date) -> Date? {
-        // Beyond these, dates have no year that anybody has use for.
+        // Dates beyond these limits are of no practical use.
         let seconds = min(max(date.timeIntervalSince1970.rounded(.down), -1e11), 1e11)
         return self.next(after: Int64(seconds)).map { Date(timeIntervalSince1970: Double($0)) }
     }

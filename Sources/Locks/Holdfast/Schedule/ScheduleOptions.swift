@@ -10,7 +10,7 @@ public struct ScheduleOptions: Sendable, Hashable {
     ///
     /// A run that reaches the limit is cancelled and counts as failed, so no process repeats it.
     public var atMost: Duration?
-    /// Whether this process goes on with the next time after a run that failed.
+    /// Whether this process continues with the next time after a run that failed.
     ///
     /// The error is then reported only to a ``JobObserver``. Otherwise `runScheduled` throws it.
     public var continuesAfterFailure: Bool
@@ -21,7 +21,7 @@ public struct ScheduleOptions: Sendable, Hashable {
     ///   - missed: What to do about times at which no process could run the job.
     ///   - lease: The lease of the job's lock; `nil` for the configured lease.
     ///   - atMost: The longest time for a run, or `nil` for no limit.
-    ///   - continuesAfterFailure: Whether this process goes on with the next time after a run that failed.
+    ///   - continuesAfterFailure: Whether this process continues with the next time after a run that failed.
     public init(
         missed: MissedRuns = .skip,
         lease: Duration? = nil,

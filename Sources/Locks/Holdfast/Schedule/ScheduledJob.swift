@@ -59,7 +59,7 @@ struct ScheduledJob: Sendable {
 
     /// Refuses settings that the store cannot keep, before the first time has come.
     private func check(at now: Int64) throws(LockError) {
-        _ = try self.mark(of: now)
+        _ = try self.completionRecord(of: now)
         if let atMost = self.atMost, atMost <= .zero {
             throw LockError(.invalidArgument, "atMost must be above zero; use nil for no limit")
         }
@@ -95,7 +95,7 @@ struct ScheduledJob: Sendable {
     }
 
     /// The record that one time is completed, such as `nightly/2026-12-18T03:00:00Z`.
-    func mark(of time: Int64) throws(LockError) -> DoneMark {
+    func completionRecord(of time: Int64) throws(LockError) -> DoneMark {
         let name = "\(self.name.name)/\(Date(seconds: time).formatted(.iso8601))"
         return try DoneMark(name, retention: StartWindow.retention(for: self.missed), on: self.locks)
     }

@@ -66,15 +66,15 @@ import Testing
         for second in 0..<150 {
             _ = try bench.acquire(bench.request("x", mode: .shared, lease: .seconds(1000 - second)))
         }
-        guard case .waiting(let place) = try bench.acquire(bench.request("x")) else {
+        guard case .waiting(let waiting) = try bench.acquire(bench.request("x")) else {
             Issue.record("a writer got in beside readers")
             return
         }
-        #expect(place.blockers.count == Limits.maximumBlockers)
-        #expect(place.checkAfter < .seconds(852))
+        #expect(waiting.blockers.count == Limits.maximumBlockers)
+        #expect(waiting.checkAfter < .seconds(852))
         let all = bench.status("x").holders
         #expect(all.count == 150)
-        #expect(place.blockers.map(\.reference) == all.suffix(100).map(\.reference))
+        #expect(waiting.blockers.map(\.reference) == all.suffix(100).map(\.reference))
     }
 
     @Test(arguments: [1, 7, 8, 9, 30])

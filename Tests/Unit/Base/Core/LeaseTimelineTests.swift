@@ -113,7 +113,7 @@ import Testing
         #expect(timeline.validUntil == deadline)
     }
 
-    @Test("A holder never believes in a lease for longer than the store, whatever happens to its renewals")
+    @Test("A holder never treats a lease as valid for longer than the store, whatever happens to its renewals")
     func neverLonger() {
         for seed in 0..<2000 as Range<UInt64> {
             var generator = SeededGenerator(seed: seed)

@@ -187,7 +187,7 @@ private struct PropertyRun {
         let staying = Set(order).intersection(self.lastOrder)
         try self.require(
             order.filter(staying.contains) == self.lastOrder.filter(staying.contains),
-            "waiters changed places"
+            "waiters changed positions"
         )
         self.lastOrder = order
     }

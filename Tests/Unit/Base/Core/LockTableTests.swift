@@ -74,11 +74,11 @@ import Testing
         #expect(try bench.acquire(bench.request("x", contention: .fail)) == .busy(blockers: []))
         #expect(bench.status("x").restingFor == .seconds(3))
         let waiter = bench.request("x")
-        guard case .waiting(let place) = try bench.acquire(waiter) else {
-            Issue.record("granted while resting")
+        guard case .waiting(let waiting) = try bench.acquire(waiter) else {
+            Issue.record("granted during the lock delay")
             return
         }
-        #expect(place.checkAfter == .seconds(3) + Limits.checkSpread)
+        #expect(waiting.checkAfter == .seconds(3) + Limits.checkSpread)
         bench.pass(.seconds(3))
         guard case .granted = try bench.acquire(waiter) else {
             Issue.record("it rests for too long")
@@ -91,13 +91,13 @@ import Testing
         var bench = TableBench()
         _ = try bench.acquire(bench.request("x", lease: .seconds(5)))
         for position in 0..<150 {
-            guard case .waiting(let place) = try bench.acquire(bench.request("x")) else {
-                Issue.record("no place")
+            guard case .waiting(let waiting) = try bench.acquire(bench.request("x")) else {
+                Issue.record("not queued")
                 return
             }
-            #expect(place.position == position)
+            #expect(waiting.position == position)
             let spread = min(Limits.checkSpread * (position + 1), Limits.maximumCheckSpread)
-            #expect(place.checkAfter == .seconds(5) + spread)
+            #expect(waiting.checkAfter == .seconds(5) + spread)
         }
     }
 

@@ -8,7 +8,7 @@ import Testing
     private static let names = ["10.0.1.1:11211", "10.0.1.2:11211", "10.0.1.3:11212", "cache.internal:11211"]
     private static let keys = (0..<40).map { "user:\($0)" }
 
-    private func places(_ placement: ServerRing.Placement, weights: [Int] = [1, 1, 1, 1], keys: [String] = keys)
+    private func serverIndices(_ placement: ServerRing.Placement, weights: [Int] = [1, 1, 1, 1], keys: [String] = keys)
         -> String
     {
         let nodes = zip(Self.names, weights).map { ServerRing.Node($0, weight: $1) }
@@ -30,11 +30,11 @@ import Testing
         ] as [(ServerRing.Placement, String)]
     )
     func `keys are on the servers that other libraries choose`(_ placement: ServerRing.Placement, expected: String) {
-        #expect(self.places(placement) == expected)
+        #expect(self.serverIndices(placement) == expected)
     }
 
     @Test func `weights of ketama are those of libmemcached`() {
-        #expect(self.places(.ketama, weights: [1, 2, 3, 7]) == "1233031321122332333332333303031333332231")
+        #expect(self.serverIndices(.ketama, weights: [1, 2, 3, 7]) == "1233031321122332333332333303031333332231")
     }
 
     @Test(
@@ -45,7 +45,7 @@ import Testing
         ] as [(ServerRing.Placement, String)]
     )
     func `keys that are not ASCII are on the same servers too`(_ placement: ServerRing.Placement, expected: String) {
-        #expect(self.places(placement, keys: (0..<40).map { "ä 日\($0)" }) == expected)
+        #expect(self.serverIndices(placement, keys: (0..<40).map { "ä 日\($0)" }) == expected)
     }
 
     @Test func `weights determine the share of the keys`() {
@@ -71,7 +71,7 @@ import Testing
     }
 
     @Test func `the default placement does not change between versions`() {
-        #expect(self.places(.rendezvous) == "1111113001221113030022310113313032013310")
+        #expect(self.serverIndices(.rendezvous) == "1111113001221113030022310113313032013310")
     }
 
     @Test(arguments: ServerRing.Placement.allCases)

@@ -138,7 +138,7 @@ struct BarrierTests {
         }
     }
 
-    @Test("Who came to a new round while the one before was full moves to it when a place there is free")
+    @Test("A party that joined a new round while the previous one was full moves to it when a slot there is free")
     func moves() throws {
         try Bench.run { bench in
             let other = try bench.distantNeighbour()
