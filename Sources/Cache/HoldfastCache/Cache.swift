@@ -22,9 +22,6 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     @usableFromInline
     typealias Shard = MemoryShard<Key, Value>
 
-    @usableFromInline
-    typealias Part = MemoryPart<Key, Value>
-
     /// The cache's name.
     public let name: String
     /// Options of entries whose call or loader sets none.
@@ -57,10 +54,10 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let tierClient: TierClient<Key, Value>?
     /// The writer of the source; `nil` unless ``CacheConfiguration/writing`` is set.
     let source: SourceAccess<Key, Value>?
-    let parts: [Part]
-    /// The same parts without reference counting, which would make threads that use one part wait for each other.
+    let shards: [MemoryPart<Key, Value>]
+    /// The same shards without reference counting, which would make threads that use one shard wait for each other.
     @usableFromInline
-    let places: [Unmanaged<Part>]
+    let unretainedShards: [Unmanaged<MemoryPart<Key, Value>>]
     @usableFromInline
     let mask: UInt64
     /// Whether entries carry tags by default.
@@ -92,11 +89,11 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         self.groups = configuration.group.map { GroupTable($0) }
         let count = configuration.shardCount
         self.mask = UInt64(count - 1)
-        // The first parts get the remainder.
-        let (each, rest) = configuration.capacity.limit.quotientAndRemainder(dividingBy: count)
-        let capacities = (0..<count).map { each + ($0 < rest ? 1 : 0) }
-        self.parts = configuration.eviction.policies(capacities, seed: { service.random() }).map {
-            Part(
+        // The first shards get the remainder.
+        let (each, remainder) = configuration.capacity.limit.quotientAndRemainder(dividingBy: count)
+        let capacities = (0..<count).map { each + ($0 < remainder ? 1 : 0) }
+        self.shards = configuration.eviction.policies(capacities, seed: { service.random() }).map {
+            MemoryPart<Key, Value>(
                 Shard(
                     $0,
                     now: service.clock.now,
@@ -106,7 +103,7 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 )
             )
         }
-        self.places = self.parts.map { Unmanaged.passUnretained($0) }
+        self.unretainedShards = self.shards.map { Unmanaged.passUnretained($0) }
     }
 
     /// The hash of a key.
@@ -115,12 +112,12 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     @inlinable
     static func hash(_ key: Key) -> UInt64 { UInt64(bitPattern: Int64(key.hashValue)) }
 
-    /// Runs a closure with exclusive access to the part of the memory that holds a key.
+    /// Runs a closure with exclusive access to the shard that holds a key.
     @inlinable
     @inline(__always)
     func locked<Result: Sendable>(_ hash: UInt64, body: (inout Shard) -> Result) -> Result {
-        // The cache keeps its parts alive for as long as it lives itself.
-        self.places[Int(truncatingIfNeeded: hash & self.mask)]._withUnsafeGuaranteedRef { $0.withLock(body) }
+        // The cache keeps its shards alive for as long as it lives itself.
+        self.unretainedShards[Int(truncatingIfNeeded: hash & self.mask)]._withUnsafeGuaranteedRef { $0.withLock(body) }
     }
 
     /// Reads a key without exclusive access, beside other readers.
@@ -128,7 +125,7 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     @inline(__always)
     func fastRead(_ key: Key, hash: UInt64, revalidateBelow: UInt64, countsMisses: Bool) -> Shard.FastRead {
         self.observe(key, hash: hash)
-        return self.places[Int(truncatingIfNeeded: hash & self.mask)]._withUnsafeGuaranteedRef {
+        return self.unretainedShards[Int(truncatingIfNeeded: hash & self.mask)]._withUnsafeGuaranteedRef {
             $0.fastRead(key, hash: hash, revalidateBelow: revalidateBelow, countsMisses: countsMisses) { self.now }
         }
     }
@@ -158,7 +155,7 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     @usableFromInline
     var now: Int64 { self.service.clock.now }
 
-    /// Changes the part of the memory that holds a key.
+    /// Changes the shard that holds a key.
     ///
     /// Reports and frees removed entries after the lock is released.
     @inlinable
@@ -172,11 +169,11 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         return result
     }
 
-    /// Changes all parts of the memory, one after the other.
+    /// Changes all shards, one after the other.
     func changeAll(_ body: (inout Shard, inout Removals<Key, Value>) -> Void) {
-        for part in self.parts {
+        for shard in self.shards {
             var removed = Removals<Key, Value>()
-            part.withLock { body(&$0, &removed) }
+            shard.withLock { body(&$0, &removed) }
             withExtendedLifetime(removed) { if let onRemoval = self.onRemoval { removed.announce(to: onRemoval) } }
         }
     }
@@ -290,7 +287,7 @@ extension Cache {
             let values = try await loader(keys, context)
             return keys.map { values[$0].map { .value($0) } ?? .notFound }
         }
-        // All keys share one load id: who waits for one of them waits for the loader, and so for all.
+        // All keys share one load id: a caller that waits for one of them waits for the loader, and so for all.
         let id = self.service.nextLoad()
         var values: [Key: Value] = [:]
         var waits: [(read: KeyRead<Key, Value>, step: KeyRead<Key, Value>.Step)] = []
@@ -304,8 +301,8 @@ extension Cache {
                 var read = KeyRead(cache: self, key: key, hash: Self.hash(key), options: options, loader: load)
                 read.isAhead = AccessContext.isAhead
                 if !read.isAhead { self.observe(key, hash: read.hash) }
-                // One task loads all keys; the first key reserves its place among the loads of the service.
-                let (step, request) = try await read.lookUp(isFirst: true, as: id, hasRoom: !requests.isEmpty)
+                // One task loads all keys; the first key reserves a load slot of the service.
+                let (step, request) = try await read.lookUp(isFirst: true, as: id, hasLoadSlot: !requests.isEmpty)
                 if let request { requests.append(request) }
                 switch step {
                 case .serve(.value(let value)): values[key] = value
@@ -323,13 +320,13 @@ extension Cache {
         let deadlines = waits.map { $0.read.deadline(of: $0.step, as: id) }
         // One soft timeout for all keys together.
         let soft = options.softTimeout.map { self.now.after($0) }
-        for (place, wait) in waits.enumerated() {
+        for (index, wait) in waits.enumerated() {
             do {
-                values[wait.read.key] = try await wait.read.finish(wait.step, by: deadlines[place], soft: soft)
+                values[wait.read.key] = try await wait.read.finish(wait.step, by: deadlines[index], soft: soft)
             } catch is NotFound {
                 continue
             } catch {
-                self.leave(waits[(place + 1)...])
+                self.leave(waits[(index + 1)...])
                 throw error
             }
         }
@@ -521,8 +518,8 @@ extension Cache {
 
     /// Removes all entries.
     ///
-    /// Visits each entry, one part of the memory after the other. After this returns, no new caller gets a value that
-    /// was stored or being loaded before.
+    /// Visits each entry, one shard after the other. After this returns, no new caller gets a value that was stored or
+    /// being loaded before.
     public func invalidateAll() {
         self.generations.invalidateAll()
         let now = self.service.clock.now
@@ -612,8 +609,7 @@ extension Cache {
 extension Cache where Key: CacheKey {
     /// Removes all entries whose key starts with a prefix.
     ///
-    /// Visits each entry, one part of the memory after the other. Values of such keys that are being loaded are not
-    /// stored.
+    /// Visits each entry, one shard after the other. Values of such keys that are being loaded are not stored.
     ///
     /// - Parameter prefix: The prefix, compared by bytes after Unicode normalization.
     public func invalidate(prefix: String) { self.invalidate(prefix: prefix) { $0.name } }
@@ -622,7 +618,7 @@ extension Cache where Key: CacheKey {
 extension Cache {
     /// Removes all keys whose text starts with a prefix.
     ///
-    /// Makes the texts without holding a lock.
+    /// Converts the keys to strings without holding a lock.
     func invalidate(prefix: String, text: (Key) -> String) {
         for prefix in Spelling.all(prefix) { self.invalidate(exactPrefix: prefix, text: text) }
     }
@@ -630,8 +626,8 @@ extension Cache {
     private func invalidate(exactPrefix prefix: String, text: (Key) -> String) {
         let generation = self.generations.invalidate(prefix: prefix)
         let now = self.service.clock.now
-        for part in self.parts {
-            for key in part.withLock({ $0.keys }) where text(key).utf8.starts(with: prefix.utf8) {
+        for shard in self.shards {
+            for key in shard.withLock({ $0.keys }) where text(key).utf8.starts(with: prefix.utf8) {
                 let hash = Self.hash(key)
                 self.change(hash) { shard, removed in
                     if shard.loadsInFlight[key].map({ $0.generation < generation }) ?? true {

@@ -38,11 +38,11 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     public var eviction = Eviction.adaptive
     /// Options of entries whose call or loader sets none.
     public var options = CacheOptions()
-    /// The number of parts of the memory, each with a lock of its own; a power of two.
+    /// The number of shards of the memory, each with a lock of its own; a power of two.
     ///
-    /// `nil` chooses by capacity. Small caches have one part, because each part evicts on its own. So do caches with a
-    /// capacity by weight, because a value has to fit into one part; ``CacheStatistics/tooHeavy`` counts values that do
-    /// not. More parts are faster where many threads write.
+    /// `nil` chooses by capacity. Small caches have one shard, because each shard evicts on its own. So do caches with
+    /// a capacity by weight, because a value has to fit into one shard; ``CacheStatistics/tooHeavy`` counts values that
+    /// do not. More shards are faster where many threads write.
     public var shards: Int?
     /// Called for each value that has left the memory, on the thread that removed it.
     public var onRemoval: (@Sendable (Key, Value, RemovalCause) -> Void)?
@@ -114,11 +114,11 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     /// Creates a configuration with default values.
     public init() {}
 
-    /// The maximum number of parts.
+    /// The maximum number of shards.
     private static var maximumShards: Int { 64 }
-    /// The number of parts per processor, which makes it unlikely that two threads use one part at the same time.
+    /// The number of shards per processor, which makes it unlikely that two threads use one shard at the same time.
     private static var shardsOfCore: Int { 32 }
-    /// The minimum number of entries in a part: smaller parts fill up unevenly.
+    /// The minimum number of entries in a shard: smaller shards fill up unevenly.
     private static var smallestShard: Int { 1024 }
     /// The weight from which a memory uses a lock per processor for readers.
     private static var largeWeight: Int { 32 << 20 }
@@ -129,7 +129,7 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
             || self.shards == nil && self.capacity.isWeighed && self.capacity.limit >= Self.largeWeight
     }
 
-    /// The number of parts of the memory.
+    /// The number of shards of the memory.
     var shardCount: Int {
         if let shards = self.shards { return shards }
         guard !self.capacity.isWeighed else { return 1 }

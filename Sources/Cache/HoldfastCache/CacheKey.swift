@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A key with a text form, which names it in a shared tier and is compared with prefixes.
+/// A key with a string form, which names it in a shared tier and is compared with prefixes.
 ///
-/// Different keys must have different texts, in every process and every version of the program: use an identifier, not
-/// `description`. Equal keys share one entry in a shared tier, also when their texts use different Unicode forms (`é`
-/// as one scalar or two).
+/// Different keys must have different strings, in every process and every version of the program: use an identifier,
+/// not `description`. Equal keys share one entry in a shared tier, also when their strings use different Unicode forms
+/// (`é` as one scalar or two).
 public protocol CacheKey: Hashable, Sendable {
     /// The text of the key; at most ``CacheLimits/maximumKey`` bytes in a shared tier.
     var cacheKey: String { get }
 
     /// Creates a key from its text; returns `nil` when the text is not that of a key.
     ///
-    /// Messages from other processes name keys by their texts.
+    /// Messages from other processes name keys by their strings.
     init?(cacheKey: String)
 }
 

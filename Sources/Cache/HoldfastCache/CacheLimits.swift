@@ -46,16 +46,16 @@ public enum CacheLimits {
     ///
     /// Larger values would delay other clients of the server.
     public static let largestValue = 8 << 20
-    /// The longest lifetime of an entry in a shared tier, stale time included.
+    /// The maximum TTL of an entry in a shared tier, stale time included.
     public static let longestLife: Duration = .seconds(30 * 24 * 60 * 60)
-    /// How long a tier remembers an invalidation: longer than any entry lives.
+    /// How long a tier keeps the generation of an invalidation: longer than the TTL of any entry.
     public static let markLife: Duration = .seconds(31 * 24 * 60 * 60)
     /// The number of attempts to change one entry of a tier that others change at the same time.
     static let maximumAttempts = 100
     /// The number of attempts when a tier switches to another store meanwhile.
     ///
     /// It switches once a second at most.
-    static let maximumLooks = 3
+    static let maximumSwitchAttempts = 3
     /// The number of attempts to change one entry in memory that others change at the same time, about 10 ms in all.
     static let maximumSwaps = 10_000
     /// The highest first version of changes of a source.
@@ -88,7 +88,7 @@ extension CacheLimits {
     /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument``, which names the limit.
     public static func check(_ keys: some Collection<String>, in namespace: String) throws(CacheError) {
         guard (1...self.maximumNamespace).contains(namespace.utf8.count) else {
-            throw CacheError(.invalidArgument, "a namespace has 1 to \(self.maximumNamespace) bytes")
+            throw CacheError(.invalidArgument, "a namespace must have 1 to \(self.maximumNamespace) bytes")
         }
         guard keys.count <= self.maximumBatch else {
             throw CacheError(.invalidArgument, "at most \(self.maximumBatch) keys fit into one call, not \(keys.count)")
@@ -96,7 +96,7 @@ extension CacheLimits {
         for key in keys where key.utf8.count > self.maximumKey {
             throw CacheError(
                 .invalidArgument,
-                "a key has at most \(self.maximumKey) bytes, this one \(key.utf8.count); use a digest of it"
+                "a key must have at most \(self.maximumKey) bytes, this one has \(key.utf8.count); use a digest of it"
             )
         }
     }
@@ -112,7 +112,7 @@ extension CacheLimits {
         for tag in tags where tag.utf8.count > self.maximumTag {
             throw CacheError(
                 .invalidArgument,
-                "a tag has at most \(self.maximumTag) bytes, this one \(tag.utf8.count)"
+                "a tag must have at most \(self.maximumTag) bytes, this one has \(tag.utf8.count)"
             )
         }
     }
@@ -135,7 +135,7 @@ extension CacheLimits {
         guard message.count <= self.maximumMessage else {
             throw CacheError(
                 .invalidArgument,
-                "a message has at most \(self.maximumMessage) bytes, this one \(message.count)"
+                "a message must have at most \(self.maximumMessage) bytes, this one has \(message.count)"
             )
         }
     }

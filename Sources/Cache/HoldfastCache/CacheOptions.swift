@@ -129,7 +129,7 @@ public struct CacheOptions: Sendable, Hashable {
     @usableFromInline
     func validate() throws(CacheError) {
         func refuse(_ sentence: String) -> CacheError { CacheError(.invalidArgument, sentence) }
-        if let life = self.timeToLive, life <= .zero {
+        if let ttl = self.timeToLive, ttl <= .zero {
             throw refuse("timeToLive must be above zero, or nil for no limit")
         }
         if let idle = self.idleTimeToLive, idle <= .zero { throw refuse("idleTimeToLive must be above zero, or nil") }
@@ -173,7 +173,7 @@ public struct CacheOptions: Sendable, Hashable {
     /// from the beginning. Does not change tags.
     ///
     /// - Returns: Whether anything changed.
-    mutating func adjustLife() -> Bool {
+    mutating func clampLifetime() -> Bool {
         let said = self
         // The comparison is false for a value that is not a number.
         self.jitter = self.jitter > 0 ? min(self.jitter, 0.5) : 0
@@ -187,9 +187,9 @@ public struct CacheOptions: Sendable, Hashable {
         case .probabilistic(let beta) where !(beta > 0 && beta <= 100): self.refreshAhead = .never
         default: break
         }
-        if let life = self.timeToLive {
+        if let ttl = self.timeToLive {
             let isKept = max(self.staleWhileRevalidate, self.staleIfError) > .zero
-            self.timeToLive = max(isKept ? .nanoseconds(1) : .zero, life)
+            self.timeToLive = max(isKept ? .nanoseconds(1) : .zero, ttl)
         } else {
             // An entry that never expires is never stale.
             (self.refreshAhead, self.staleWhileRevalidate, self.staleIfError) = (.never, .zero, .zero)
@@ -200,10 +200,10 @@ public struct CacheOptions: Sendable, Hashable {
     /// Validates tags.
     static func check(_ tags: some Collection<String>) throws(CacheError) {
         guard tags.count <= CacheLimits.maximumTags else {
-            throw CacheError(.invalidArgument, "an entry has at most \(CacheLimits.maximumTags) tags")
+            throw CacheError(.invalidArgument, "an entry must have at most \(CacheLimits.maximumTags) tags")
         }
         for tag in tags where !CacheLimits.isShareable(tag: tag) {
-            throw CacheError(.invalidArgument, "a tag has 1 to \(CacheLimits.maximumTag) bytes")
+            throw CacheError(.invalidArgument, "a tag must have 1 to \(CacheLimits.maximumTag) bytes")
         }
     }
 }

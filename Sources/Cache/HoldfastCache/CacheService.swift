@@ -37,7 +37,7 @@ public final class CacheService: Sendable {
         var drained: OneShotEvent?
         /// The error that ends the service.
         var failure: (any Error)?
-        /// The parts that the observer knows not to work.
+        /// The parts whose failure was reported to the observer.
         var failing: Set<CachePart> = []
     }
 
@@ -192,12 +192,15 @@ public final class CacheService: Sendable {
 
     static func check(_ name: String) throws(CacheError) {
         guard (1...CacheLimits.maximumNamespace).contains(name.utf8.count) else {
-            throw CacheError(.invalidArgument, "the name of a cache has 1 to \(CacheLimits.maximumNamespace) bytes")
+            throw CacheError(
+                .invalidArgument,
+                "the name of a cache must have 1 to \(CacheLimits.maximumNamespace) bytes"
+            )
         }
         guard name.utf8.allSatisfy({ $0 > 0x20 && $0 != 0x7F && !"{}:*?[]\\".utf8.contains($0) }) else {
             throw CacheError(
                 .invalidArgument,
-                "the name of a cache has no spaces, control characters, or any of {}:*?[]\\"
+                "the name of a cache must not contain spaces, control characters, or any of {}:*?[]\\"
             )
         }
     }
@@ -232,7 +235,7 @@ public final class CacheService: Sendable {
 
     /// Runs a load in a task of the service.
     ///
-    /// ``admitLoad()`` must have reserved its place.
+    /// ``admitLoad()`` must have reserved a slot for it.
     func launch(_ load: @escaping Job) {
         let job = Self.inContext(load)
         self.jobs.input.yield {
@@ -243,10 +246,10 @@ public final class CacheService: Sendable {
 
     func random() -> UInt64 { self.generator.withLock { $0.next() } }
 
-    /// Reserves a place for a load, if the service runs and has one.
+    /// Reserves a slot for a load, if the service runs and a slot is free.
     ///
-    /// Call it under the lock of the part of the memory where the load is registered: `stop()` then finds all loads
-    /// that were admitted.
+    /// Call it under the lock of the shard where the load is registered: `stop()` then finds all loads that were
+    /// admitted.
     func admitLoad() -> Bool {
         self.state.withLock { state in
             guard state.phase == .running, state.loads < self.configuration.maximumLoads else { return false }
@@ -323,7 +326,7 @@ protocol ServedCache: AnyObject, Sendable {
     func sweep()
     /// The statistics since the cache was created.
     func statistics() -> CacheStatistics
-    /// Explains the key that has a text; `nil` if there is none.
+    /// Explains the key with a string form; `nil` if there is none.
     func explain(keyNamed text: String) async -> CacheExplanation?
     /// Writes queued changes to the source without waiting for more, and accepts no new ones.
     func beginDrain()

@@ -9,12 +9,12 @@ import HoldfastRedisClient
 /// `%25`, `%7B` and `%7D`. Therefore two namespaces never share a key or a prefix of keys, and a cluster hashes each
 /// key as a whole, unless the key of the user contains a hash tag.
 ///
-/// Marks are stored at `<prefix>{<namespace>}:…`. They are all in one slot and never collide with entries.
+/// Generations are stored at `<prefix>{<namespace>}:…`. They are all in one slot and never collide with entries.
 struct CacheKeys: Sendable {
     /// The prefix of the keys of all entries.
     let start: String
-    /// The key of the marks of the namespace.
-    let marks: String
+    /// The key of the generations of the namespace.
+    let generations: String
     /// The key of the index of the tags.
     let index: String
     private let tagStart: String
@@ -31,7 +31,7 @@ struct CacheKeys: Sendable {
             }
         }
         self.start = "\(prefix)\(escaped):"
-        self.marks = "\(prefix){\(escaped)}:m"
+        self.generations = "\(prefix){\(escaped)}:m"
         self.index = "\(prefix){\(escaped)}:g"
         self.tagStart = "\(prefix){\(escaped)}:t:"
     }
@@ -39,13 +39,13 @@ struct CacheKeys: Sendable {
     /// Returns the key of an entry on the server.
     func entry(_ key: String) -> String { self.start + key }
 
-    /// Returns the keys of the mark of a tag and of its group in the index.
+    /// Returns the keys of the generation of a tag and of its group in the index.
     func tag(_ tag: String) -> [String] {
         [self.tagStart + tag, "\(self.index):\(Hex.text(of: FNV1a.hash(tag.utf8)).suffix(2))"]
     }
 
-    /// The slot of all marks, on a cluster.
-    var slot: RedisSlot { RedisSlot(of: self.marks) }
+    /// The slot of all generations, on a cluster.
+    var slot: RedisSlot { RedisSlot(of: self.generations) }
 
     /// Returns the key of an entry without prefix and namespace, or `nil` if it belongs to another namespace.
     func key(from bytes: [UInt8]) -> String? {

@@ -38,7 +38,7 @@ struct CacheRecord: Sendable, Hashable {
 
     /// The length of the head of a `G` entry, the longest one.
     static let longestHead = 87
-    /// The length of the start of an envelope that contains its mark and its times.
+    /// The length of the start of an envelope that contains its generation and its times.
     private static let envelopeHead = 46
     /// The length of all other heads.
     private static let head = 70
@@ -95,8 +95,8 @@ struct CacheRecord: Sendable, Hashable {
     func entry(at time: UInt64, isForLoad: Bool) -> TierEntry {
         if case .placeholder = self.kind { return TierEntry(payload: nil, version: isForLoad ? self.version : 0) }
         guard self.version <= time + Self.furthestAhead else { return .absent }
-        // An oversized payload is damaged or of another program. A mark above the limit is invalid, and no invalidation
-        // would ever exceed it.
+        // An oversized payload is damaged or of another program. A generation above the limit is invalid, and no
+        // invalidation would ever exceed it.
         let hasPayload =
             self.kind != .tombstone && self.payload.count <= RedisCacheTier.maximumPayload
             && (Envelope.generation(of: Array(self.payload.prefix(Self.envelopeHead))) ?? 0) < MarkRecord.limit

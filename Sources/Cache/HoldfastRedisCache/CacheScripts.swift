@@ -13,8 +13,9 @@ enum CacheScripts {
     private static let constants = """
         local HIGHEST_VERSION, FURTHEST_AHEAD = \(CacheRecord.highestVersion), \(CacheRecord.furthestAhead)
         local LONGEST_HEAD, MAXIMUM_PREFIXES = \(CacheRecord.longestHead), \(CacheLimits.maximumPrefixes)
-        local TOMBSTONE_LIFE = \(CacheLimits.tombstoneLife.millisecondsRoundedUp)
-        local MARK_LIFE, EPOCH = \(CacheLimits.markLife.millisecondsRoundedUp), '\\0\(MarkRecord.epochPrefix.dropFirst())'
+        local TOMBSTONE_TTL = \(CacheLimits.tombstoneLife.millisecondsRoundedUp)
+        local GENERATION_TTL = \(CacheLimits.markLife.millisecondsRoundedUp)
+        local EPOCH = '\\0\(MarkRecord.epochPrefix.dropFirst())'
 
         """
     private static let common = constants + text(PackageResources.common_lua)
@@ -24,7 +25,7 @@ enum CacheScripts {
     static let write = RedisScript(entry + text(PackageResources.write_lua), keys: 1, arguments: 5)
     static let remove = RedisScript(entry + text(PackageResources.remove_lua), keys: 1, arguments: 1)
     static let peek = RedisScript(entry + text(PackageResources.peek_lua), keys: 1, arguments: 2)
-    static let mark = RedisScript(generations + text(PackageResources.invalidate_lua), keys: 2, arguments: 3)
+    static let invalidate = RedisScript(generations + text(PackageResources.invalidate_lua), keys: 2, arguments: 3)
     static let epoch = RedisScript(generations + text(PackageResources.epoch_lua), keys: 2, arguments: 1)
     static let tags = RedisScript(generations + text(PackageResources.tags_lua), keys: 4, arguments: 1)
     static let append = RedisScript(text(PackageResources.append_lua), keys: 1, arguments: 7)

@@ -3,12 +3,12 @@
 import HoldfastCache
 import HoldfastCore
 
-/// The marks of a namespace, in one string so that each read gets them all as of the same moment.
+/// The invalidation generations of a namespace, in one string so that each read gets them all as of the same moment.
 ///
 /// ```
-/// HFC1M 1763914407000002 1763914407000000⏎               current mark, mark of everything
+/// HFC1M 1763914407000002 1763914407000000⏎               current generation, generation of everything
 /// 1763914406000000 1766592807000000 0006 ␀epoch⏎         the epoch, in the form of a prefix
-/// 1763914407000001 1766506407000000 0006 users/⏎         a prefix: mark, end in µs, length in bytes
+/// 1763914407000001 1766506407000000 0006 users/⏎         a prefix: generation, end in µs, length in bytes
 /// ```
 ///
 /// If the value is damaged, it is unknown which entries it made invalid. All entries are then invalid until the next
@@ -17,15 +17,15 @@ import HoldfastCore
 /// **The server may lose any key.** The value has all invalidations since its epoch, and entries from before are invalid.
 /// The scripts replace a value that is missing or has no epoch.
 ///
-/// Each invalidated tag has a key with its mark. An index tells whether a tag without a key has lost it:
+/// Each invalidated tag has a key with its generation. An index tells whether a tag without a key has lost it:
 ///
 /// ```
-/// HFC1G 0000000000000000 1763914407000002⏎SLOTS       lowest mark of all tags, current mark when it was written
-/// 0000000000000000#5d8f03a1763914407000002            a group: mark of the tags that it does not list, digests and marks
+/// HFC1G 0000000000000000 1763914407000002⏎SLOTS       lowest generation of all tags, current one at the last write
+/// 0000000000000000#5d8f03a1763914407000002            a group: generation of unlisted tags, digests and generations
 /// ```
 ///
-/// The index has a slot of 16 digits for each of 256 groups, with the highest mark of the group. That mark stands for
-/// all tags of a lost group. The current mark of the namespace stands for all tags of a lost index.
+/// The index has a slot of 16 digits for each of 256 groups, with the highest generation of the group. That generation
+/// applies to all tags of a lost group. The current generation of the namespace applies to all tags of a lost index.
 struct MarkRecord: Sendable {
     /// The prefix whose line has the epoch.
     static let epochPrefix = "\0epoch"
@@ -34,12 +34,12 @@ struct MarkRecord: Sendable {
     private static let space = UInt8(ascii: " ")
     private static let newline = UInt8(ascii: "\n")
 
-    /// The exclusive limit of marks; Lua scripts cannot add 1 to higher numbers.
+    /// The exclusive limit of generations; Lua scripts cannot add 1 to higher numbers.
     static let limit = CacheRecord.highestVersion
-    /// The marks to use if the value is damaged: all entries are invalid, also those that are loaded from now on.
+    /// The generations to use if the value is damaged: all entries are invalid, also those that are loaded from now on.
     static let unreadable = MarkRecord(marks: TierMarks(current: 0, all: TierMarks.unreadable), end: .max)
 
-    /// The marks of invalidations.
+    /// The generations of invalidations.
     let marks: TierMarks
     private let epoch: UInt64
     /// When the epoch expires by the server's clock, in µs; 0 without an epoch.
@@ -55,8 +55,8 @@ struct MarkRecord: Sendable {
 
     /// Returns the result of a read, in which entries from before the epoch are invalid.
     ///
-    /// Programs that know no epoch write the generation 0 until the first invalidation. Such entries stay valid, because
-    /// the scripts invalidate everything if the server may have lost marks.
+    /// Programs that know no epoch write the generation 0 until the first invalidation. Such entries stay valid,
+    /// because the scripts invalidate everything if the server may have lost generations.
     func reading(_ entries: [TierEntry]) -> TierReading {
         var reading = TierReading(entries: entries, marks: self.marks)
         let generations = entries.map { $0.payload.flatMap(Envelope.generation) }
@@ -77,13 +77,13 @@ struct MarkRecord: Sendable {
             bytes[39] == Self.newline, let current = CacheRecord.decimal(bytes[6..<22]), current < Self.limit,
             let all = CacheRecord.decimal(bytes[23..<39]), all <= current
         else { return nil }
-        var marks = TierMarks(current: current, all: all)
+        var generations = TierMarks(current: current, all: all)
         var (epoch, epochEnd): (UInt64, UInt64) = (0, 0)
         var rest = bytes[Self.head...]
         while !rest.isEmpty {
             let start = rest.startIndex
-            guard rest.count > Self.prefixHead, let mark = CacheRecord.decimal(rest[start..<start + 16]),
-                mark <= current, rest[start + 16] == Self.space,
+            guard rest.count > Self.prefixHead, let generation = CacheRecord.decimal(rest[start..<start + 16]),
+                generation <= current, rest[start + 16] == Self.space,
                 let end = CacheRecord.decimal(rest[start + 17..<start + 33]),
                 rest[start + 33] == Self.space, let length = CacheRecord.decimal(rest[start + 34..<start + 38]),
                 rest[start + 38] == Self.space, rest.count > Self.prefixHead + Int(length),
@@ -94,22 +94,22 @@ struct MarkRecord: Sendable {
             else { return nil }
             rest = rest.dropFirst(Self.prefixHead + Int(length) + 1)
             if prefix == Self.epochPrefix {
-                (epoch, epochEnd) = (mark, end)
+                (epoch, epochEnd) = (generation, end)
                 continue
             }
             // Swift's `String` can treat different bytes as equal. In this case, invalidate everything rather than too
             // little.
-            if let other = marks.prefixes[prefix] { marks.all = max(marks.all, mark, other) }
-            marks.prefixes[prefix] = mark
+            if let other = generations.prefixes[prefix] { generations.all = max(generations.all, generation, other) }
+            generations.prefixes[prefix] = generation
         }
-        return MarkRecord(marks: marks, epoch: epoch, end: epochEnd)
+        return MarkRecord(marks: generations, epoch: epoch, end: epochEnd)
     }
 
-    /// Parses the mark of a tag; a damaged one makes all entries with the tag invalid.
+    /// Parses the generation of a tag; a damaged one makes all entries with the tag invalid.
     static func tag(_ bytes: [UInt8]) -> UInt64 {
-        guard bytes.count == 16, let mark = CacheRecord.decimal(bytes[...]), mark < Self.limit else {
+        guard bytes.count == 16, let generation = CacheRecord.decimal(bytes[...]), generation < Self.limit else {
             return TierMarks.unreadable
         }
-        return mark
+        return generation
     }
 }

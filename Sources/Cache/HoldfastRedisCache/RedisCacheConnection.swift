@@ -51,7 +51,7 @@ public final class RedisCacheConnection: Sendable {
         channel: String = RedisCacheConnection.defaultChannel
     ) throws(CacheError) {
         guard (1...256).contains(channel.utf8.count) else {
-            throw CacheError(.invalidArgument, "the channel of a bus has 1 to 256 bytes")
+            throw CacheError(.invalidArgument, "the channel of a bus must have 1 to 256 bytes")
         }
         self.prefix = configuration.prefix
         var configuration = configuration
@@ -101,7 +101,7 @@ public final class RedisCacheConnection: Sendable {
     /// Checks whether the server accepts commands.
     ///
     /// - Throws: `CacheError` if the server refuses the connection or the command. A server that cannot be reached or
-    ///   accepts no writes for now is no error.
+    ///   accepts no writes for now is not an error.
     func check() async throws(CacheError) {
         do throws(LockError) {
             _ = try await self.client.run(["PING"])

@@ -83,7 +83,7 @@ extension RedisCacheTier: CountingTier {
         guard parts.count == 2, let number = Int(parts[0]), number >= 0, let position = UInt64(parts[1]) else {
             throw CacheError(.invalidArgument, "the cursor is not one of the redis tier")
         }
-        // The pattern matches the keys of entries and, with braces, of marks.
+        // The pattern matches the keys of entries and, with braces, of generations.
         let name = namespace.map { CacheKeys.escaped($0) }
         let inner = name.map { CacheKeys.literal($0) + "*" } ?? ""
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
@@ -143,21 +143,21 @@ extension RedisCacheTier: CountingTier {
     private func count(_ item: CacheKeys.Item, at key: String) async throws(LockError) -> KeyCounts {
         var keyCounts = KeyCounts()
         do throws(LockError) {
-            let place = RedisClient.Place.slot(RedisSlot(of: key))
+            let target = RedisClient.Place.slot(RedisSlot(of: key))
             switch item {
             case .tag: keyCounts.marks = 1
-            case .marks:
-                let reply = try await self.client.run(["GET", key], on: place)
+            case .generations:
+                let reply = try await self.client.run(["GET", key], on: target)
                 guard case .string(let bytes) = reply else { return keyCounts }
-                if let marks = MarkRecord.parse(bytes)?.marks {
-                    keyCounts.marks = Int64(marks.prefixes.count) + (marks.all > 0 ? 1 : 0)
+                if let generations = MarkRecord.parse(bytes)?.marks {
+                    keyCounts.marks = Int64(generations.prefixes.count) + (generations.all > 0 ? 1 : 0)
                 } else {
                     keyCounts.foreign = 1
                 }
             case .entry:
                 let head = try await self.client.run(
                     ["GETRANGE", key, "0", String(CacheRecord.longestHead - 1)],
-                    on: place
+                    on: target
                 )
                 guard case .string(let bytes) = head, !bytes.isEmpty else { return keyCounts }
                 switch CacheRecord(bytes)?.kind {
@@ -166,7 +166,7 @@ extension RedisCacheTier: CountingTier {
                 case .tombstone?: keyCounts.tombstones = 1
                 case .entry?, .ending?:
                     keyCounts.entries = 1
-                    keyCounts.bytes = try await self.client.run(["STRLEN", key], on: place).number ?? 0
+                    keyCounts.bytes = try await self.client.run(["STRLEN", key], on: target).number ?? 0
                 }
             }
         } catch {
@@ -222,7 +222,7 @@ extension RedisCacheTier: CountingTier {
 extension CacheKeys {
     /// The kind of value at a key.
     enum Item: Sendable, Hashable {
-        case entry, marks, tag
+        case entry, generations, tag
     }
 
     /// Parses a key of a cache; `nil` for other keys.
@@ -232,16 +232,16 @@ extension CacheKeys {
         let bytes = Array(key.utf8)
         guard bytes.starts(with: prefix.utf8) else { return nil }
         let rest = bytes[prefix.utf8.count...]
-        let isMark = rest.first == UInt8(ascii: "{")
-        guard let end = rest.firstIndex(of: UInt8(ascii: isMark ? "}" : ":")),
-            let name = String(validating: rest[rest.startIndex + (isMark ? 1 : 0)..<end], as: UTF8.self),
+        let isGenerationKey = rest.first == UInt8(ascii: "{")
+        guard let end = rest.firstIndex(of: UInt8(ascii: isGenerationKey ? "}" : ":")),
+            let name = String(validating: rest[rest.startIndex + (isGenerationKey ? 1 : 0)..<end], as: UTF8.self),
             !name.isEmpty
         else { return nil }
         let item: Item
-        if isMark {
+        if isGenerationKey {
             let tail = rest[(end + 1)...]
             if tail.elementsEqual(":m".utf8) {
-                item = .marks
+                item = .generations
             } else if tail.starts(with: ":t:".utf8) {
                 item = .tag
             } else {

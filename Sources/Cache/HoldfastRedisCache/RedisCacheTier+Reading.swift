@@ -9,25 +9,25 @@ import Synchronization
 extension RedisCacheTier {
     /// The `COUNT` of a `SCAN`, which occupies the server for about half a millisecond.
     private static let keysPerScan = 1000
-    /// How many namespaces' marks to remember.
+    /// The number of namespaces whose generations are remembered.
     private static let namespaces = 1024
 
-    /// Reads entries and marks; see ``CacheTier/read(_:in:)``.
+    /// Reads entries and generations; see ``CacheTier/read(_:in:)``.
     ///
-    /// On a single server, the marks and then the entries are read on one connection. This takes one round trip, and no
-    /// mark is newer than an entry.
+    /// On a single server, the generations and then the entries are read on one connection. This takes one round trip,
+    /// and no generation is newer than an entry.
     ///
     /// The nodes of a cluster do not order their commands. The tier therefore reads all of them at the same time and
-    /// compares the current mark with the one of the last read. If it is the same, it did not change between the reads.
-    /// If it differs, or at the first read, the tier reads the entries again, which takes another round trip.
+    /// compares the current generation with the one of the last read. If it is the same, it did not change between the
+    /// reads. If it differs, or at the first read, the tier reads the entries again, which takes another round trip.
     ///
-    /// A load takes another round trip to reserve a key that is missing or about to expire. The first read of a namespace
-    /// takes two more to write its marks, as does one read a day and the first one after their loss.
+    /// A load takes another round trip to reserve a key that is missing or about to expire. The first read of a
+    /// namespace takes two more to write its generations, as does one read a day and the first one after their loss.
     ///
     /// - Parameters:
     ///   - keys: The keys.
     ///   - namespace: The namespace.
-    /// - Returns: An entry for each key, in order, and marks that are not newer than the entries.
+    /// - Returns: An entry for each key, in order, and generations that are not newer than the entries.
     /// - Throws: `CacheError`.
     public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
         try CacheLimits.check(keys, in: namespace)
@@ -36,27 +36,27 @@ extension RedisCacheTier {
         let isInspection = TierReadPurpose.current == .inspection
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             var found = try await self.fetch(entries, names: names)
-            if !found.marks.lasts(from: found.time) {
+            if !found.record.lasts(from: found.time) {
                 // The error of a plain command names a missing permission, which that of a script does not.
                 for value in found.values { _ = try Self.bytes(value) }
-                let keys = [names.marks, names.index]
+                let keys = [names.generations, names.index]
                 let reply = try await self.client.run(
                     CacheScripts.epoch,
                     keys: keys,
                     arguments: [isInspection ? "0" : "1"]
                 )
-                // The marks must not be newer than the entries.
+                // The generations must not be newer than the entries.
                 if !entries.isEmpty { found = try await self.fetch(entries, names: names) }
-                found.marks = try Self.marks(reply)
+                found.record = try Self.generationRecord(reply)
             }
             if TierReadPurpose.current?.reservation != nil { await self.decideOnLoadLocks() }
             if !isInspection {
                 self.seen.withLock { seen in
                     if seen.count >= Self.namespaces { seen = [:] }
-                    seen[Array(names.marks.utf8)] = found.marks.marks.current
+                    seen[Array(names.generations.utf8)] = found.record.marks.current
                 }
             }
-            var reading = found.marks.reading(try await self.entries(found.values, at: entries, time: found.time))
+            var reading = found.record.reading(try await self.entries(found.values, at: entries, time: found.time))
             reading.entries = try await self.removingRestored(reading.entries, at: entries)
             return reading
         }
@@ -64,7 +64,7 @@ extension RedisCacheTier {
 
     /// What the servers have for a read.
     private struct Found {
-        var marks: MarkRecord
+        var record: MarkRecord
         let values: ArraySlice<RedisReply>
         /// The server's clock, in µs.
         let time: UInt64
@@ -74,37 +74,38 @@ extension RedisCacheTier {
         guard case .one(let master) = self.connection.access.servers else {
             return try await self.fetchFromCluster(keys, names: names)
         }
-        let commands = [["GET", names.marks]] + keys.map { Self.get($0) } + [["TIME"]]
+        let commands = [["GET", names.generations]] + keys.map { Self.get($0) } + [["TIME"]]
         let replies = try await self.client.read(on: master.connection, commands)
         guard replies.count == keys.count + 2 else { throw CacheFailure.unreadable }
         let time = try Self.time(replies[keys.count + 1])
-        return Found(marks: try Self.marks(replies[0]), values: replies.dropFirst().dropLast(), time: time)
+        return Found(record: try Self.generationRecord(replies[0]), values: replies.dropFirst().dropLast(), time: time)
     }
 
     /// A command of a read on a cluster.
     private enum Question: Sendable {
         case time
-        case marks
+        case generations
         case entry(String)
     }
 
     private func fetchFromCluster(_ keys: [String], names: CacheKeys) async throws(LockError) -> Found {
-        let namespace = Array(names.marks.utf8)
+        let namespace = Array(names.generations.utf8)
         let before = self.seen.withLock { $0[namespace] }
-        // Use one clock for all ages, that of the marks' node. The clocks of a cluster agree within about a second.
-        let questions = [Question.time, .marks] + (before == nil ? [] : keys.map { .entry($0) })
+        // Use one clock for all ages, that of the node with the generations. The clocks of a cluster agree within about
+        // a second.
+        let questions = [Question.time, .generations] + (before == nil ? [] : keys.map { .entry($0) })
         let replies = try await self.client.atOnce(questions) { question throws(LockError) in
             switch question {
             case .time: try await self.client.run(["TIME"], on: .slot(names.slot))
-            case .marks: try await self.mark(at: names.marks)
+            case .generations: try await self.readGenerations(at: names.generations)
             case .entry(let key): try await self.get(key)
             }
         }
         let time = try Self.time(replies[0])
-        let marks = try Self.marks(replies[1])
-        if before == marks.marks.current { return Found(marks: marks, values: replies.dropFirst(2), time: time) }
+        let record = try Self.generationRecord(replies[1])
+        if before == record.marks.current { return Found(record: record, values: replies.dropFirst(2), time: time) }
         let again = try await self.client.atOnce(keys) { key throws(LockError) in try await self.get(key) }
-        return Found(marks: marks, values: again[...], time: time)
+        return Found(record: record, values: again[...], time: time)
     }
 
     /// Parses the server's clock, in µs.
@@ -130,10 +131,10 @@ extension RedisCacheTier {
         }
     }
 
-    /// Reads a key of marks on its node.
+    /// Reads a key of generations on its node.
     ///
     /// A value of another type counts as damaged, not as missing.
-    private func mark(at key: String) async throws(LockError) -> RedisReply {
+    private func readGenerations(at key: String) async throws(LockError) -> RedisReply {
         do throws(LockError) {
             return try await self.client.run(["GET", key], on: .slot(RedisSlot(of: key)))
         } catch {
@@ -142,35 +143,35 @@ extension RedisCacheTier {
         }
     }
 
-    /// Parses the marks of a namespace.
-    private static func marks(_ reply: RedisReply) throws(LockError) -> MarkRecord {
+    /// Parses the generations of a namespace.
+    private static func generationRecord(_ reply: RedisReply) throws(LockError) -> MarkRecord {
         if case .null = reply { return MarkRecord() }
         return MarkRecord.parse(try Self.bytes(reply)) ?? .unreadable
     }
 
-    /// Reads the marks of tags; see ``CacheTier/marks(of:in:)``.
+    /// Reads the generations of tags; see ``CacheTier/marks(of:in:)``.
     ///
-    /// Runs one script; on a cluster, all marks are in one slot. A mark that is damaged or lost makes all entries
-    /// invalid that it may have concerned.
+    /// Runs one script; on a cluster, all generations are in one slot. A generation that is damaged or lost makes all
+    /// entries invalid that it may have concerned.
     ///
     /// - Parameters:
     ///   - tags: The tags.
     ///   - namespace: The namespace.
-    /// - Returns: The mark of each tag, in order; 0 for a tag that is known never to have been invalidated.
+    /// - Returns: The generation of each tag, in order; 0 for a tag that is known never to have been invalidated.
     /// - Throws: `CacheError`.
     public func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {
         try CacheLimits.check(tags: tags, in: namespace)
         guard !tags.isEmpty else { return [] }
         let names = self.keys(namespace)
-        let keys = [names.marks, names.index] + tags.flatMap { names.tag($0) }
+        let keys = [names.generations, names.index] + tags.flatMap { names.tag($0) }
         let hasRead =
-            TierReadPurpose.current != .inspection && self.seen.withLock { $0[Array(names.marks.utf8)] != nil }
+            TierReadPurpose.current != .inspection && self.seen.withLock { $0[Array(names.generations.utf8)] != nil }
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             let reply = try await self.client.run(CacheScripts.tags, keys: keys, arguments: [hasRead ? "1" : "0"])
             guard let replies = reply.elements, replies.count == tags.count else { throw CacheFailure.unreadable }
-            var marks: [UInt64] = []
-            for reply in replies { marks.append(MarkRecord.tag(try Self.bytes(reply))) }
-            return marks
+            var generations: [UInt64] = []
+            for reply in replies { generations.append(MarkRecord.tag(try Self.bytes(reply))) }
+            return generations
         }
     }
 
@@ -244,7 +245,7 @@ extension RedisCacheTier {
         // The cursor contains the number of a master and the cursor of its `SCAN`.
         let parts = (cursor ?? "0:0").split(separator: ":", omittingEmptySubsequences: false)
         guard parts.count == 2, let number = Int(parts[0]), number >= 0, let position = UInt64(parts[1]) else {
-            throw CacheError(.invalidArgument, "the cursor is not a place in the list of keys of the redis tier")
+            throw CacheError(.invalidArgument, "the cursor is not a position in the list of keys of the redis tier")
         }
         let names = self.keys(namespace)
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in

@@ -18,16 +18,17 @@ import Synchronization
 /// then overwrite a later one.
 ///
 /// **Eviction.** The server may evict any key, under any policy. This costs loads, and never makes a removed or
-/// invalidated value valid again: lost marks are replaced by higher ones, and a loaded value is stored only while its key
-/// has the version that the load has read. A lock service refuses such a server; see ``init(_:prefix:keepsLoadLocks:)``.
+/// invalidated value valid again: lost generations are replaced by higher ones, and a loaded value is stored only while
+/// its key has the version that the load has read. A lock service refuses such a server; see
+/// ``init(_:prefix:keepsLoadLocks:)``.
 ///
 /// **A full server** that evicts nothing refuses new values. Removals, expiries and invalidations work, and a value that
 /// could not be replaced is removed.
 ///
-/// **Failovers and restarts.** A new master can lack the latest entries, tombstones and marks, because replication is
-/// asynchronous. Entries that were removed or invalidated last can then become valid again. The bus reports `interrupted`
-/// in this case. Caches do not use the entries that a server has read from a snapshot at its start, unless it keeps an
-/// append-only file.
+/// **Failovers and restarts.** A new master can lack the latest entries, tombstones and generations, because
+/// replication is asynchronous. Entries that were removed or invalidated last can then become valid again. The bus
+/// reports `interrupted` in this case. Caches do not use the entries that a server has read from a snapshot at its
+/// start, unless it keeps an append-only file.
 ///
 /// The Redis user needs only the permissions of ``RedisCachePermissions/rules(prefix:channel:isCluster:)``.
 public final class RedisCacheTier: CacheTier {
@@ -63,7 +64,7 @@ public final class RedisCacheTier: CacheTier {
     private let locksLoads: Mutex<Bool?>
     let restored = RestoredEntries()
 
-    /// The current marks of namespaces as of their last read.
+    /// The current generations of namespaces as of their last read.
     let seen = Mutex<[[UInt8]: UInt64]>([:])
 
     /// Creates a tier with connections that others can use too, and the keys of their ``RedisConfiguration/prefix``.
@@ -150,7 +151,7 @@ public final class RedisCacheTier: CacheTier {
     /// Checks once whether the server accepts commands, and returns; see ``CacheTier/run()``.
     ///
     /// - Throws: `CacheError` with code `tierRefused` if the server refuses the connection. A server that cannot be
-    ///   reached or accepts no writes for now is no error.
+    ///   reached or accepts no writes for now is not an error.
     public func run() async throws { try await self.connection.check() }
 
     /// Decides before the first load whether the tier keeps its lock.
@@ -206,7 +207,7 @@ public final class RedisCacheTier: CacheTier {
             case .version(let version): CacheRecord.digits(version, width: 16)
             }
         let token = CacheRecord.digits(write.token, width: 20)
-        let life = Self.milliseconds(write.timeToLive)
+        let ttl = Self.milliseconds(write.timeToLive)
         let content =
             CacheRecord.times(of: write.payload[...]).map { $0.fresh > .zero ? "fresh" : "expired" } ?? "other"
         let answer = try await self.client.send(to: .slot(RedisSlot(of: key))) { encoder, isKnown in
@@ -214,7 +215,7 @@ public final class RedisCacheTier: CacheTier {
             encoder.part(key)
             encoder.part(condition)
             encoder.part(token)
-            encoder.part(life)
+            encoder.part(ttl)
             encoder.part(write.payload)
             encoder.part(content)
         }
@@ -254,29 +255,29 @@ public final class RedisCacheTier: CacheTier {
 
     /// Leaves a tombstone at a key of the server, and returns its version.
     func remove(at key: String, keepFor: Duration) async throws(LockError) -> UInt64 {
-        let life = Self.milliseconds(keepFor)
+        let ttl = Self.milliseconds(keepFor)
         let answer = try await self.client.send(to: .slot(RedisSlot(of: key))) { encoder, isKnown in
             CacheScripts.remove.begin(&encoder, keys: 1, arguments: 1, isKnown: isKnown)
             encoder.part(key)
-            encoder.part(life)
+            encoder.part(ttl)
         }
         guard let version = answer.reply.version else { throw CacheFailure.unreadable }
         return version
     }
 
-    // MARK: - Marks
+    // MARK: - Generations
 
-    /// Invalidates entries by a new mark; see ``CacheTier/invalidate(_:in:keepFor:)``.
+    /// Invalidates entries by a new generation; see ``CacheTier/invalidate(_:in:keepFor:)``.
     ///
-    /// Runs one script. If `CacheLimits.maximumPrefixes` prefixes have marks already, the invalidation of another one
-    /// invalidates all entries.
+    /// Runs one script. If `CacheLimits.maximumPrefixes` prefixes have generations already, the invalidation of another
+    /// one invalidates all entries.
     ///
     /// - Parameters:
     ///   - scope: The entries.
     ///   - namespace: The namespace.
-    ///   - keepFor: How long the mark stays.
-    /// - Returns: The new mark.
-    /// - Throws: `CacheError`; the mark may have been set then.
+    ///   - keepFor: How long the generation is kept.
+    /// - Returns: The new generation.
+    /// - Throws: `CacheError`; the generation may have been set then.
     public func invalidate(
         _ scope: InvalidationScope,
         in namespace: String,
@@ -284,22 +285,22 @@ public final class RedisCacheTier: CacheTier {
     ) async throws -> UInt64 {
         try CacheLimits.check(scope, in: namespace)
         let names = self.keys(namespace)
-        let life = Self.milliseconds(keepFor)
+        let ttl = Self.milliseconds(keepFor)
         let (tagKeys, word, prefix): ([String], String, String) =
             switch scope {
             case .all: ([], "all", "")
             case .prefix(let prefix): ([], "prefix", prefix)
             case .tag(let tag): (names.tag(tag), "tag", "")
             }
-        let keys = [names.marks, names.index] + tagKeys
+        let keys = [names.generations, names.index] + tagKeys
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             let reply = try await self.client.run(
-                CacheScripts.mark,
+                CacheScripts.invalidate,
                 keys: keys,
-                arguments: [word, String(life), prefix]
+                arguments: [word, String(ttl), prefix]
             )
-            guard let mark = reply.version else { throw CacheFailure.unreadable }
-            return mark
+            guard let generation = reply.version else { throw CacheFailure.unreadable }
+            return generation
         }
     }
 
@@ -311,7 +312,7 @@ public final class RedisCacheTier: CacheTier {
 extension RedisCacheTier: LateLoadLockTier {}
 
 extension RedisReply {
-    /// The reply as a version or mark.
+    /// The reply as a version or generation.
     var version: UInt64? { self.number.flatMap { UInt64(exactly: $0) } }
 }
 

@@ -33,7 +33,7 @@ public final class RedisStreamBus: CacheBus {
     private static let pause: Duration = .milliseconds(100)
     /// How long the stream stays after its last reader, in seconds, and after how many reads its time is set again: with
     /// a read each second, that is a tenth of it.
-    private static let (life, readsPerExtension) = (86_400, 8640)
+    private static let (ttlSeconds, readsPerExtension) = (86_400, 8640)
 
     /// An entry of the stream.
     private struct Entry: Sendable, Hashable {
@@ -100,7 +100,7 @@ public final class RedisStreamBus: CacheBus {
             while !Task.isCancelled {
                 do throws(CacheError) {
                     if reads % Self.readsPerExtension == 1 {
-                        _ = try await self.ask(reader.client, with: ["EXPIRE", self.stream, String(Self.life)])
+                        _ = try await self.ask(reader.client, with: ["EXPIRE", self.stream, String(Self.ttlSeconds)])
                     }
                     reads += 1
                     last = try await self.deliver(after: last, from: reader.client, everybodyIsNew: isInterrupted)
@@ -164,7 +164,7 @@ public final class RedisStreamBus: CacheBus {
         let newest = ["XREVRANGE", self.stream, "+", "-", "COUNT", "1"]
         var end = try await self.entries(client, with: newest).first
         if end == nil {
-            // Without an entry, nobody could tell whether messages are missing.
+            // Without an entry, a subscriber could not tell whether messages are missing.
             try await self.append([], as: "start", options: ["*"], with: client)
             end = try await self.entries(client, with: newest).first
         }
@@ -209,19 +209,19 @@ public final class RedisStreamBus: CacheBus {
         options: [String],
         with client: RedisClient
     ) async throws(CacheError) {
-        let (stream, place) = (self.stream, RedisClient.Place.slot(RedisSlot(of: self.stream)))
+        let (stream, target) = (self.stream, RedisClient.Place.slot(RedisSlot(of: self.stream)))
         try await withCacheErrors(prefix: stream) { () async throws(LockError) in
             do throws(LockError) {
-                _ = try await client.send(to: place) { encoder, _ in
+                _ = try await client.send(to: target) { encoder, _ in
                     encoder.begin(options.count + 4)
                     for part in ["XADD", stream] + options + [field] { encoder.part(part) }
                     encoder.part(value)
                 }
             } catch {
                 guard (error.underlying as? RedisErrorLine)?.kind == "OOM" else { throw error }
-                _ = try await client.send(to: place) { encoder, isKnown in
+                _ = try await client.send(to: target) { encoder, isKnown in
                     CacheScripts.append.begin(&encoder, keys: 1, arguments: options.count + 3, isKnown: isKnown)
-                    for part in [stream, String(Self.life)] + options + [field] { encoder.part(part) }
+                    for part in [stream, String(Self.ttlSeconds)] + options + [field] { encoder.part(part) }
                     encoder.part(value)
                 }
             }

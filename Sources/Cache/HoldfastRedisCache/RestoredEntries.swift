@@ -67,7 +67,7 @@ extension RedisCacheTier {
         for (index, key) in keys.enumerated() where try await self.isRestored(entries[index].version, at: key) {
             entries[index].payload = nil
             guard let purpose = TierReadPurpose.current, purpose != .inspection else { continue }
-            // If the server accepts no writes, the read succeeds all the same.
+            // If the server accepts no writes, the read still succeeds.
             let version = try? await self.remove(at: key, keepFor: purpose.reservation ?? .seconds(60))
             if let version { entries[index] = TierEntry(payload: nil, version: version) }
         }

@@ -32,7 +32,7 @@ public final class MemoryCacheTier: CacheTier {
 
     // Keys are compared by their bytes. Swift regards some strings with different bytes as equal, but a server does
     // not.
-    private struct Place: Hashable {
+    private struct SlotKey: Hashable {
         let namespace: [UInt8]
         let key: [UInt8]
 
@@ -56,22 +56,22 @@ public final class MemoryCacheTier: CacheTier {
         var end: ContinuousClock.Instant { max(self.entryEnd, self.tombstoneEnd ?? self.entryEnd) }
     }
 
-    private struct Mark {
-        let mark: UInt64
+    private struct Invalidation {
+        let generation: UInt64
         let end: ContinuousClock.Instant
     }
 
     private struct Namespace {
         var current: UInt64 = 0
         var all: UInt64 = 0
-        var prefixes: [[UInt8]: Mark] = [:]
-        var tags: [[UInt8]: Mark] = [:]
+        var prefixes: [[UInt8]: Invalidation] = [:]
+        var tags: [[UInt8]: Invalidation] = [:]
 
         /// Invalidates all keys.
         ///
-        /// The marks of prefixes are then no longer needed.
-        mutating func setAll(_ mark: UInt64) {
-            self.all = mark
+        /// The generations of prefixes are then no longer needed.
+        mutating func setAll(_ generation: UInt64) {
+            self.all = generation
             self.prefixes = [:]
         }
     }
@@ -79,25 +79,25 @@ public final class MemoryCacheTier: CacheTier {
     private struct State {
         var last: UInt64 = 0
         var counts = Counts()
-        var slots: [Place: Slot] = [:]
+        var slots: [SlotKey: Slot] = [:]
         var namespaces: [[UInt8]: Namespace] = [:]
 
-        /// Returns the next version or mark, which is higher than all previous ones, even if they have expired.
+        /// Returns the next version or generation, which is higher than all previous ones, even if they have expired.
         mutating func next() -> UInt64 {
             self.last += 1
             return self.last
         }
 
-        mutating func slot(at place: Place, now: ContinuousClock.Instant) -> Slot? {
-            guard var slot = self.slots[place] else { return nil }
+        mutating func slot(at slotKey: SlotKey, now: ContinuousClock.Instant) -> Slot? {
+            guard var slot = self.slots[slotKey] else { return nil }
             if slot.end <= now {
-                self.slots[place] = nil
+                self.slots[slotKey] = nil
                 return nil
             }
             if slot.entryEnd <= now {
                 slot.payload = nil
                 slot.origin.token = 0
-                self.slots[place] = slot
+                self.slots[slotKey] = slot
             }
             return slot
         }
@@ -132,7 +132,7 @@ public final class MemoryCacheTier: CacheTier {
     /// The number of calls so far.
     public var counts: Counts { self.state.withLock { $0.counts } }
 
-    /// Removes all entries, tombstones and marks, like a server that restarts without its data.
+    /// Removes all entries, tombstones and generations, like a server that restarts without its data.
     public func forget() {
         self.state.withLock { state in
             state.slots = [:]
@@ -142,10 +142,10 @@ public final class MemoryCacheTier: CacheTier {
 
     /// Drops the entry of a key, like a server that needs room; loads that have begun before are not stored.
     public func evict(_ key: String, in namespace: String) {
-        let (place, now) = (Place(key, in: namespace), self.clock.now)
+        let (slotKey, now) = (SlotKey(key, in: namespace), self.clock.now)
         self.state.withLock { state in
-            guard state.slots[place] != nil else { return }
-            state.slots[place] = Slot(
+            guard state.slots[slotKey] != nil else { return }
+            state.slots[slotKey] = Slot(
                 payload: nil,
                 version: state.next(),
                 writtenAt: now,
@@ -171,20 +171,22 @@ public final class MemoryCacheTier: CacheTier {
             let now = self.clock.now
             return self.state.withLock { state in
                 let entries = keys.map { key in
-                    state.slot(at: Place(key, in: namespace), now: now)
+                    state.slot(at: SlotKey(key, in: namespace), now: now)
                         .map { slot in
                             let age = slot.writtenAt.duration(to: now)
                             return TierEntry(payload: slot.payload, version: slot.version, age: age)
                         } ?? .absent
                 }
                 let known = state.namespaces[Array(namespace.utf8)] ?? Namespace()
-                var marks = TierMarks(current: known.current, all: known.all)
-                for (bytes, mark) in known.prefixes where mark.end > now {
+                var generations = TierMarks(current: known.current, all: known.all)
+                for (bytes, invalidation) in known.prefixes where invalidation.end > now {
                     let prefix = String(decoding: bytes, as: UTF8.self)
-                    if let other = marks.prefixes[prefix] { marks.all = max(marks.all, mark.mark, other) }
-                    marks.prefixes[prefix] = mark.mark
+                    if let other = generations.prefixes[prefix] {
+                        generations.all = max(generations.all, invalidation.generation, other)
+                    }
+                    generations.prefixes[prefix] = invalidation.generation
                 }
-                return TierReading(entries: entries, marks: marks)
+                return TierReading(entries: entries, marks: generations)
             }
         }
     }
@@ -197,8 +199,8 @@ public final class MemoryCacheTier: CacheTier {
             let now = self.clock.now
             return self.state.withLock { state in
                 writes.map { write in
-                    let place = Place(write.key, in: namespace)
-                    let was = state.slot(at: place, now: now)
+                    let slotKey = SlotKey(write.key, in: namespace)
+                    let was = state.slot(at: slotKey, now: now)
                     var ground: UInt64?
                     if case .version(let version) = write.condition {
                         ground = version
@@ -212,8 +214,8 @@ public final class MemoryCacheTier: CacheTier {
                         }
                     }
                     let version = state.next()
-                    let end = now.advanced(by: Self.life(write.timeToLive))
-                    state.slots[place] = Slot(
+                    let end = now.advanced(by: Self.clampedTTL(write.timeToLive))
+                    state.slots[slotKey] = Slot(
                         payload: write.payload,
                         version: version,
                         writtenAt: now,
@@ -235,11 +237,11 @@ public final class MemoryCacheTier: CacheTier {
             let now = self.clock.now
             return self.state.withLock { state in
                 keys.map { key in
-                    let place = Place(key, in: namespace)
-                    let end = now.advanced(by: Self.life(keepFor))
-                    let before = state.slot(at: place, now: now)?.tombstoneEnd
+                    let slotKey = SlotKey(key, in: namespace)
+                    let end = now.advanced(by: Self.clampedTTL(keepFor))
+                    let before = state.slot(at: slotKey, now: now)?.tombstoneEnd
                     let version = state.next()
-                    state.slots[place] = Slot(
+                    state.slots[slotKey] = Slot(
                         payload: nil,
                         version: version,
                         writtenAt: now,
@@ -264,26 +266,29 @@ public final class MemoryCacheTier: CacheTier {
         return try await self.gate.pass {
             let now = self.clock.now
             return self.state.withLock { state in
-                let mark = state.next()
-                let end = now.advanced(by: Self.life(keepFor))
+                let generation = state.next()
+                let end = now.advanced(by: Self.clampedTTL(keepFor))
                 var known = state.namespaces[Array(namespace.utf8)] ?? Namespace()
-                known.current = mark
+                known.current = generation
                 switch scope {
-                case .all: known.setAll(mark)
+                case .all: known.setAll(generation)
                 case .tag(let tag):
                     let bytes = Array(tag.utf8)
-                    known.tags[bytes] = Mark(mark: mark, end: max(end, known.tags[bytes]?.end ?? end))
+                    known.tags[bytes] = Invalidation(
+                        generation: generation,
+                        end: max(end, known.tags[bytes]?.end ?? end)
+                    )
                 case .prefix(let prefix):
                     let bytes = Array(prefix.utf8)
                     known.prefixes = known.prefixes.filter { $0.value.end > now && !$0.key.starts(with: bytes) }
                     if bytes.isEmpty || known.prefixes.count >= CacheLimits.maximumPrefixes {
-                        known.setAll(mark)
+                        known.setAll(generation)
                     } else {
-                        known.prefixes[bytes] = Mark(mark: mark, end: end)
+                        known.prefixes[bytes] = Invalidation(generation: generation, end: end)
                     }
                 }
                 state.namespaces[Array(namespace.utf8)] = known
-                return mark
+                return generation
             }
         }
     }
@@ -295,7 +300,7 @@ public final class MemoryCacheTier: CacheTier {
             let now = self.clock.now
             return self.state.withLock { state in
                 let known = state.namespaces[Array(namespace.utf8)]?.tags ?? [:]
-                return tags.map { tag in known[Array(tag.utf8)].flatMap { $0.end > now ? $0.mark : nil } ?? 0 }
+                return tags.map { tag in known[Array(tag.utf8)].flatMap { $0.end > now ? $0.generation : nil } ?? 0 }
             }
         }
     }
@@ -304,14 +309,14 @@ public final class MemoryCacheTier: CacheTier {
     public func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage {
         try CacheLimits.check([prefix], in: namespace)
         guard let start = Int(cursor ?? "0"), start >= 0 else {
-            throw CacheError(.invalidArgument, "the cursor is not a place in the list of keys of the memory tier")
+            throw CacheError(.invalidArgument, "the cursor is not a position in the list of keys of the memory tier")
         }
         return try await self.gate.pass {
             let now = self.clock.now
             let (space, text) = (Array(namespace.utf8), Array(prefix.utf8))
             let found = self.state.withLock { state in
-                state.slots.filter { place, slot in
-                    place.namespace == space && place.key.starts(with: text) && slot.payload != nil
+                state.slots.filter { slotKey, slot in
+                    slotKey.namespace == space && slotKey.key.starts(with: text) && slot.payload != nil
                         && slot.entryEnd > now
                 }
             }
@@ -323,7 +328,7 @@ public final class MemoryCacheTier: CacheTier {
         }
     }
 
-    private static func life(_ duration: Duration) -> Duration {
+    private static func clampedTTL(_ duration: Duration) -> Duration {
         min(max(duration, .milliseconds(1)), .seconds(10 * 365 * 24 * 60 * 60))
     }
 }

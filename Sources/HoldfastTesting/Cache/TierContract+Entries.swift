@@ -20,12 +20,12 @@ extension TierContract {
         },
         Case("An entry reports its age") { bench in
             try await bench.write("x", text: "1")
-            let life = bench.subject.shortLife
-            try await bench.subject.pass(life)
+            let ttl = bench.subject.shortLife
+            try await bench.subject.pass(ttl)
             let age = try await bench.age(of: "x")
             try bench.check(
-                age >= life * 0.9 && age < life + .seconds(30),
-                message: "written \(life) ago, but the age is \(age)"
+                age >= ttl * 0.9 && age < ttl + .seconds(30),
+                message: "written \(ttl) ago, but the age is \(age)"
             )
             try await bench.write("x", text: "2")
             let next = try await bench.age(of: "x")
@@ -58,10 +58,10 @@ extension TierContract {
         Case("Versions also increase after the entry and its tombstone have expired") { bench in
             let first = try await bench.write("x", text: "1")
             let second = try await bench.remove("x", keepFor: bench.subject.shortLife)
-            try await bench.passShortLife()
+            try await bench.passShortTTL()
             try bench.equal(try await bench.read("x"), to: .absent)
-            let third = try await bench.write("x", text: "2", life: bench.subject.shortLife)
-            try await bench.passShortLife()
+            let third = try await bench.write("x", text: "2", ttl: bench.subject.shortLife)
+            try await bench.passShortTTL()
             try bench.equal(try await bench.read("x"), to: .absent)
             let fourth = try await bench.write("x", text: "3", if: .version(0))
             try bench.check(
@@ -79,8 +79,8 @@ extension TierContract {
             try bench.equal(try await bench.read("x"), to: TierEntry(payload: Array("2".utf8), version: second))
         },
         Case("A conditional write is accepted when the entry no longer exists") { bench in
-            let version = try await bench.write("x", text: "1", life: bench.subject.shortLife)
-            try await bench.passShortLife()
+            let version = try await bench.write("x", text: "1", ttl: bench.subject.shortLife)
+            try await bench.passShortTTL()
             let next = try await bench.write("x", text: "2", if: .version(version))
             try bench.check(next > version, message: "\(next) after \(version)")
             try await bench.write("never there", text: "1", if: .version(7))
@@ -230,13 +230,13 @@ extension TierContract {
         Case("An entry that expires before the tombstone it replaced leaves the tombstone") { bench in
             let seen = try await bench.write("x", text: "1")
             let removed = try await bench.remove("x")
-            let version = try await bench.write("x", text: "2", life: bench.subject.shortLife, if: .version(removed))
+            let version = try await bench.write("x", text: "2", ttl: bench.subject.shortLife, if: .version(removed))
             try bench.equal(try await bench.read("x"), to: TierEntry(payload: Array("2".utf8), version: version))
             // Replace the entry once more: this must not lose the tombstone either.
             let last = try await bench.write(
                 "x",
                 text: "3",
-                life: bench.subject.shortLife,
+                ttl: bench.subject.shortLife,
                 if: .version(version),
                 token: 5
             )
@@ -244,7 +244,7 @@ extension TierContract {
                 try await bench.put("x", text: "4", if: .version(last), token: 4),
                 to: .refused(version: last)
             )
-            try await bench.passShortLife()
+            try await bench.passShortTTL()
             try bench.equal(try await bench.read("x"), to: TierEntry(payload: nil, version: last))
             for old in [0, seen, removed, version] {
                 try bench.equal(try await bench.put("x", text: "stale", if: .version(old)), to: .refused(version: last))
@@ -254,9 +254,9 @@ extension TierContract {
         Case("A tombstone is needed again after an entry that outlived it was replaced by a shorter one") { bench in
             let seen = try await bench.write("x", text: "1")
             let removed = try await bench.remove("x", keepFor: .seconds(600))
-            let long = try await bench.write("x", text: "2", life: .seconds(3600), if: .version(removed))
-            let short = try await bench.write("x", text: "3", life: bench.subject.shortLife, if: .version(long))
-            try await bench.passShortLife()
+            let long = try await bench.write("x", text: "2", ttl: .seconds(3600), if: .version(removed))
+            let short = try await bench.write("x", text: "3", ttl: bench.subject.shortLife, if: .version(long))
+            try await bench.passShortTTL()
             for old in [0, seen, removed, long] {
                 let reply = try await bench.put("x", text: "stale", if: .version(old))
                 try bench.equal(reply, to: .refused(version: short))
@@ -265,49 +265,49 @@ extension TierContract {
         Case("An entry that replaced a tombstone lives for its whole time to live") { bench in
             let removed = try await bench.remove("x", keepFor: bench.subject.shortLife)
             let version = try await bench.write("x", text: "2", if: .version(removed))
-            try await bench.passShortLife()
+            try await bench.passShortTTL()
             try bench.equal(try await bench.read("x"), to: TierEntry(payload: Array("2".utf8), version: version))
         },
         Case("A second removal does not shorten the tombstone of the first one") { bench in
             let seen = try await bench.write("x", text: "1")
             _ = try await bench.remove("x")
             let second = try await bench.remove("x", keepFor: bench.subject.shortLife)
-            try await bench.passShortLife()
+            try await bench.passShortTTL()
             try bench.equal(try await bench.put("x", text: "stale", if: .version(seen)), to: .refused(version: second))
         },
         Case("A tombstone expires") { bench in
             let seen = try await bench.write("x", text: "1")
             _ = try await bench.remove("x", keepFor: bench.subject.shortLife)
-            try await bench.passShortLife()
+            try await bench.passShortTTL()
             try bench.equal(try await bench.read("x"), to: .absent)
             try await bench.write("x", text: "2", if: .version(seen))
         },
     ]
 
     /// Times to live.
-    static let lives: [Case] = [
+    static let expiry: [Case] = [
         Case("An entry expires after its time to live, and not before") { bench in
-            try await bench.write("short", text: "1", life: bench.subject.shortLife)
+            try await bench.write("short", text: "1", ttl: bench.subject.shortLife)
             try await bench.write("long", text: "1")
-            try await bench.write("renewed", text: "1", life: bench.subject.shortLife)
+            try await bench.write("renewed", text: "1", ttl: bench.subject.shortLife)
             try await bench.write("renewed", text: "2")
             try bench.equal(try await bench.read("short").payload, to: Array("1".utf8))
-            try await bench.passShortLife()
+            try await bench.passShortTTL()
             try bench.equal(try await bench.read("short"), to: .absent)
             try bench.equal(try await bench.read("long").payload, to: Array("1".utf8))
             try bench.equal(try await bench.read("renewed").payload, to: Array("2".utf8))
         },
         Case("Very short and very long times to live are supported") { bench in
-            for life in [.zero, .nanoseconds(1), .milliseconds(-5)] as [Duration] {
-                try await bench.write("x", text: "1", life: life)
+            for ttl in [.zero, .nanoseconds(1), .milliseconds(-5)] as [Duration] {
+                try await bench.write("x", text: "1", ttl: ttl)
                 try await bench.subject.pass(.milliseconds(20))
                 try bench.equal(try await bench.read("x"), to: .absent)
             }
-            try await bench.write("x", text: "1", life: .seconds(Int64.max))
+            try await bench.write("x", text: "1", ttl: .seconds(Int64.max))
             _ = try await bench.a.remove(["y"], in: bench.namespace, keepFor: .seconds(Int64.max))
             let removed = try await bench.read("y").version
-            let version = try await bench.write("y", text: "2", life: bench.subject.shortLife, if: .version(removed))
-            try await bench.passShortLife()
+            let version = try await bench.write("y", text: "2", ttl: bench.subject.shortLife, if: .version(removed))
+            try await bench.passShortTTL()
             try bench.equal(try await bench.read("y"), to: TierEntry(payload: nil, version: version))
             try bench.equal(try await bench.read("x").payload, to: Array("1".utf8))
         },

@@ -8,20 +8,20 @@ extension TierContract {
     private static let long: Duration = .seconds(60)
 
     /// Invalidations.
-    static let marks: [Case] = [
+    static let invalidations: [Case] = [
         Case("Each invalidation returns a higher mark than all before, whatever its scope") { bench in
             var last: UInt64 = 0
             let scopes: [InvalidationScope] = [.tag("a"), .all, .prefix("x"), .tag("a"), .prefix("x"), .tag("b"), .all]
             for (number, scope) in scopes.enumerated() {
                 let tier = number % 2 == 0 ? bench.a : bench.b
-                let mark = try await tier.invalidate(scope, in: bench.namespace, keepFor: Self.long)
-                try bench.check(mark > last, message: "mark \(mark) after \(last)")
-                last = mark
-                try bench.equal(try await bench.marks().current, to: mark)
+                let generation = try await tier.invalidate(scope, in: bench.namespace, keepFor: Self.long)
+                try bench.check(generation > last, message: "generation \(generation) after \(last)")
+                last = generation
+                try bench.equal(try await bench.generations().current, to: generation)
             }
         },
         Case("Concurrent invalidations get different marks") { bench in
-            let marks = try await withThrowingTaskGroup(of: UInt64.self) { group in
+            let generations = try await withThrowingTaskGroup(of: UInt64.self) { group in
                 for number in 0..<40 {
                     group.addTask {
                         let scope: InvalidationScope = [.all, .tag("t"), .prefix("p")][number % 3]
@@ -31,35 +31,39 @@ extension TierContract {
                 }
                 return try await group.reduce(into: Set<UInt64>()) { $0.insert($1) }
             }
-            try bench.equal(marks.count, to: 40)
-            try bench.equal(try await bench.marks().current, to: marks.max() ?? 0)
+            try bench.equal(generations.count, to: 40)
+            try bench.equal(try await bench.generations().current, to: generations.max() ?? 0)
         },
         Case("An invalidation of all keys reaches all clients and does not affect later entries") { bench in
-            let start = try await bench.marks()
+            let start = try await bench.generations()
             let tag = try await bench.a.invalidate(.tag("t"), in: bench.namespace, keepFor: Self.long)
-            try bench.equal(try await bench.marks().all, to: start.all)
-            let mark = try await bench.a.invalidate(.all, in: bench.namespace, keepFor: Self.long)
-            let marks = try await bench.marks()
-            try bench.equal(marks.all, to: mark)
-            try bench.check(!marks.admits("x", since: tag), message: "an older entry is still valid")
-            try bench.check(marks.admits("x", since: marks.current), message: "a new entry is not valid")
+            try bench.equal(try await bench.generations().all, to: start.all)
+            let generation = try await bench.a.invalidate(.all, in: bench.namespace, keepFor: Self.long)
+            let generations = try await bench.generations()
+            try bench.equal(generations.all, to: generation)
+            try bench.check(!generations.admits("x", since: tag), message: "an older entry is still valid")
+            try bench.check(generations.admits("x", since: generations.current), message: "a new entry is not valid")
         },
         Case("An invalidation of a prefix affects only keys with that prefix") { bench in
-            let start = try await bench.marks()
+            let start = try await bench.generations()
             let prefixes = ["users/", "us", "{x}", "a b\n", "日", "users/1", "\0", "*", "0006 users/"]
-            var marks: [String: UInt64] = [:]
+            var generations: [String: UInt64] = [:]
             let before = try await bench.a.invalidate(.tag("t"), in: bench.namespace, keepFor: Self.long)
             for prefix in prefixes + ["us"] {
-                marks[prefix] = try await bench.a.invalidate(.prefix(prefix), in: bench.namespace, keepFor: Self.long)
+                generations[prefix] = try await bench.a.invalidate(
+                    .prefix(prefix),
+                    in: bench.namespace,
+                    keepFor: Self.long
+                )
             }
-            let found = try await bench.marks()
+            let found = try await bench.generations()
             try bench.equal(found.all, to: start.all)
-            for (prefix, mark) in marks {
-                try bench.check(!found.admits(prefix + "x", since: mark - 1), message: "\(prefix) is not invalid")
+            for (prefix, generation) in generations {
+                try bench.check(!found.admits(prefix + "x", since: generation - 1), message: "\(prefix) is not invalid")
                 try bench.check(found.admits(prefix + "x", since: found.current), message: "\(prefix) is never valid")
             }
             try bench.check(
-                !found.admits("users/1", since: (marks["us"] ?? 0) - 1),
+                !found.admits("users/1", since: (generations["us"] ?? 0) - 1),
                 message: "a longer prefix hides a shorter one"
             )
             for key in ["", "u", "Users/", "x{x}", "user"] where !key.hasPrefix("us") {
@@ -67,56 +71,56 @@ extension TierContract {
             }
         },
         Case("An invalidation of the empty prefix affects all keys") { bench in
-            let mark = try await bench.a.invalidate(.prefix(""), in: bench.namespace, keepFor: Self.long)
-            let marks = try await bench.marks()
+            let generation = try await bench.a.invalidate(.prefix(""), in: bench.namespace, keepFor: Self.long)
+            let generations = try await bench.generations()
             for key in ["", "x"] {
                 try bench.check(
-                    !marks.admits(key, since: mark - 1) && marks.admits(key, since: mark),
-                    message: "\(marks)"
+                    !generations.admits(key, since: generation - 1) && generations.admits(key, since: generation),
+                    message: "\(generations)"
                 )
             }
         },
         Case("Prefixes that differ only in Unicode composition are different") { bench in
             let first = try await bench.a.invalidate(.prefix("\u{E4}"), in: bench.namespace, keepFor: Self.long)
             let second = try await bench.a.invalidate(.prefix("a\u{308}"), in: bench.namespace, keepFor: Self.long)
-            let marks = try await bench.marks()
-            try bench.check(!marks.admits("\u{E4}x", since: first - 1), message: "the first is forgotten")
-            try bench.check(!marks.admits("a\u{308}x", since: second - 1), message: "the second is forgotten")
+            let generations = try await bench.generations()
+            try bench.check(!generations.admits("\u{E4}x", since: first - 1), message: "the first is forgotten")
+            try bench.check(!generations.admits("a\u{308}x", since: second - 1), message: "the second is forgotten")
         },
         Case("One prefix too many invalidates all keys, and no invalidation is lost") { bench in
-            let start = try await bench.marks()
+            let start = try await bench.generations()
             for number in 0..<CacheLimits.maximumPrefixes {
                 _ = try await bench.a.invalidate(.prefix("p\(number)/"), in: bench.namespace, keepFor: Self.long)
             }
-            var marks = try await bench.marks()
-            try bench.equal(marks.all, to: start.all)
-            try bench.equal(marks.prefixes.count, to: CacheLimits.maximumPrefixes)
-            try bench.check(marks.admits("other", since: start.all), message: "other keys are already invalid")
-            let mark = try await bench.a.invalidate(.prefix("more/"), in: bench.namespace, keepFor: Self.long)
-            marks = try await bench.marks()
+            var generations = try await bench.generations()
+            try bench.equal(generations.all, to: start.all)
+            try bench.equal(generations.prefixes.count, to: CacheLimits.maximumPrefixes)
+            try bench.check(generations.admits("other", since: start.all), message: "other keys are already invalid")
+            let generation = try await bench.a.invalidate(.prefix("more/"), in: bench.namespace, keepFor: Self.long)
+            generations = try await bench.generations()
             try bench.check(
-                marks.prefixes.count <= CacheLimits.maximumPrefixes,
-                message: "\(marks.prefixes.count) prefixes"
+                generations.prefixes.count <= CacheLimits.maximumPrefixes,
+                message: "\(generations.prefixes.count) prefixes"
             )
             for key in ["more/", "p0/x", "p63/x", "other"] {
-                try bench.check(!marks.admits(key, since: mark - 1), message: "\(key) is valid")
-                try bench.check(marks.admits(key, since: mark), message: "\(key) is never valid")
+                try bench.check(!generations.admits(key, since: generation - 1), message: "\(key) is valid")
+                try bench.check(generations.admits(key, since: generation), message: "\(key) is never valid")
             }
         },
         Case("Expired prefixes make room for new ones") { bench in
-            let start = try await bench.marks()
+            let start = try await bench.generations()
             for number in 0..<CacheLimits.maximumPrefixes {
                 let scope = InvalidationScope.prefix("p\(number)/")
                 _ = try await bench.a.invalidate(scope, in: bench.namespace, keepFor: bench.subject.shortLife)
             }
-            try await bench.passShortLife()
+            try await bench.passShortTTL()
             _ = try await bench.a.invalidate(.prefix("more/"), in: bench.namespace, keepFor: Self.long)
-            let marks = try await bench.marks()
-            try bench.equal(marks.all, to: start.all)
-            try bench.equal(Array(marks.prefixes.keys), to: ["more/"])
+            let generations = try await bench.generations()
+            try bench.equal(generations.all, to: start.all)
+            try bench.equal(Array(generations.prefixes.keys), to: ["more/"])
         },
         Case("A tag has the mark of its last invalidation, and 0 before") { bench in
-            let start = try await bench.marks()
+            let start = try await bench.generations()
             let tags = [
                 "a", "b", "", " ", "\0", "{a}", "}", "a:b", "*", "ä", "a\u{308}", String(repeating: "t", count: 128),
             ]
@@ -131,8 +135,8 @@ extension TierContract {
             try bench.equal(try await bench.b.marks(of: tags, in: bench.namespace), to: expected)
             let unordered = try await bench.b.marks(of: ["none", "b", "none"], in: bench.namespace)
             try bench.equal(unordered, to: [0, expected[1], 0])
-            // Invalidations of tags do not affect the marks for all keys.
-            try bench.equal(try await bench.marks(), to: TierMarks(current: expected.max() ?? 0, all: start.all))
+            // Invalidations of tags do not affect the generations for all keys.
+            try bench.equal(try await bench.generations(), to: TierMarks(current: expected.max() ?? 0, all: start.all))
         },
         Case("A later invalidation for a shorter time does not shorten an earlier one") { bench in
             _ = try await bench.a.invalidate(.all, in: bench.namespace, keepFor: Self.long)
@@ -140,19 +144,19 @@ extension TierContract {
             let short = bench.subject.shortLife
             let last = try await bench.a.invalidate(.tag("t"), in: bench.namespace, keepFor: short)
             _ = try await bench.a.invalidate(.tag("u"), in: bench.namespace, keepFor: short)
-            try await bench.passShortLife()
+            try await bench.passShortTTL()
             try bench.equal(try await bench.b.marks(of: ["t"], in: bench.namespace), to: [last])
-            let marks = try await bench.marks()
-            try bench.check(marks.all > 0 && marks.current >= tag, message: "\(marks)")
+            let generations = try await bench.generations()
+            try bench.check(generations.all > 0 && generations.current >= tag, message: "\(generations)")
         },
-        Case("The marks of a read are not newer than its entries", Self.readsMarksFirst),
+        Case("The marks of a read are not newer than its entries", Self.readsGenerationsFirst),
     ]
 
-    /// Sets each mark after the entry with the same number was written.
+    /// Sets each generation after the entry with the same number was written.
     ///
-    /// A client that sees a mark must also see its entry.
-    @Sendable private static func readsMarksFirst(_ bench: TierBench) async throws {
-        let progress = MarkProgress()
+    /// A client that sees a generation must also see its entry.
+    @Sendable private static func readsGenerationsFirst(_ bench: TierBench) async throws {
+        let progress = GenerationProgress()
         try await withThrowingTaskGroup(of: Void.self) { group in
             for reader in 0..<4 {
                 group.addTask {
@@ -163,9 +167,9 @@ extension TierContract {
                         // A tier in memory never suspends, so yield to let the writer run.
                         await Task.yield()
                         let seen = Int(String(decoding: reading.entries[0].payload ?? [48], as: UTF8.self)) ?? 0
-                        // A reader can see a mark before the reply to its invalidation has arrived.
+                        // A reader can see a generation before the reply to its invalidation has arrived.
                         guard let number = progress.given.withLock({ $0[reading.marks.current] }) else { continue }
-                        try bench.check(seen >= number, message: "mark \(number) came with entry \(seen)")
+                        try bench.check(seen >= number, message: "generation \(number) came with entry \(seen)")
                     }
                 }
             }
@@ -173,8 +177,8 @@ extension TierContract {
                 defer { progress.isOver.store(true, ordering: .relaxed) }
                 for number in 1...150 {
                     try await bench.write("x", text: "\(number)")
-                    let mark = try await bench.a.invalidate(.all, in: bench.namespace, keepFor: Self.long)
-                    progress.given.withLock { $0[mark] = number }
+                    let generation = try await bench.a.invalidate(.all, in: bench.namespace, keepFor: Self.long)
+                    progress.given.withLock { $0[generation] = number }
                 }
             }
             try await group.waitForAll()
@@ -182,8 +186,8 @@ extension TierContract {
     }
 }
 
-/// The number of the entry that was written before each mark.
-private final class MarkProgress: Sendable {
+/// The number of the entry that was written before each generation.
+private final class GenerationProgress: Sendable {
     let given = Mutex<[UInt64: Int]>([:])
     let isOver = Atomic(false)
 

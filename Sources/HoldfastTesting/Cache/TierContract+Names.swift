@@ -64,8 +64,8 @@ extension TierContract {
                 let expected = keys.map { Array("\(name) \($0)".utf8) as [UInt8]? }
                 try bench.check(entries.map(\.payload) == expected, message: "\(name) has entries of another namespace")
                 try bench.equal(Set(try await bench.keys(in: name)), to: Set(keys))
-                let marks = try await bench.b.marks(of: names, in: name)
-                try bench.equal(marks.map { $0 > 0 }, to: names.map { $0 == name })
+                let generations = try await bench.b.marks(of: names, in: name)
+                try bench.equal(generations.map { $0 > 0 }, to: names.map { $0 == name })
             }
             _ = try await bench.a.remove(keys, in: names[0], keepFor: .seconds(60))
             let others = try await bench.b.read(keys, in: names[1]).entries
@@ -76,7 +76,7 @@ extension TierContract {
     /// Arguments that are refused without an effect.
     static let limits: [Case] = [
         Case("Arguments beyond a limit are refused with an error that names the limit") { bench in
-            let start = try await bench.marks()
+            let start = try await bench.generations()
             let (tier, space) = (bench.a, bench.namespace)
             let write = { TierWrite(key: $0, payload: [], timeToLive: .seconds(60)) }
             let long = String(repeating: "k", count: CacheLimits.maximumKey + 1)
@@ -109,8 +109,8 @@ extension TierContract {
             }
             // The refused calls had no effect.
             try bench.equal(try await bench.read("x"), to: .absent)
-            try bench.equal(try await bench.marks().all, to: start.all)
-            try bench.equal(try await bench.marks().prefixes, to: [:])
+            try bench.equal(try await bench.generations().all, to: start.all)
+            try bench.equal(try await bench.generations().prefixes, to: [:])
         },
         Case("Invalid cursors are refused") { bench in
             for cursor in ["x", "-1", "1:2:3", ""] {

@@ -74,7 +74,7 @@ public enum TierContract {
     }
 
     /// All test cases for a tier.
-    public static let cases: [Case] = versions + removals + lives + names + marks + limits
+    public static let cases: [Case] = versions + removals + expiry + names + invalidations + limits
 
     /// A test case for one guarantee of a bus.
     public struct BusCase: Sendable, CustomStringConvertible {
@@ -141,14 +141,14 @@ final class TierBench: Sendable {
     func put(
         _ key: String,
         text: String,
-        life: Duration = .seconds(60),
+        ttl: Duration = .seconds(60),
         if condition: TierWrite.Condition = .always,
         token: UInt64 = 0
     ) async throws -> TierWriteReply {
         let write = TierWrite(
             key: key,
             payload: Array(text.utf8),
-            timeToLive: life,
+            timeToLive: ttl,
             condition: condition,
             token: token
         )
@@ -162,12 +162,12 @@ final class TierBench: Sendable {
     func write(
         _ key: String,
         text: String,
-        life: Duration = .seconds(60),
+        ttl: Duration = .seconds(60),
         if condition: TierWrite.Condition = .always,
         token: UInt64 = 0,
         line: Int = #line
     ) async throws -> UInt64 {
-        let reply = try await self.put(key, text: text, life: life, if: condition, token: token)
+        let reply = try await self.put(key, text: text, ttl: ttl, if: condition, token: token)
         guard case .written(let version) = reply else { throw self.broken("written", found: reply, line: line) }
         return version
     }
@@ -188,7 +188,7 @@ final class TierBench: Sendable {
         return reading.entries[0].age
     }
 
-    func marks() async throws -> TierMarks { try await self.b.read([], in: self.namespace).marks }
+    func generations() async throws -> TierMarks { try await self.b.read([], in: self.namespace).marks }
 
     func remove(_ key: String, keepFor: Duration = .seconds(60)) async throws -> UInt64 {
         let versions = try await self.a.remove([key], in: self.namespace, keepFor: keepFor)
@@ -209,7 +209,7 @@ final class TierBench: Sendable {
     }
 
     /// Lets time pass until entries with a short time to live have expired.
-    func passShortLife() async throws { try await self.subject.pass(self.subject.shortLife * 1.5) }
+    func passShortTTL() async throws { try await self.subject.pass(self.subject.shortLife * 1.5) }
 
     // MARK: - Judging
 

@@ -89,10 +89,10 @@ final class ContractBench: Sendable {
     @discardableResult
     func wait(_ request: LockRequest, by client: Client, line: Int = #line) async throws -> AcquireReply.Waiting {
         let reply = try await client.store.acquire(request)
-        guard case .waiting(let place) = reply else {
-            throw self.broken("a place in the queue", found: reply, line: line)
+        guard case .waiting(let waiting) = reply else {
+            throw self.broken("a position in the queue", found: reply, line: line)
         }
-        return place
+        return waiting
     }
 
     /// Acquires a resource with a new request.

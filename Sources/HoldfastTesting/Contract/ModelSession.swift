@@ -281,7 +281,7 @@ struct ModelSession {
         try self.compare(found.holders, with: expected.holders, as: "status")
         try self.equal(found.waiters.map(\.reference), to: expected.waiters.map(\.reference), as: "waiters")
         try self.equal(found.waiters.map(\.mode), to: expected.waiters.map(\.mode), as: "waiters")
-        try self.equal(found.restingFor == nil, to: expected.restingFor == nil, as: "resting")
+        try self.equal(found.restingFor == nil, to: expected.restingFor == nil, as: "lock-delayed")
     }
 
     private mutating func compareWaits(_ request: LockRequest) async throws {

@@ -25,11 +25,11 @@ extension StoreContract {
         },
         Case("The reply to a queued request names the blocking holders", if: \.queues) { bench in
             let held = try await bench.hold(try bench.resource(), by: bench.a)
-            let place = try await bench.wait(bench.request(held.resource, by: bench.b), by: bench.b)
-            try bench.equal(place.blockers.map(\.reference), to: [held.id.reference])
-            try bench.check(place.checkAfter > .zero, message: "the check is in the future")
+            let waiting = try await bench.wait(bench.request(held.resource, by: bench.b), by: bench.b)
+            try bench.equal(waiting.blockers.map(\.reference), to: [held.id.reference])
+            try bench.check(waiting.checkAfter > .zero, message: "the check is in the future")
             try bench.check(
-                place.checkAfter <= held.lease + .seconds(2),
+                waiting.checkAfter <= held.lease + .seconds(2),
                 message: "the check is not later than the end of the lease"
             )
         },

@@ -162,10 +162,10 @@ extension StoreContract {
                 throw Violation(description: "an upgrade did not wait for a reader")
             }
             try await bench.passShortLease()
-            guard case .waiting(let place) = try await bench.b.store.convert(conversion) else {
+            guard case .waiting(let waiting) = try await bench.b.store.convert(conversion) else {
                 throw Violation(description: "an upgrade did not wait for the lock delay of an expired reader")
             }
-            try bench.check(place.checkAfter < .seconds(60), message: "the next check is after the lock delay")
+            try bench.check(waiting.checkAfter < .seconds(60), message: "the next check is after the lock delay")
             try await bench.subject.pass(short * 2)
             guard case .converted = try await bench.b.store.convert(conversion) else {
                 throw Violation(description: "an upgrade waited beyond the lock delay")
@@ -178,10 +178,10 @@ extension StoreContract {
             try await bench.take(reader, by: bench.a)
             let token = try await bench.take(upgrader, by: bench.b)
             let conversion = Conversion(upgrader.key, to: .exclusive, contention: .queue)
-            guard case .waiting(let place) = try await bench.b.store.convert(conversion) else {
+            guard case .waiting(let waiting) = try await bench.b.store.convert(conversion) else {
                 throw Violation(description: "an upgrade did not wait for a reader")
             }
-            try bench.equal(place.blockers.map(\.reference), to: [reader.id.reference])
+            try bench.equal(waiting.blockers.map(\.reference), to: [reader.id.reference])
             let newcomer = bench.request(name, by: bench.a, mode: .shared)
             try await bench.wait(newcomer, by: bench.a)
             let waiters = try await bench.a.store.status(of: name).waiters

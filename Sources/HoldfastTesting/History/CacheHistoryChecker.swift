@@ -15,9 +15,9 @@
 public struct CacheHistoryChecker: Sendable {
     /// A promise.
     public enum Rule: String, Sendable, Hashable, CaseIterable {
-        /// What was removed or replaced is not served.
+        /// A value that was removed or replaced is not served.
         case fresh = "FRESH"
-        /// What was accepted is not lost, and what was refused has no effect.
+        /// An accepted change is not lost, and a refused change has no effect.
         case kept = "KEPT"
         /// A part that does not work is reported, and recovers.
         case told = "TOLD"

@@ -39,7 +39,7 @@ public struct CacheHistoryEvent: Sendable, Hashable, Codable {
         case changed(key: String, version: UInt64, Outcome)
         /// The source has a version; `nil` if the key has no value.
         case stored(key: String, version: UInt64?)
-        /// The source has rejected a change for good.
+        /// The source has rejected a change permanently.
         case rejected(key: String, version: UInt64)
         /// The cache reports a change as a dead letter.
         case deadLetter(key: String, version: UInt64)

@@ -41,7 +41,7 @@ struct HistoryAttempt {
         case .notGranted: self.notGranted = event
         case .granted(let mode, let token, let validUntil):
             self.granted = event
-            self.believe(mode, token: token, from: event, until: validUntil)
+            self.treatAsValid(mode, token: token, from: event, until: validUntil)
         case .renewed(let validUntil):
             // A renewal that is confirmed after the deadline does not restore the lock.
             guard !self.hasEnded, let last = self.beliefs.last, event.time <= last.until else { return }
@@ -50,7 +50,7 @@ struct HistoryAttempt {
         case .converted(let mode, let token):
             guard !self.hasEnded, let last = self.beliefs.last, event.time <= last.until else { return }
             self.end(at: event)
-            self.believe(mode, token: token, from: event, until: last.until)
+            self.treatAsValid(mode, token: token, from: event, until: last.until)
         case .lost:
             self.end(at: event)
             self.lost = self.lost ?? event
@@ -61,7 +61,7 @@ struct HistoryAttempt {
         }
     }
 
-    private mutating func believe(
+    private mutating func treatAsValid(
         _ mode: LockMode,
         token: FencingToken,
         from event: HistoryEvent,

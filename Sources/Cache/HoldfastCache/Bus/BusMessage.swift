@@ -12,8 +12,9 @@
 /// key was expired. The number is the version of the key or the generation of the invalidation. A process that receives
 /// an unknown kind, from a newer version of this library, checks its memory against the tier.
 ///
-/// The first change may contain the sender's ``keyspace`` instead: kind 2 with the number 0 and a text that starts with
-/// a zero byte. Versions of this library that do not know it take it for the change of a key that they do not have.
+/// The first change may contain the sender's ``keyspace`` instead: kind 2 with the number 0 and a string that starts
+/// with a zero byte. Versions of this library that do not know it take it for the change of a key that they do not
+/// have.
 package struct BusMessage: Sendable, Hashable {
     /// A change that a message reports.
     package enum Change: Sendable, Hashable {
@@ -47,8 +48,8 @@ package struct BusMessage: Sendable, Hashable {
     package var changes: [Change]
 
     private static let magic: [UInt8] = [0x48, 0x46, 0x42, 1]
-    /// The first byte of a text that is a keyspace and not a key.
-    private static let keyspaceMark = "\0"
+    /// The first byte of a string that is a keyspace and not a key.
+    private static let keyspacePrefix = "\0"
 
     /// Creates a message.
     package init(origin: UInt64, sequence: UInt64, namespace: String, changes: [Change]) {
@@ -66,7 +67,7 @@ package struct BusMessage: Sendable, Hashable {
         bytes.append(UInt64(self.namespace.utf8.count), width: 1)
         bytes += self.namespace.utf8
         let keyspace =
-            self.keyspace.isEmpty ? [] : [Change.refreshed(key: Self.keyspaceMark + self.keyspace, version: 0)]
+            self.keyspace.isEmpty ? [] : [Change.refreshed(key: Self.keyspacePrefix + self.keyspace, version: 0)]
         for change in keyspace + self.changes {
             guard let (kind, number, text) = change.parts else { continue }
             bytes.append(kind)
@@ -92,7 +93,7 @@ package struct BusMessage: Sendable, Hashable {
             changes.append(Change(kind: UInt8(kind), number: number, text: text))
         }
         var keyspace = ""
-        if case .refreshed(let text, 0)? = changes.first, text.utf8.starts(with: Self.keyspaceMark.utf8) {
+        if case .refreshed(let text, 0)? = changes.first, text.utf8.starts(with: Self.keyspacePrefix.utf8) {
             keyspace = String(text.unicodeScalars.dropFirst())
             changes.removeFirst()
         }
@@ -109,7 +110,7 @@ package struct BusMessage: Sendable, Hashable {
 extension BusMessage.Change {
     /// Whether a caller was told that the change has taken effect.
     ///
-    /// The highest number stands for a change that failed, and may have taken effect all the same.
+    /// The highest number stands for a change that failed, but may still have taken effect.
     var isPromised: Bool {
         if case .refreshed = self { return false }
         return self.parts?.number != .max
@@ -146,7 +147,7 @@ extension BusMessage.Change {
 
 /// The last message of each sender, by which a receiver notices missing ones.
 package struct BusSequences: Sendable {
-    /// What the number of a message means.
+    /// The meaning of the number in a message.
     package enum Verdict: Sendable, Hashable {
         /// No message is missing.
         case next

@@ -17,7 +17,7 @@ package struct BusOutbox: Sendable {
         let change: BusMessage.Change
     }
 
-    /// What a change is about.
+    /// The subject of a change.
     ///
     /// Strings are compared by bytes.
     private struct Name: Sendable, Hashable {
@@ -35,7 +35,7 @@ package struct BusOutbox: Sendable {
     private var sequence: UInt64 = 0
     private var queue: [Queued] = []
     /// The positions of changes in the queue.
-    private var places: [Name: Int] = [:]
+    private var indexByName: [Name: Int] = [:]
     private var hasLostSome = false
 
     /// Creates an empty queue.
@@ -57,15 +57,15 @@ package struct BusOutbox: Sendable {
         let side = self.hasSides ? number & 1 : 0
         let name = Name(namespace: namespace, kind: kind, text: Array(text.utf8), side: side)
         let queued = Queued(namespace: namespace, number: number, change: change)
-        if let place = self.places[name] {
-            if self.queue[place].number < number { self.queue[place] = queued }
+        if let index = self.indexByName[name] {
+            if self.queue[index].number < number { self.queue[index] = queued }
             return
         }
         guard self.queue.count < Self.maximumChanges else {
             self.hasLostSome = true
             return
         }
-        self.places[name] = self.queue.count
+        self.indexByName[name] = self.queue.count
         self.queue.append(queued)
     }
 
@@ -85,17 +85,17 @@ package struct BusOutbox: Sendable {
             changes: []
         )
         message.keyspace = self.keyspace
-        var room = CacheLimits.maximumMessage - message.encoded.count
+        var bytesLeft = CacheLimits.maximumMessage - message.encoded.count
         var count = 0
         for queued in self.queue {
             let size = queued.change.encodedSize
-            guard queued.namespace == message.namespace, size <= room else { break }
-            room -= size
+            guard queued.namespace == message.namespace, size <= bytesLeft else { break }
+            bytesLeft -= size
             count += 1
             message.changes.append(queued.change)
         }
         self.queue.removeFirst(count)
-        self.places = self.places.compactMapValues { $0 >= count ? $0 - count : nil }
+        self.indexByName = self.indexByName.compactMapValues { $0 >= count ? $0 - count : nil }
         return message
     }
 }

@@ -26,7 +26,7 @@ public struct EvictionEntry: Sendable {
 
 /// Chooses the entries to evict when the memory is full.
 ///
-/// A policy belongs to one part of the memory and is called under its lock. Calls must be fast and must not call other
+/// A policy belongs to one shard of the memory and is called under its lock. Calls must be fast and must not call other
 /// code, and `hit` must not allocate. After each call, the total weight of all entries is at most ``capacity``, without
 /// pinned ones.
 public protocol EvictionPolicy: Sendable {
@@ -89,7 +89,7 @@ public struct Eviction: Sendable {
     ///
     /// - Parameters:
     ///   - name: The name.
-    ///   - makePolicy: Creates the policy of a part of the memory from its capacity and a seed.
+    ///   - makePolicy: Creates the policy of a shard of the memory from its capacity and a seed.
     public init(
         name: String,
         makePolicy: @escaping @Sendable (_ capacity: Int, _ seed: UInt64) -> any EvictionPolicy
@@ -107,7 +107,7 @@ public struct Eviction: Sendable {
     }
 
     /// W-TinyLFU with an adaptive window; the default.
-    public static let adaptive = Eviction(name: "adaptive", makePolicies: TinyLFUPolicy.parts)
+    public static let adaptive = Eviction(name: "adaptive", makePolicies: TinyLFUPolicy.forShards)
     /// Evicts the least recently used entry.
     public static let lru = Eviction(name: "lru") { LRUPolicy(capacity: $0, seed: $1) }
     /// Evicts the least frequently used entry.
@@ -128,11 +128,11 @@ public struct Eviction: Sendable {
     /// All policies of this library.
     public static let all: [Eviction] = [.adaptive, .lru, .lfu, .fifo, .sieve, .s3fifo, .expiry, .sizeAware]
 
-    /// Creates the policies of all parts of one memory.
+    /// Creates the policies of all shards of one memory.
     ///
     /// - Parameters:
-    ///   - capacities: The capacity of each part.
-    ///   - seed: Returns a seed for each part.
+    ///   - capacities: The capacity of each shard.
+    ///   - seed: Returns a seed for each shard.
     /// - Returns: The policies, in the same order.
     func policies(_ capacities: [Int], seed: () -> UInt64) -> [any EvictionPolicy] {
         self.makePolicies(capacities, seed)

@@ -38,7 +38,7 @@ public struct ExpiryPolicy: EvictionPolicy {
         if entry.deadline == .max {
             self.immortal.prepend(entry.slot)
         } else {
-            self.immortal.nodes[entry.slot].place = Self.mortal
+            self.immortal.nodes[entry.slot].listID = Self.mortal
             self.heap.set(entry.slot, to: entry.deadline)
             self.mortalWeight += entry.weight
         }
@@ -63,7 +63,7 @@ public struct ExpiryPolicy: EvictionPolicy {
         guard self.immortal.nodes.contains(slot) else { return }
         if self.immortal.holds(slot) {
             self.immortal.unlink(slot)
-        } else if self.immortal.nodes[slot].place == Self.mortal {
+        } else if self.immortal.nodes[slot].listID == Self.mortal {
             self.heap.remove(slot)
             self.mortalWeight -= self.immortal.nodes[slot].weight
         }

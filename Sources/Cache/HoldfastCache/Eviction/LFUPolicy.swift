@@ -13,7 +13,7 @@ public struct LFUPolicy: EvictionPolicy {
     private static let most = 63
     /// The number of uses between halvings, for each entry.
     private static let periodPerEntry = 10
-    private static let place = SlotNode.listed
+    private static let listID = SlotNode.listed
 
     /// The maximum total weight.
     public let capacity: Int
@@ -50,7 +50,7 @@ public struct LFUPolicy: EvictionPolicy {
 
     /// Counts the use.
     public mutating func hit(_ slot: Int32) {
-        guard self.nodes.contains(slot), self.nodes[slot].place == Self.place else { return }
+        guard self.nodes.contains(slot), self.nodes[slot].listID == Self.listID else { return }
         let uses = self.uses(of: slot)
         self.unlink(slot)
         self.link(slot, uses: min(uses + 1, Self.most))
@@ -63,7 +63,7 @@ public struct LFUPolicy: EvictionPolicy {
     /// Evicts entries until all fit; it may be one of them.
     public mutating func update(_ entry: EvictionEntry, evicted: inout [Int32]) {
         guard self.nodes.contains(entry.slot) else { return }
-        let uses = self.nodes[entry.slot].place == Self.place ? self.uses(of: entry.slot) : 1
+        let uses = self.nodes[entry.slot].listID == Self.listID ? self.uses(of: entry.slot) : 1
         self.remove(entry.slot)
         guard entry.weight <= self.capacity else {
             evicted.append(entry.slot)
@@ -77,7 +77,7 @@ public struct LFUPolicy: EvictionPolicy {
     /// Removes an entry.
     public mutating func remove(_ slot: Int32) {
         guard self.nodes.contains(slot) else { return }
-        if self.nodes[slot].place == Self.place { self.unlink(slot) }
+        if self.nodes[slot].listID == Self.listID { self.unlink(slot) }
         self.nodes.close(slot)
     }
 
@@ -89,7 +89,7 @@ public struct LFUPolicy: EvictionPolicy {
     private mutating func link(_ slot: Int32, uses: Int) {
         self.nodes[slot].counter = UInt8(uses)
         self.nodes[slot].tag = self.halvings
-        self.nodes.prepend(slot, to: &self.lists[uses], at: Self.place)
+        self.nodes.prepend(slot, to: &self.lists[uses], at: Self.listID)
         self.weight += self.nodes[slot].weight
         self.count += 1
     }

@@ -18,7 +18,7 @@ struct SlotQueue: Sendable {
     private(set) var list = SlotList()
 
     /// Whether a slot is in the list: in use and not pinned.
-    func holds(_ slot: Int32) -> Bool { self.nodes.contains(slot) && self.nodes[slot].place == SlotNode.listed }
+    func holds(_ slot: Int32) -> Bool { self.nodes.contains(slot) && self.nodes[slot].listID == SlotNode.listed }
 
     mutating func prepend(_ slot: Int32) { self.nodes.prepend(slot, to: &self.list, at: SlotNode.listed) }
 

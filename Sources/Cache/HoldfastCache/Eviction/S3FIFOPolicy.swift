@@ -75,15 +75,15 @@ public struct S3FIFOPolicy: EvictionPolicy {
     /// Evicts entries until all fit.
     public mutating func update(_ entry: EvictionEntry, evicted: inout [Int32]) {
         guard self.nodes.contains(entry.slot) else { return }
-        let place = self.nodes[entry.slot].place
+        let listID = self.nodes[entry.slot].listID
         if entry.weight > self.capacity {
             self.remove(entry.slot)
             evicted.append(entry.slot)
-        } else if entry.weight > 0, place == Self.small {
+        } else if entry.weight > 0, listID == Self.small {
             self.nodes.reweigh(entry.slot, to: entry.weight, in: &self.small)
-        } else if entry.weight > 0, place == Self.main {
+        } else if entry.weight > 0, listID == Self.main {
             self.nodes.reweigh(entry.slot, to: entry.weight, in: &self.main)
-        } else if entry.weight > 0 || place != SlotNode.pinned {
+        } else if entry.weight > 0 || listID != SlotNode.pinned {
             self.remove(entry.slot)
             self.insert(entry, evicted: &evicted)
         }
@@ -98,7 +98,7 @@ public struct S3FIFOPolicy: EvictionPolicy {
     }
 
     private mutating func unlink(_ slot: Int32) {
-        switch self.nodes[slot].place {
+        switch self.nodes[slot].listID {
         case Self.small: self.nodes.unlink(slot, from: &self.small)
         case Self.main: self.nodes.unlink(slot, from: &self.main)
         default: break

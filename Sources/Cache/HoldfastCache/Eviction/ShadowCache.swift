@@ -9,7 +9,7 @@
 /// 2017).
 struct ShadowCache: Sendable {
     private(set) var core: TinyLFUCore
-    /// Open addressing by hash: slot + 1, or 0 for a free place; at most half full.
+    /// Open addressing by hash: slot + 1, or 0 for a free cell; at most half full.
     private var index: ContiguousArray<Int32>
     private var free: ContiguousArray<Int32> = []
     private var slots: Int32 = 0
@@ -44,7 +44,7 @@ struct ShadowCache: Sendable {
             self.hashes.append(0)
         }
         self.hashes[Int(new)] = hash
-        self.place(new)
+        self.addToIndex(new)
         self.core.insert(
             EvictionEntry(slot: new, hash: 0, weight: weight),
             hash: hash,
@@ -99,7 +99,7 @@ struct ShadowCache: Sendable {
         return -1
     }
 
-    private mutating func place(_ slot: Int32) {
+    private mutating func addToIndex(_ slot: Int32) {
         var at = self.home(self.hashes[Int(slot)])
         while self.index[at] != 0 { at = (at + 1) & (self.index.count - 1) }
         self.index[at] = slot + 1
@@ -127,6 +127,6 @@ struct ShadowCache: Sendable {
     private mutating func grow() {
         let old = self.index
         self.index = ContiguousArray(repeating: 0, count: old.count * 2)
-        for slot in old where slot != 0 { self.place(slot - 1) }
+        for slot in old where slot != 0 { self.addToIndex(slot - 1) }
     }
 }

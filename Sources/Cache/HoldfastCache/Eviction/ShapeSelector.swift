@@ -288,9 +288,9 @@ struct ShapeScores: Sendable {
     }
 }
 
-/// The shape of several parts of one memory.
+/// The shape of several shards of one memory.
 ///
-/// The selector of one part writes it, and the others read it.
+/// The selector of one shard writes it, and the others read it.
 final class SharedShape: Sendable {
     private let shape: Atomic<Int>
 

@@ -17,7 +17,7 @@ struct SlotNode: Sendable {
     /// For the policy: a hash, or an epoch.
     var tag: UInt32 = 0
     /// The list that the node is in, or one of the constants above.
-    var place = SlotNode.absent
+    var listID = SlotNode.absent
     /// For the policy: a reference bit, or a number of uses.
     var counter: UInt8 = 0
 }
@@ -45,7 +45,7 @@ struct SlotNodes: Sendable {
 
     /// Whether a slot is in use.
     func contains(_ slot: Int32) -> Bool {
-        slot >= 0 && Int(slot) < self.nodes.count && self.nodes[Int(slot)].place != SlotNode.absent
+        slot >= 0 && Int(slot) < self.nodes.count && self.nodes[Int(slot)].listID != SlotNode.absent
     }
 
     /// Adds a pinned node with the weight of an entry.
@@ -55,17 +55,17 @@ struct SlotNodes: Sendable {
         precondition(entry.slot >= 0 && !self.contains(entry.slot), "A new entry needs a free slot")
         precondition(entry.weight >= 0, "A weight is 0 or more")
         while Int(entry.slot) >= self.nodes.count { self.nodes.append(SlotNode()) }
-        self.nodes[Int(entry.slot)] = SlotNode(weight: entry.weight, place: SlotNode.pinned)
+        self.nodes[Int(entry.slot)] = SlotNode(weight: entry.weight, listID: SlotNode.pinned)
     }
 
     /// Removes a node that is in no list.
-    mutating func close(_ slot: Int32) { self.nodes[Int(slot)].place = SlotNode.absent }
+    mutating func close(_ slot: Int32) { self.nodes[Int(slot)].listID = SlotNode.absent }
 
     /// Adds a node that is in no list to the head of one.
-    mutating func prepend(_ slot: Int32, to list: inout SlotList, at place: UInt8) {
+    mutating func prepend(_ slot: Int32, to list: inout SlotList, at listID: UInt8) {
         let old = list.head
         var nodes = self.nodes.mutableSpan
-        nodes[Int(slot)].place = place
+        nodes[Int(slot)].listID = listID
         nodes[Int(slot)].previous = -1
         nodes[Int(slot)].next = old
         if old >= 0 { nodes[Int(old)].previous = slot } else { list.tail = slot }
@@ -82,7 +82,7 @@ struct SlotNodes: Sendable {
         let (previous, next) = (nodes[Int(slot)].previous, nodes[Int(slot)].next)
         if previous >= 0 { nodes[Int(previous)].next = next } else { list.head = next }
         if next >= 0 { nodes[Int(next)].previous = previous } else { list.tail = previous }
-        nodes[Int(slot)].place = SlotNode.pinned
+        nodes[Int(slot)].listID = SlotNode.pinned
         list.weight -= nodes[Int(slot)].weight
         list.count -= 1
     }
@@ -111,7 +111,7 @@ struct SlotNodes: Sendable {
 
     /// Appends a list to the tail of another one, in constant time.
     ///
-    /// Does not change the `place` of its nodes.
+    /// Does not change the `listID` of its nodes.
     mutating func append(_ other: inout SlotList, to list: inout SlotList) {
         guard other.count > 0 else { return }
         if list.tail >= 0 { self.nodes[Int(list.tail)].next = other.head } else { list.head = other.head }
@@ -128,7 +128,9 @@ struct SlotNodes: Sendable {
         var (previous, slot, weight) = (Int32(-1), list.head, 0)
         while slot >= 0 {
             let node = self[slot]
-            guard node.previous == previous, node.place >= SlotNode.listed, found.count < list.count else { return nil }
+            guard node.previous == previous, node.listID >= SlotNode.listed, found.count < list.count else {
+                return nil
+            }
             found.append(slot)
             weight += node.weight
             (previous, slot) = (slot, node.next)

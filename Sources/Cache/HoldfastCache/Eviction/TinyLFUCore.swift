@@ -85,7 +85,7 @@ struct TinyLFUCore: Sendable {
     }
 
     mutating func hit(_ slot: Int32) {
-        switch self.nodes[slot].place {
+        switch self.nodes[slot].listID {
         case Self.window: self.nodes.promote(slot, in: &self.windowList)
         case Self.main: if self.nodes[slot].counter < Self.countLimit { self.nodes[slot].counter += 1 }
         default: break
@@ -94,15 +94,15 @@ struct TinyLFUCore: Sendable {
 
     /// Changes the weight of an entry, which keeps its position.
     mutating func reweigh(_ entry: EvictionEntry, sketch: FrequencySketch, evicted: inout [Int32]) {
-        let place = self.nodes[entry.slot].place
+        let listID = self.nodes[entry.slot].listID
         if entry.weight > self.capacity {
             self.remove(entry.slot)
             evicted.append(entry.slot)
-        } else if entry.weight > 0, place == Self.window {
+        } else if entry.weight > 0, listID == Self.window {
             self.nodes.reweigh(entry.slot, to: entry.weight, in: &self.windowList)
-        } else if entry.weight > 0, place == Self.main {
+        } else if entry.weight > 0, listID == Self.main {
             self.nodes.reweigh(entry.slot, to: entry.weight, in: &self.mainList)
-        } else if entry.weight > 0 || place != SlotNode.pinned {
+        } else if entry.weight > 0 || listID != SlotNode.pinned {
             let hash = self.nodes[entry.slot].tag
             self.remove(entry.slot)
             self.insert(entry, hash: hash, sketch: sketch, evicted: &evicted)
@@ -211,7 +211,7 @@ struct TinyLFUCore: Sendable {
     }
 
     private mutating func unlink(_ slot: Int32) {
-        switch self.nodes[slot].place {
+        switch self.nodes[slot].listID {
         case Self.window: self.nodes.unlink(slot, from: &self.windowList)
         case Self.main: self.nodes.unlink(slot, from: &self.mainList)
         default: break

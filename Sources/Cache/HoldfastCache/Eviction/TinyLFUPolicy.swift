@@ -6,15 +6,15 @@
 /// from one to the other (Einziger, Friedman and Manes, "TinyLFU: A Highly Efficient Cache Admission Policy", ACM ToS
 /// 2017). `TinyLFUCore` describes the queues, and `ShapeSelector` how their sizes are chosen.
 ///
-/// The keys of one part of a divided memory are a fair sample of all keys, so one part in eight has models and the
+/// The keys of one shard of a sharded memory are a fair sample of all keys, so one shard in eight has models and the
 /// others use its shape. Processor caches select their policies in the same way: Qureshi, Jaleel, Patt, Steely and
 /// Emer, "Adaptive Insertion Policies for High Performance Caching", ISCA 2007.
 public struct TinyLFUPolicy: EvictionPolicy {
     private var core: TinyLFUCore
     private var sketch: FrequencySketch
-    /// Selects the shape; `nil` if another part does.
+    /// Selects the shape; `nil` if another shard does.
     private var selector: ShapeSelector?
-    /// The shape of several parts; `nil` for a memory with one part.
+    /// The shape of several shards; `nil` for a memory with one shard.
     private var sharedShape: SharedShape?
     /// The number of the shape in use.
     private(set) var number: Int
@@ -22,8 +22,8 @@ public struct TinyLFUPolicy: EvictionPolicy {
     /// Whether the policy has models.
     var selectsShape: Bool { self.selector != nil }
 
-    /// The number of parts that share a selector.
-    private static let partsOfSelector = 8
+    /// The number of shards that share a selector.
+    private static let shardsPerSelector = 8
 
     /// Creates a policy.
     public init(capacity: Int, seed: UInt64) {
@@ -36,16 +36,16 @@ public struct TinyLFUPolicy: EvictionPolicy {
         self.sketch = FrequencySketch(entries: 0, seed: seed)
     }
 
-    /// Creates the policies of all parts of one memory.
+    /// Creates the policies of all shards of one memory.
     ///
     /// - Parameters:
-    ///   - capacities: The capacity of each part.
-    ///   - seed: Returns a seed for each part.
+    ///   - capacities: The capacity of each shard.
+    ///   - seed: Returns a seed for each shard.
     /// - Returns: The policies, in the same order.
-    static func parts(_ capacities: [Int], seed: () -> UInt64) -> [any EvictionPolicy] {
+    static func forShards(_ capacities: [Int], seed: () -> UInt64) -> [any EvictionPolicy] {
         var policies = capacities.map { TinyLFUPolicy(capacity: $0, seed: seed()) }
         for number in policies.indices where policies.count > 1 {
-            if number % Self.partsOfSelector == 0 {
+            if number % Self.shardsPerSelector == 0 {
                 policies[number].sharedShape = SharedShape(policies[number].number)
             } else {
                 policies[number].sharedShape = policies[number - 1].sharedShape
@@ -79,7 +79,7 @@ public struct TinyLFUPolicy: EvictionPolicy {
     public mutating func hit(_ slot: Int32) {
         guard self.core.nodes.contains(slot) else { return }
         let node = self.core.nodes[slot]
-        guard node.place != SlotNode.pinned else { return }
+        guard node.listID != SlotNode.pinned else { return }
         self.core.hit(slot)
         self.count(node.tag, weight: node.weight, isHit: true)
     }
@@ -108,14 +108,14 @@ public struct TinyLFUPolicy: EvictionPolicy {
         }
     }
 
-    /// Applies the selected shape, and shares it with other parts.
+    /// Applies the selected shape, and shares it with other shards.
     private mutating func applySelectedShape() {
         guard let number = self.selector?.number else { return }
         self.take(number)
         self.sharedShape?.write(number)
     }
 
-    /// Applies the shape that another part has selected.
+    /// Applies the shape that another shard has selected.
     private mutating func applySharedShape() {
         guard self.selector == nil, let number = self.sharedShape?.number, number != self.number else { return }
         self.take(number)

@@ -78,7 +78,7 @@ public struct CacheExplanation: Sendable, Hashable {
 
     /// The entry in memory.
     public struct Entry: Sendable, Hashable {
-        /// Whether it says that the key has no value.
+        /// Whether it is a negative entry: the key has no value.
         public let isNegative: Bool
         /// Where it came from.
         public let origin: Origin
@@ -90,7 +90,8 @@ public struct CacheExplanation: Sendable, Hashable {
         public let freshFor: Duration?
         /// How much longer it stays in memory without reads; `nil` for no limit.
         public let keptFor: Duration?
-        /// How long no load begins, because the last one failed or another process is loading; zero if one may begin.
+        /// The remaining back-off, in which no load begins because the last one failed or another process is loading;
+        /// zero if one may begin.
         public let restsFor: Duration
         /// The weight; 1 without a weigher.
         public let weight: Int
@@ -186,7 +187,7 @@ public struct CacheExplanation: Sendable, Hashable {
         public var size = 0
         /// The id of its codec; `nil` if the entry cannot be read.
         public var codec: UInt8?
-        /// Whether it says that the key has no value.
+        /// Whether it is a negative entry: the key has no value.
         public var isNegative = false
         /// How much longer it is fresh; `nil` for no limit, below zero if it has expired.
         public var freshFor: Duration?
@@ -222,7 +223,7 @@ public struct CacheExplanation: Sendable, Hashable {
     public let entry: Entry?
     /// The history of the key, the latest event first.
     ///
-    /// A part of the memory remembers its last 128 events.
+    /// Each shard of the memory remembers its last 128 events.
     public let history: [Incident]
     /// Whether the history is complete, so that a key without events was never in memory.
     public let historyIsComplete: Bool
@@ -232,7 +233,7 @@ public struct CacheExplanation: Sendable, Hashable {
     public let load: Load?
     /// The last load of the key that stored a value.
     ///
-    /// A part of the memory remembers its last 64 loads.
+    /// Each shard of the memory remembers its last 64 loads.
     public let lastLoad: PastLoad?
     /// The number of abandoned loaders of the key that still run.
     public let abandonedLoads: Int
@@ -277,7 +278,7 @@ extension CacheExplanation: CustomStringConvertible {
         return lines.joined(separator: "\n")
     }
 
-    /// The maximum number of events in a text.
+    /// The maximum number of events in the description.
     private static var shownIncidents: Int { 5 }
 }
 
@@ -348,7 +349,7 @@ extension CacheExplanation.Entry: CustomStringConvertible {
         var parts = [self.isNegative ? "no value" : "a value"]
         parts[0] += " from \(self.origin == .set ? "a set" : "the \(self.origin.rawValue)"), version \(self.version)"
         parts.append("\(self.age.brief) old")
-        parts.append(Life.text(freshFor: self.freshFor))
+        parts.append(FreshnessText.text(freshFor: self.freshFor))
         if let kept = self.keptFor, kept != self.freshFor { parts.append("kept for \(kept.brief)") }
         if self.restsFor > .zero { parts.append("no load begins for \(self.restsFor.brief)") }
         if self.weight != 1 { parts.append("weighs \(self.weight)") }
@@ -376,7 +377,7 @@ extension CacheExplanation.Tier: CustomStringConvertible {
         case .invalidated(.prefix(let prefix)):
             parts.append("not usable: keys that start with \(prefix) were invalidated")
         case .invalidated(.all): parts.append("not usable: everything was invalidated")
-        default: parts.append(Life.text(freshFor: self.freshFor))
+        default: parts.append(FreshnessText.text(freshFor: self.freshFor))
         }
         if let codec = self.codec { parts.append("codec \(codec)") }
         if self.isNegative { parts.append("says that the key has no value") }
@@ -399,8 +400,8 @@ extension CacheExplanation.Lock: CustomStringConvertible {
     }
 }
 
-/// Times as text.
-private enum Life {
+/// The remaining TTL as a phrase.
+private enum FreshnessText {
     static func text(freshFor: Duration?) -> String {
         guard let left = freshFor else { return "fresh without limit" }
         return left > .zero ? "fresh for \(left.brief)" : "expired \((.zero - left).brief) ago"

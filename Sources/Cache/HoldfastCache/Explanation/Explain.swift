@@ -7,8 +7,8 @@ import Synchronization
 extension Cache {
     /// Explains what a read of a key would return now.
     ///
-    /// Reads memory only, changes nothing, and does not count as a read. Takes the lock of a part of the memory for
-    /// some microseconds, so do not call it for each request. Calls the weigher.
+    /// Reads memory only, changes nothing, and does not count as a read. Takes the lock of a shard for some
+    /// microseconds, so do not call it for each request. Calls the weigher.
     ///
     /// - Parameter key: The key.
     /// - Returns: The explanation, without the tier and the lock service.
@@ -110,7 +110,7 @@ extension MemoryShard {
         case .fresh: result.verdict = .hit
         case .refreshing: result.verdict = .refreshing
         case .revalidating: result.verdict = .revalidating
-        case .resting: result.verdict = .resting
+        case .backingOff: result.verdict = .resting
         case .stale: if result.failure == nil { result.verdict = .stale }
         case .needsRevalidation: if result.failure == nil { result.verdict = .suspect }
         }
@@ -186,7 +186,7 @@ extension CacheExplanation.Incident {
 extension Cache {
     /// The number of loads in progress, abandoned loads and remembered failures.
     package var remembered: Int {
-        self.parts.reduce(0) { sum, part in sum + part.withLock { $0.remembered } }
+        self.shards.reduce(0) { sum, shard in sum + shard.withLock { $0.remembered } }
     }
 
     /// The number of abandoned loaders that still run.
@@ -217,7 +217,7 @@ extension Cache {
         return explanation
     }
 
-    /// Explains the key that has a text; `nil` if there is none.
+    /// Explains the key with a string form; `nil` if there is none.
     func explain(keyNamed text: String) async -> CacheExplanation? {
         func key<Named: CacheKey>(of type: Named.Type) -> Key? { Named(cacheKey: text) as? Key }
         guard let type = Key.self as? any CacheKey.Type, let key = key(of: type) else { return nil }
@@ -267,14 +267,15 @@ extension TierClient {
             return try await self.tier.tier.steadily {
                 let reading = try await self.tier.ask(.read) { try await $0.read([text], in: self.namespace) }
                 let entry = reading.entries.first ?? .absent
-                return try await self.describe(entry, for: text, marks: reading.marks)
+                return try await self.describe(entry, for: text, generations: reading.marks)
             }
         } catch {
             return CacheExplanation.Tier(name: name, standing: .unavailable(ErrorLabel.of(error)))
         }
     }
 
-    private func describe(_ entry: TierEntry, for text: String, marks: TierMarks) async throws -> CacheExplanation.Tier
+    private func describe(_ entry: TierEntry, for text: String, generations: TierMarks) async throws
+        -> CacheExplanation.Tier
     {
         func tier(_ standing: CacheExplanation.Tier.Standing) -> CacheExplanation.Tier {
             var tier = CacheExplanation.Tier(name: self.tier.name, standing: standing)
@@ -296,7 +297,12 @@ extension TierClient {
             return rejected(EntryRejection(error))
         }
         guard !envelope.isTombstone else { return tier(.removed) }
-        let standing = try await self.standing(of: envelope, for: text, marks: marks, age: entry.age.nanoseconds)
+        let standing = try await self.standing(
+            of: envelope,
+            for: text,
+            generations: generations,
+            age: entry.age.nanoseconds
+        )
         var result = tier(standing)
         if envelope.codec != self.codec.id {
             result = rejected(EntryRejection(codec: "id \(envelope.codec)"))
@@ -318,17 +324,19 @@ extension TierClient {
     private func standing(
         of envelope: Envelope,
         for text: String,
-        marks: TierMarks,
+        generations: TierMarks,
         age: Int64
     ) async throws -> CacheExplanation.Tier.Standing {
-        if envelope.generation < marks.all { return .invalidated(.all) }
-        for (prefix, generation) in marks.prefixes
+        if envelope.generation < generations.all { return .invalidated(.all) }
+        for (prefix, generation) in generations.prefixes
         where envelope.generation < generation && text.utf8.starts(with: prefix.utf8) {
             return .invalidated(.prefix(prefix))
         }
         if !envelope.tags.isEmpty {
-            let tagMarks = try await self.tier.ask(.read) { try await $0.marks(of: envelope.tags, in: self.namespace) }
-            for (tag, generation) in zip(envelope.tags, tagMarks) where envelope.generation < generation {
+            let tagGenerations = try await self.tier.ask(.read) {
+                try await $0.marks(of: envelope.tags, in: self.namespace)
+            }
+            for (tag, generation) in zip(envelope.tags, tagGenerations) where envelope.generation < generation {
                 return .invalidated(.tag(tag))
             }
         }

@@ -2,7 +2,7 @@
 
 import HoldfastCore
 
-/// What happened to the keys of one part of the memory recently.
+/// What happened to the keys of one shard of the memory recently.
 ///
 /// A ring buffer of the last ``capacity`` events. Keys are identified by 32 bits of their hashes, which differ in each
 /// process; one lookup in 30 million finds an event of another key. Adding an event takes a few nanoseconds and
@@ -53,7 +53,7 @@ struct KeyHistory: Sendable {
         let cause: Cause
     }
 
-    /// The number of events that a part remembers, in about 3 KiB.
+    /// The number of events that a shard remembers, in about 3 KiB.
     static var capacity: Int { 128 }
 
     private var records: ContiguousArray<Record> = []
@@ -77,16 +77,16 @@ struct KeyHistory: Sendable {
     /// Adds an event, by the half of the hash that the index stores.
     mutating func note(_ event: Event, fingerprint: UInt32) {
         let record = Record(fingerprint: fingerprint, time: event.time, cause: event.cause)
-        let place = self.next
+        let index = self.next
         if self.records.count < Self.capacity {
             if self.records.isEmpty { self.records.reserveCapacity(Self.capacity) }
             self.records.append(record)
         } else {
-            self.records[place] = record
+            self.records[index] = record
             self.isComplete = false
         }
-        self.next = place + 1 == Self.capacity ? 0 : place + 1
-        if event.detail != nil || !self.details.isEmpty { self.details[place] = event.detail }
+        self.next = index + 1 == Self.capacity ? 0 : index + 1
+        if event.detail != nil || !self.details.isEmpty { self.details[index] = event.detail }
     }
 
     /// The events of a key, the latest first.
@@ -94,13 +94,13 @@ struct KeyHistory: Sendable {
         let fingerprint = MemoryIndex.fingerprint(hash)
         // Backwards from the latest event, around the buffer.
         return (0..<self.records.count).compactMap { steps in
-            let place = (self.next - 1 - steps + 2 * Self.capacity) % Self.capacity
-            return self.records[place].fingerprint == fingerprint ? (self.records[place], self.details[place]) : nil
+            let index = (self.next - 1 - steps + 2 * Self.capacity) % Self.capacity
+            return self.records[index].fingerprint == fingerprint ? (self.records[index], self.details[index]) : nil
         }
     }
 }
 
-/// The last loads of one part of the memory that stored a value, and who led them.
+/// The last loads of one shard of the memory that stored a value, each with its leader.
 ///
 /// A ring buffer of the last ``capacity`` loads, with keys as in ``KeyHistory``. Reads do not write to it.
 struct LoadHistory: Sendable {
@@ -123,7 +123,7 @@ struct LoadHistory: Sendable {
         case tier
     }
 
-    /// The number of loads that a part remembers, in at most 5 KiB.
+    /// The number of loads that a shard remembers, in at most 5 KiB.
     static var capacity: Int { 64 }
 
     private var records: ContiguousArray<Record> = []

@@ -35,7 +35,7 @@ extension FallbackTier {
         }
     }
 
-    /// Replays the records of processes to the primary, and marks them as replayed.
+    /// Replays the records of processes to the primary, and flags them as replayed.
     ///
     /// - Parameters:
     ///   - recorded: The records.

@@ -29,8 +29,8 @@ import Synchronization
 /// again. It does not invalidate them for others, which would empty the cache with every process that starts. It tries
 /// to read the records again after pauses.
 ///
-/// **Versions and marks.** Their lowest bit tells from which tier they are. A version of one tier matches only an
-/// absent entry of the other. The other tier rejects values that were loaded under its counterpart's marks, with
+/// **Versions and generations.** Their lowest bit tells from which tier they are. A version of one tier matches only an
+/// absent entry of the other. The other tier rejects values that were loaded under its counterpart's generations, with
 /// version 0. All processes must use the same two tiers in the same roles. Entries from before this type was used may
 /// read as invalid. To stop using it, choose another prefix for the tier, because its entries would outlast later
 /// invalidations.
@@ -51,7 +51,8 @@ public final class FallbackTier: CacheTier {
         ///
         /// Invalidating a whole namespace counts once.
         public var replayed = 0
-        /// The number of writes that were rejected because their values were loaded under marks of the other tier.
+        /// The number of writes that were rejected because their values were loaded under generations of the other
+        /// tier.
         public var refusedWrites = 0
     }
 
@@ -96,7 +97,7 @@ public final class FallbackTier: CacheTier {
         var listeners: [@Sendable (Switch) -> Void] = []
     }
 
-    /// The maximum lifetime of an entry in the secondary.
+    /// The maximum TTL of an entry in the secondary.
     public let secondaryLife: Duration
     let primary: any CacheTier
     let secondary: any CacheTier
@@ -110,8 +111,8 @@ public final class FallbackTier: CacheTier {
     /// - Parameters:
     ///   - primary: The tier to use while it works.
     ///   - secondary: The tier to use otherwise. It may be slower or smaller, and starts empty.
-    ///   - secondaryLife: The maximum lifetime of an entry in the secondary, 1 ms or more. It limits how long processes
-    ///     that use different tiers can disagree. 5 min by default.
+    ///   - secondaryLife: The maximum TTL of an entry in the secondary, 1 ms or more. It limits how long processes that
+    ///     use different tiers can disagree. 5 min by default.
     ///   - clock: The clock of pauses; replace it in tests.
     public init(
         primary: any CacheTier,
@@ -175,11 +176,11 @@ public final class FallbackTier: CacheTier {
         return try await self.ask(namespace) { tier, side in
             let maximumAge = side == .primary ? self.maximumVerifiedAge : nil
             var reading = try await tier.read(keys, in: namespace)
-            for place in reading.entries.indices {
-                if let maximumAge, reading.entries[place].age >= maximumAge { reading.entries[place].payload = nil }
-                reading.entries[place].version = side.outward(reading.entries[place].version)
+            for index in reading.entries.indices {
+                if let maximumAge, reading.entries[index].age >= maximumAge { reading.entries[index].payload = nil }
+                reading.entries[index].version = side.outward(reading.entries[index].version)
             }
-            reading.marks.current = side.outwardMark(reading.marks.current)
+            reading.marks.current = side.outwardGeneration(reading.marks.current)
             reading.marks.all = side.outward(reading.marks.all)
             reading.marks.prefixes = reading.marks.prefixes.mapValues(side.outward)
             return reading
@@ -206,7 +207,7 @@ public final class FallbackTier: CacheTier {
         }
     }
 
-    /// A write with the versions of a tier; `nil` when its value was loaded under marks of the other tier.
+    /// A write with the versions of a tier; `nil` when its value was loaded under generations of the other tier.
     private func translated(_ write: TierWrite, for side: TierSide) -> TierWrite? {
         var write = write
         // A write without a condition or a generation is not the result of a load.
@@ -262,7 +263,7 @@ public final class FallbackTier: CacheTier {
             guard cursor?.hasPrefix(tierPrefix) ?? true else {
                 throw CacheError(
                     .invalidArgument,
-                    "the cursor names no place in the tier in use; list the keys from the beginning"
+                    "the cursor is not a position in the tier in use; list the keys from the beginning"
                 )
             }
             var page = try await tier.keys(in: namespace, prefix: prefix, after: cursor.map { String($0.dropFirst()) })
@@ -508,21 +509,21 @@ extension FallbackTier.State {
 extension FallbackTier {
     /// The namespace of the records in the secondary.
     static let logNamespace = "hf-outage"
-    /// How long a record is kept: longer than any entry of the primary lives.
-    private static let logLife = CacheLimits.markLife
+    /// How long a record is kept: longer than the TTL of any entry of the primary.
+    private static let logTTL = CacheLimits.markLife
     /// How long the primary rejects values that were loaded before the outage: longer than any load takes.
     private static let tombstoneLife = CacheLimits.longestLoad * 2
     /// The payload of a record before and after its replay.
     private static let (pending, replayed): ([UInt8], [UInt8]) = ([1], [0])
     /// How long a replayed record is kept, so that its version keeps growing.
-    private static let replayedLife: Duration = .seconds(60)
+    private static let replayedTTL: Duration = .seconds(60)
     /// The tolerance for the age of entries, because clocks round.
     private static let slack: Duration = .seconds(1)
 
     /// The records of all processes.
     struct RecordedChanges: Sendable {
         var logs: [String: OutageLog] = [:]
-        /// Marks the records as replayed, unless they were written again since.
+        /// Flags the records as replayed, unless they were written again since.
         var acknowledgements: [TierWrite] = []
     }
 
@@ -551,10 +552,10 @@ extension FallbackTier {
     /// Records changes in the secondary before they take effect.
     func record(_ log: OutageLog, in namespace: String) async throws {
         let writes = log.records(of: namespace).map {
-            TierWrite(key: $0, payload: Self.pending, timeToLive: Self.logLife)
+            TierWrite(key: $0, payload: Self.pending, timeToLive: Self.logTTL)
         }
         for batch in writes.batches { _ = try await self.secondary.write(batch, in: Self.logNamespace) }
-        let signal = TierWrite(key: Self.signal.key, payload: Self.pending, timeToLive: Self.logLife)
+        let signal = TierWrite(key: Self.signal.key, payload: Self.pending, timeToLive: Self.logTTL)
         _ = try await self.secondary.write([signal], in: Self.signal.namespace)
     }
 
@@ -583,7 +584,7 @@ extension FallbackTier {
                     TierWrite(
                         key: name,
                         payload: Self.replayed,
-                        timeToLive: Self.replayedLife,
+                        timeToLive: Self.replayedTTL,
                         condition: .version(entry.version)
                     )
                 )
@@ -594,9 +595,9 @@ extension FallbackTier {
         return recorded
     }
 
-    /// Marks records as replayed, and invalidates the entries that the outage left in the secondary.
+    /// Flags records as replayed, and invalidates the entries that the outage left in the secondary.
     ///
-    /// What fails is done again when the next outage begins.
+    /// A step that fails is repeated when the next outage begins.
     func acknowledge(_ recorded: RecordedChanges?) async {
         for batch in (recorded?.acknowledgements ?? []).batches {
             _ = try? await self.secondary.write(batch, in: Self.logNamespace)
@@ -660,14 +661,14 @@ extension FallbackTier {
         return self.state.withLock { $0.unverifiedBefore }.map { .nanoseconds(now - $0) - Self.slack }
     }
 
-    private enum Part {
+    private enum ReplayRole {
         case none, leads
         case waits(OneShotEvent)
     }
 
     /// Replays the records of earlier outages to the primary, which the processes of that time may have left.
     func replayEarlierOutages() async {
-        let part = self.state.withLock { state -> Part in
+        let role = self.state.withLock { state -> ReplayRole in
             guard state.unverifiedBefore != nil, state.earlierOutages.at <= self.clock.now else { return .none }
             if state.earlierOutages.isRunning {
                 guard state.earlierOutages.isFirst else { return .none }
@@ -678,7 +679,7 @@ extension FallbackTier {
             state.earlierOutages.isRunning = true
             return .leads
         }
-        switch part {
+        switch role {
         case .none: break
         case .waits(let slot): _ = await slot.wait()
         case .leads: await self.replayEarlierOutagesNow()

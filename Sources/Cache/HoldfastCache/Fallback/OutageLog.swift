@@ -44,15 +44,15 @@ struct OutageLog: Sendable, Hashable {
     var isEmpty: Bool { self.items.isEmpty && !self.isEverything }
 
     /// The changed keys.
-    var keys: [String] { self.texts(Self.key) }
+    var keys: [String] { self.names(Self.key) }
 
     /// The invalidations.
     var scopes: [InvalidationScope] {
         if self.isEverything { return [.all] }
-        return self.texts(Self.tag).map { .tag($0) } + self.texts(Self.prefix).map { .prefix($0) }
+        return self.names(Self.tag).map { .tag($0) } + self.names(Self.prefix).map { .prefix($0) }
     }
 
-    private func texts(_ kind: UInt8) -> [String] {
+    private func names(_ kind: UInt8) -> [String] {
         self.items.filter { $0.kind == kind }.map { String(decoding: $0.text, as: UTF8.self) }
     }
 
@@ -117,20 +117,20 @@ struct OutageLog: Sendable, Hashable {
     }
 }
 
-/// Which of two tiers a version or a mark is from.
+/// Which of two tiers a version or a generation is from.
 ///
 /// Its lowest bit is that of the tier.
 enum TierSide: UInt64, Sendable {
     case primary = 0
     case secondary = 1
 
-    /// Adds the tier to a version or mark; 0 stays 0.
+    /// Adds the tier to a version or generation; 0 stays 0.
     func outward(_ number: UInt64) -> UInt64 { number == 0 ? 0 : number << 1 | self.rawValue }
 
-    /// Adds the tier to the current mark of a namespace.
+    /// Adds the tier to the current generation of a namespace.
     ///
-    /// Unlike other numbers, 0 gets the bit of the tier too, so that the marks of both tiers always differ.
-    func outwardMark(_ mark: UInt64) -> UInt64 { mark << 1 | self.rawValue }
+    /// Unlike other numbers, 0 gets the bit of the tier too, so that the generations of both tiers always differ.
+    func outwardGeneration(_ generation: UInt64) -> UInt64 { generation << 1 | self.rawValue }
 
     /// Removes the tier from a number.
     func inward(_ number: UInt64) -> UInt64 { number >> 1 }

@@ -36,7 +36,7 @@ final class InvalidationRecovery: Sendable {
         self.clock = service.clock
     }
 
-    /// What has not reached the tier.
+    /// The removals and invalidations that have not reached the tier.
     var pending: PendingInvalidations { self.state.withLock { $0.pending } }
 
     /// Why something has not reached the tier; `nil` unless an attempt has failed.
@@ -128,11 +128,11 @@ final class InvalidationRecovery: Sendable {
     }
 
     private func invalidate(_ scope: InvalidationScope, upTo number: UInt64) async throws {
-        for spelling in scope.spellings {
+        for form in scope.unicodeForms {
             let generation = try await self.tier.probe {
-                try await $0.invalidate(spelling, in: self.namespace, keepFor: CacheLimits.markLife)
+                try await $0.invalidate(form, in: self.namespace, keepFor: CacheLimits.markLife)
             }
-            self.bus?.publish(.invalidated(spelling, generation: generation), in: self.namespace)
+            self.bus?.publish(.invalidated(form, generation: generation), in: self.namespace)
         }
         self.settle(scope, upTo: number)
     }

@@ -4,12 +4,12 @@ import HoldfastCore
 
 /// The entity tag by which the entries and loads of a function with `@Cached` differ from those of other functions.
 ///
-/// A key cannot say this, because programs also write keys by hand. An entry without a mark, such as one from `set`,
-/// is valid for all functions.
+/// The key cannot identify the function, because programs also write keys by hand. An entry without a fingerprint, such
+/// as one from `set`, is valid for all functions.
 package struct FunctionMark: Sendable, Hashable {
     /// The error of a read that has found the entry or the load of another function.
     package struct Conflict: Error {
-        /// The mark of that function.
+        /// The fingerprint of that function.
         package let other: FunctionMark
     }
 
@@ -17,12 +17,12 @@ package struct FunctionMark: Sendable, Hashable {
 
     let entityTag: String
 
-    /// Creates the mark of a function, which is the same in all processes.
+    /// Creates the fingerprint of a function, which is the same in all processes.
     package init(of function: String) { self.entityTag = Self.prefix + String(FNV1a.hash(function.utf8), radix: 16) }
 
     private init(entityTag: String) { self.entityTag = entityTag }
 
-    /// Returns the error for an entity tag that is the mark of another function.
+    /// Returns the error for an entity tag that is the fingerprint of another function.
     func conflict(with entityTag: String?) -> Conflict? {
         guard let entityTag, entityTag != self.entityTag, entityTag.hasPrefix(Self.prefix) else { return nil }
         return Conflict(other: Self(entityTag: entityTag))

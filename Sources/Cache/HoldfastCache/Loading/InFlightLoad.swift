@@ -62,7 +62,7 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     let generation: UInt64
     /// When the load began.
     let startedAt: Int64
-    /// Whether the load began for keys that nobody has asked for yet.
+    /// Whether the load began as a prefetch.
     let isAhead: Bool
     /// Woken when the load has ended, was abandoned, or must not be stored any more.
     let stop = OneShotEvent()
@@ -78,7 +78,7 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     ///   - id: The id.
     ///   - generation: The invalidation generation.
     ///   - startedAt: The current time.
-    ///   - isAhead: Whether nobody has asked for the key yet.
+    ///   - isAhead: Whether the load is a prefetch.
     ///   - tags: The tags of the value, as far as they are known.
     init(id: LoadID, generation: UInt64, startedAt: Int64, isAhead: Bool, tags: TagSet?) {
         self.id = id

@@ -23,7 +23,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         case lostMessages
         /// Something was invalidated since, which may turn out to be a tag of the value.
         case invalidation
-        /// Nobody had asked for the key, so only a value counts.
+        /// The load is a prefetch, so only a value counts.
         case ahead
 
         /// Whether the caller has to read again.
@@ -35,12 +35,16 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
     }
 
-    private enum Decision: Sendable {
-        case step(Step, CacheEvent.StaleReason?)
+    /// The result of reading memory under the lock of a shard.
+    ///
+    /// ``lookUp(isFirst:as:hasLoadSlot:)`` handles it after the lock is released, and passes only the ``Step`` on.
+    private enum MemoryResult: Sendable {
+        /// Take a step without a new load.
+        case proceed(Step, CacheEvent.StaleReason?)
         /// Begin a load.
         ///
         /// The caller waits for it, or returns the present value while the load runs in the background.
-        case begin(Load, Step, stale: Stale?, CacheEvent.StaleReason?)
+        case beginLoad(Load, Step, stale: Stale?, CacheEvent.StaleReason?)
         case fail(any Error)
         case notRunning
     }
@@ -54,9 +58,9 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let options: CacheOptions
     /// Loads this key alone.
     let loader: LoadOperation<Key, Value>.Loader
-    /// Whether the key is read before anybody has asked for it.
+    /// Whether this read is a prefetch.
     var isAhead = false
-    /// The function with `@Cached` that reads, and must get nothing of another one.
+    /// The function with `@Cached` that reads; it must not get the result of another function.
     var function: FunctionMark?
 
     /// Returns the value of the key.
@@ -79,26 +83,25 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// - Parameters:
     ///   - isFirst: Whether the caller reads for the first time, which counts in the statistics.
     ///   - id: The id of a load that begins. Keys that are loaded together share it.
-    ///   - hasRoom: Whether the load is part of an operation that has reserved its place among the loads of the
-    ///     service.
+    ///   - hasLoadSlot: Whether the load is part of an operation that has reserved a load slot of the service.
     /// - Returns: The next step, and the load that the caller has to start.
     /// - Throws: ``CacheError``, the remembered error of an earlier load, or `CancellationError`.
     func lookUp(
         isFirst: Bool,
         as id: LoadID,
-        hasRoom: Bool = false
+        hasLoadSlot: Bool = false
     ) async throws -> (Step, LoadRequest<Key, Value>?) {
         let (cache, service) = (self.cache, self.cache.service)
         var counts = isFirst
         while true {
-            let decision = self.decide(counts: counts, isFirst: isFirst, as: id, hasRoom: hasRoom)
-            if counts { cache.groups?.count(self.key) { Self.count(decision, in: &$0) } }
-            switch decision {
-            case .step(let step, let reason):
+            let result = self.readMemory(counts: counts, isFirst: isFirst, as: id, hasLoadSlot: hasLoadSlot)
+            if counts { cache.groups?.count(self.key) { Self.count(result, in: &$0) } }
+            switch result {
+            case .proceed(let step, let reason):
                 if let reason { cache.countStale(reason, of: self.key) }
                 if reason == .bulkhead { service.observe(.bulkheadFull(cache: cache.name)) }
                 return (step, nil)
-            case .begin(let load, let step, let stale, let reason):
+            case .beginLoad(let load, let step, let stale, let reason):
                 if let reason { cache.countStale(reason, of: self.key) }
                 var isBackground = false
                 if case .serve = step { isBackground = true }
@@ -135,21 +138,21 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// Counts a read for a group of keys, by the same rules as the counts of the memory.
-    private static func count(_ decision: Decision, in group: inout CacheGroupStatistics) {
-        switch decision {
-        case .step(.serve(let content), nil), .begin(_, .serve(let content), _, nil):
+    private static func count(_ result: MemoryResult, in group: inout CacheGroupStatistics) {
+        switch result {
+        case .proceed(.serve(let content), nil), .beginLoad(_, .serve(let content), _, nil):
             if content.isNegative { group.negativeHits &+= 1 } else { group.hits &+= 1 }
-        case .step(.serve, .bulkhead), .begin(_, .wait, _, _), .fail, .notRunning: group.misses &+= 1
+        case .proceed(.serve, .bulkhead), .beginLoad(_, .wait, _, _), .fail, .notRunning: group.misses &+= 1
         // `countStale` counts these.
-        case .step(.serve, _), .begin(_, .serve, _, _): break
-        case .step(.wait, _):
+        case .proceed(.serve, _), .beginLoad(_, .serve, _, _): break
+        case .proceed(.wait, _):
             group.misses &+= 1
             group.joins &+= 1
         }
     }
 
-    /// Chooses the next step, under the lock of the part of the memory that holds the key.
-    private func decide(counts: Bool, isFirst: Bool, as id: LoadID, hasRoom: Bool) -> Decision {
+    /// Reads the key and registers a load if it needs one, under the lock of its shard.
+    private func readMemory(counts: Bool, isFirst: Bool, as id: LoadID, hasLoadSlot: Bool) -> MemoryResult {
         let cache = self.cache
         let now = cache.now
         // Read before memory and before the load begins, so that no invalidation in between is missed.
@@ -178,19 +181,20 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 if let conflict = self.function?.conflict(with: found.record.entityTag) { return .fail(conflict) }
                 outer?.inherit(found.record.tags?.names, from: cache)
                 switch found.freshness {
-                case .fresh where found.generation < threshold: return .step(.serve(found.content), .tierOutage)
+                case .fresh where found.generation < threshold: return .proceed(.serve(found.content), .tierOutage)
                 case .fresh:
                     if counts { shard.counts.countHit(isNegative: found.content.isNegative) }
-                    return .step(.serve(found.content), nil)
-                case .resting: return .step(.serve(found.content), .resting)
+                    return .proceed(.serve(found.content), nil)
+                case .backingOff: return .proceed(.serve(found.content), .resting)
                 case .refreshing, .revalidating:
                     let reason: CacheEvent.StaleReason? = found.freshness == .revalidating ? .revalidating : nil
                     if reason == nil, counts { shard.counts.countHit(isNegative: found.content.isNegative) }
-                    guard self.loadToJoin(&shard) == nil, isRunning, self.mayLoad(shard, hasRoom: hasRoom) else {
-                        return .step(.serve(found.content), reason)
+                    guard self.loadToJoin(&shard) == nil, isRunning, self.mayLoad(shard, hasLoadSlot: hasLoadSlot)
+                    else {
+                        return .proceed(.serve(found.content), reason)
                     }
                     let load = begin(isDetached: true, in: &shard)
-                    return .begin(load, .serve(found.content), stale: found.asStale(at: now), reason)
+                    return .beginLoad(load, .serve(found.content), stale: found.asStale(at: now), reason)
                 // The entry may have been removed. The load offers it as a stale value if the tier does not say so.
                 case .needsRevalidation where found.generation < revalidateBelow: break
                 case .stale, .needsRevalidation: stale = found.asStale(at: now)
@@ -209,18 +213,18 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                     ? .lostMessages : load.generation < generation ? .invalidation : load.isAhead ? .ahead : nil
                 // A load that the caller finds when it reads again began after its call.
                 let matters = isFirst && !self.isAhead
-                return .step(.wait(load, caller: load.join(), stale: stale, matters ? doubt : nil), nil)
+                return .proceed(.wait(load, caller: load.join(), stale: stale, matters ? doubt : nil), nil)
             }
             guard isRunning else { return .notRunning }
-            guard self.mayLoad(shard, hasRoom: hasRoom) else {
+            guard self.mayLoad(shard, hasLoadSlot: hasLoadSlot) else {
                 guard cache.service.isRunning else { return .notRunning }
-                if let stale { return .step(.serve(.value(stale.value)), .bulkhead) }
+                if let stale { return .proceed(.serve(.value(stale.value)), .bulkhead) }
                 return .fail(
                     CacheError(.bulkheadFull, "too many loads are in progress, or were abandoned and still run")
                 )
             }
             let load = begin(isDetached: false, in: &shard)
-            return .begin(load, .wait(load, caller: load.join(), stale: stale), stale: stale, nil)
+            return .beginLoad(load, .wait(load, caller: load.join(), stale: stale), stale: stale, nil)
         }
     }
 
@@ -240,13 +244,13 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     /// Whether another load of the key may begin.
     ///
-    /// Reserves a place among the loads of the service, unless there is one.
-    private func mayLoad(_ shard: borrowing Cache<Key, Value>.Shard, hasRoom: Bool) -> Bool {
+    /// Reserves a load slot of the service, unless the operation has one.
+    private func mayLoad(_ shard: borrowing Cache<Key, Value>.Shard, hasLoadSlot: Bool) -> Bool {
         let service = self.cache.service
         return (shard.abandoned[self.key]?.count ?? 0) < service.configuration.maximumAbandonedPerKey
             && self.cache.lingeringLoaders < service.configuration.maximumAbandoned
-            // Called under the lock of the part: when the service stops, it finds all loads that were admitted.
-            && (hasRoom ? service.isRunning : service.admitLoad())
+            // Called under the lock of the shard: when the service stops, it finds all loads that were admitted.
+            && (hasLoadSlot ? service.isRunning : service.admitLoad())
     }
 
     // MARK: - Waiting
@@ -398,7 +402,7 @@ private struct Overdue: Error {
 }
 
 extension MemoryShard.Found {
-    /// This entry as a stale value; `nil` if it says that the key has no value.
+    /// This entry as a stale value; `nil` for a negative entry.
     func asStale(at now: Int64) -> LoadContext<Value>.Stale? {
         guard case .value(let value) = self.content else { return nil }
         return LoadContext.Stale(
@@ -407,7 +411,7 @@ extension MemoryShard.Found {
             entityTag: self.record.entityTag,
             tags: self.record.tags?.names ?? [],
             // The lifetime of an entry from the tier began when another process stored it.
-            term: self.record.origin == .tier ? nil : self.record.lifetime.term(from: self.record.storedAt),
+            durations: self.record.origin == .tier ? nil : self.record.lifetime.durations(from: self.record.storedAt),
             version: self.record.version
         )
     }

@@ -5,7 +5,7 @@ import Synchronization
 
 /// Ends the load of one key: updates memory, resumes the callers, and tells the other processes.
 ///
-/// A loaded value is not stored when the key was changed or invalidated during the load; callers get it all the same.
+/// A loaded value is not stored when the key was changed or invalidated during the load; callers still get it.
 struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
     let cache: Cache<Key, Value>
     let request: LoadRequest<Key, Value>

@@ -9,7 +9,7 @@ import Synchronization
 /// try await pages.value(for: path) { context in
 ///     let response = try await client.get(path, ifNoneMatch: context.stale?.entityTag)
 ///     if response.status == 304 { return try context.notModified() }
-///     if let life = response.maxAge { context.timeToLive = life }
+///     if let ttl = response.maxAge { context.timeToLive = ttl }
 ///     context.tags.insert("site/\(response.site)")
 ///     context.entityTag = response.entityTag
 ///     return response.body
@@ -37,7 +37,7 @@ public final class LoadContext<Value: Sendable>: Sendable {
         /// The tags of the entry.
         let tags: [String]
         /// The lifetime that the entry was given; `nil` if unknown.
-        var term: LifeTerm?
+        var durations: LifetimeDurations?
         /// The version of the entry.
         let version: UInt64
     }
@@ -59,11 +59,11 @@ public final class LoadContext<Value: Sendable>: Sendable {
         var endsStaleValue = false
         var isOver = false
         /// Which settings the loader has made, so that ``keep(_:)`` does not replace them.
-        var saysLife = false
+        var setsLifetime = false
         var saysTags = false
         var saysEntityTag = false
         /// Whether the new entry has the lifetime of the present one, jitter included.
-        var keepsLife = false
+        var keepsLifetime = false
         /// Whether a setting was out of range.
         var isAdjusted = false
 
@@ -88,21 +88,21 @@ public final class LoadContext<Value: Sendable>: Sendable {
         }
 
         /// Changes the lifetime.
-        mutating func sayLife(_ change: (inout CacheOptions) -> Void) {
+        mutating func setLifetime(_ change: (inout CacheOptions) -> Void) {
             change(&self.options)
-            (self.saysLife, self.keepsLife) = (true, false)
+            (self.setsLifetime, self.keepsLifetime) = (true, false)
         }
 
         /// Whether the value, or the absence of one, is cached.
         func keeps(isNegative: Bool) -> Bool {
             guard !self.isSkipped else { return false }
-            let life =
+            let ttl =
                 isNegative
                 ? self.options.negativeTimeToLive ?? self.options.timeToLive : self.options.timeToLive
-            return life.map { $0 > .zero } ?? true
+            return ttl.map { $0 > .zero } ?? true
         }
 
-        /// Makes an entry that nobody has asked for harmless for the caller who asks later.
+        /// Makes a prefetched entry harmless for a caller that asks for it later.
         ///
         /// That the key has no value now is not cached. The tags of that caller are unknown, so every tag invalidates the
         /// entry.
@@ -116,14 +116,14 @@ public final class LoadContext<Value: Sendable>: Sendable {
         mutating func keep(_ stale: Stale) {
             if !self.saysTags {
                 // The number of tags is limited, and those of the entry come first.
-                let room = CacheLimits.maximumTags - stale.tags.count
-                let others = self.options.tags.subtracting(stale.tags).sorted().prefix(max(0, room))
+                let tagsLeft = CacheLimits.maximumTags - stale.tags.count
+                let others = self.options.tags.subtracting(stale.tags).sorted().prefix(max(0, tagsLeft))
                 self.options.tags = Set(stale.tags).union(others)
             }
             if !self.saysEntityTag { self.entityTag = stale.entityTag }
-            guard !self.saysLife, let term = stale.term else { return }
-            self.options.take(term)
-            self.keepsLife = true
+            guard !self.setsLifetime, let durations = stale.durations else { return }
+            self.options.take(durations)
+            self.keepsLifetime = true
         }
     }
 
@@ -186,7 +186,7 @@ public final class LoadContext<Value: Sendable>: Sendable {
         set {
             self.say { settings in
                 if settings.options.tags != newValue.tags { settings.saysTags = true }
-                settings.sayLife { $0 = newValue }
+                settings.setLifetime { $0 = newValue }
             }
         }
     }
@@ -196,7 +196,7 @@ public final class LoadContext<Value: Sendable>: Sendable {
     /// ``CacheOptions/jitter`` may shorten it.
     public var timeToLive: Duration? {
         get { self.settings.withLock { $0.options.timeToLive } }
-        set { self.say { settings in settings.sayLife { $0.timeToLive = newValue } } }
+        set { self.say { settings in settings.setLifetime { $0.timeToLive = newValue } } }
     }
 
     /// The tags of the entry, by which it can be invalidated with others.
@@ -233,7 +233,7 @@ public final class LoadContext<Value: Sendable>: Sendable {
     ///
     /// Settings that the loader has made before and makes afterwards apply. The others are copied from the entry: the
     /// entity tag; the tags, together with those of the call's options; and the lifetime (time to live with its jitter,
-    /// and stale times) whatever the call's options are. An entry of the shared tier that was expired by hand has no
+    /// and stale times) whatever the call's options are. An entry of the shared tier that was expired explicitly has no
     /// known lifetime and gets that of the call's options. Setting ``options`` sets the whole lifetime, and the tags if
     /// they differ. To add tags to those of the entry, insert them into ``tags`` after this call.
     ///
@@ -253,15 +253,15 @@ public final class LoadContext<Value: Sendable>: Sendable {
             settings.isOver = true
             settings.options.tags = settings.allTags
             // The lifetime of the present entry includes its jitter.
-            if settings.keepsLife { settings.options.jitter = 0 }
-            settings.isAdjusted = settings.options.adjustLife()
+            if settings.keepsLifetime { settings.options.jitter = 0 }
+            settings.isAdjusted = settings.options.clampLifetime()
             return settings
         }
     }
 }
 
 /// The lifetime that an entry was given, in nanoseconds; `Int64.max` for no end.
-struct LifeTerm: Sendable, Hashable {
+struct LifetimeDurations: Sendable, Hashable {
     /// How long the entry is fresh.
     let fresh: Int64
     /// How long after that it is served while it is loaded in the background.
@@ -272,14 +272,14 @@ struct LifeTerm: Sendable, Hashable {
 
 extension CacheOptions {
     /// Sets the lifetime of another entry.
-    fileprivate mutating func take(_ term: LifeTerm) {
-        guard term.fresh != .max else {
+    fileprivate mutating func take(_ durations: LifetimeDurations) {
+        guard durations.fresh != .max else {
             (self.timeToLive, self.refreshAhead) = (nil, .never)
             (self.staleWhileRevalidate, self.staleIfError) = (.zero, .zero)
             return
         }
-        self.timeToLive = .nanoseconds(term.fresh)
-        self.staleWhileRevalidate = .nanoseconds(term.revalidates)
-        self.staleIfError = .nanoseconds(term.keeps)
+        self.timeToLive = .nanoseconds(durations.fresh)
+        self.staleWhileRevalidate = .nanoseconds(durations.revalidates)
+        self.staleIfError = .nanoseconds(durations.keeps)
     }
 }

@@ -195,7 +195,8 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private func limitingAge(_ lookup: Client.Lookup, of item: Item, in tierClient: Client) -> Client.Lookup {
         let elapsed = self.cache.now - item.request.load.startedAt
         // A much older entry was hidden from the first read, for example on a server that was away.
-        guard case .found(var value) = lookup, let before = item.lookup?.place?.version, value.place.version > before,
+        guard case .found(var value) = lookup, let before = item.lookup?.keyState?.version,
+            value.keyState.version > before,
             value.age <= elapsed.after(tierClient.tier.tier.timeUncertainty)
         else { return lookup }
         value.age = min(value.age, elapsed)
@@ -325,10 +326,10 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     /// Writes loaded values to the tier.
     private func write(_ results: inout [LoadResult<Value>], of items: [Item], to tierClient: Client) async {
-        var writes: [(place: Int, write: TierWrite)] = []
-        for (place, item) in items.enumerated() {
-            if let write = self.tierWrite(of: &results[place], for: item, to: tierClient) {
-                writes.append((place, write))
+        var writes: [(index: Int, write: TierWrite)] = []
+        for (index, item) in items.enumerated() {
+            if let write = self.tierWrite(of: &results[index], for: item, to: tierClient) {
+                writes.append((index, write))
             }
         }
         for batch in writes.batches {
@@ -337,10 +338,10 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 let replies = try await tierClient.ask(.write, by: self.budget) {
                     try await $0.write(writes, in: tierClient.namespace)
                 }
-                for (one, reply) in zip(batch, replies) { results[one.place].note(reply, toWriteOf: one.write.key) }
+                for (one, reply) in zip(batch, replies) { results[one.index].note(reply, toWriteOf: one.write.key) }
             } catch {
                 self.cache.noteTierFailure(error)
-                for one in batch { results[one.place].version = items[one.place].lookup?.place?.version }
+                for one in batch { results[one.index].version = items[one.index].lookup?.keyState?.version }
             }
         }
     }
@@ -500,7 +501,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         guard request.isBackground, !value.content.isNegative, let tierClient = self.cache.tierClient else {
             return true
         }
-        let version = value.place.version
+        let version = value.keyState.version
         if let old = request.stale?.version, version > old, tierClient.areComparable(version, to: old) { return true }
         let now = self.cache.now
         return Lifetime(value.metadata, age: value.age, options: self.options, now: now).refreshAt > now
@@ -518,7 +519,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         var result = self.result(.success(value.content), from: .tier)
         result.settings.options.tags = Set(value.metadata.tags)
         result.settings.entityTag = value.metadata.entityTag
-        result.version = value.place.version
+        result.version = value.keyState.version
         result.lifetime = Lifetime(value.metadata, age: value.age, options: self.options, now: self.cache.now)
         // The absence of a value is not refreshed ahead of its expiry.
         if value.content.isNegative { result.lifetime?.refreshAt = .max }
@@ -567,7 +568,9 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
         if var stale = item.request.stale {
             // The entry in the tier has the original lifetime.
-            if stale.version == found.place.version, let term = found.metadata.term { stale.term = term }
+            if stale.version == found.keyState.version, let durations = found.metadata.durations {
+                stale.durations = durations
+            }
             return stale
         }
         return LoadContext<Value>.Stale(
@@ -575,8 +578,8 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             age: .nanoseconds(found.age),
             entityTag: found.metadata.entityTag,
             tags: found.metadata.tags,
-            term: found.metadata.term,
-            version: found.place.version
+            durations: found.metadata.durations,
+            version: found.keyState.version
         )
     }
 
@@ -589,7 +592,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
         let options = result.settings.options
         let isNegative = content.isNegative
-        guard result.settings.keeps(isNegative: isNegative), !result.isOutdated, let place = lookup.place else {
+        guard result.settings.keeps(isNegative: isNegative), !result.isOutdated, let keyState = lookup.keyState else {
             return nil
         }
         let load = item.request.load
@@ -615,8 +618,8 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 content,
                 for: name,
                 metadata: metadata,
-                generation: place.generation,
-                if: .version(place.version)
+                generation: keyState.generation,
+                if: .version(keyState.version)
             )
         {
             write.token = item.lease?.fencingToken.rawValue ?? 0
@@ -624,7 +627,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
         self.cache.counts.withLock { $0.unshared &+= 1 }
         self.cache.service.observe(.unshared(cache: self.cache.name))
-        result.version = place.version
+        result.version = keyState.version
         return nil
     }
 }

@@ -8,7 +8,7 @@ package protocol LateLoadLockTier: CacheTier {}
 
 /// Keeps the locks of loads in the tier itself, for services without a lock service.
 ///
-/// A lock is an entry that lives for its lease. It is taken by a conditional write, whose version is the fencing token.
+/// A lock is an entry whose TTL is the lease. It is taken by a conditional write, whose version is the fencing token.
 /// There is no queue: waiting requests poll. A tier may drop an entry at any time, so these locks only save loads; the
 /// conditional write of the value keeps the cache correct when two processes load.
 package struct TierLockStore: LockStore {
@@ -24,10 +24,10 @@ package struct TierLockStore: LockStore {
     package static let namespace = "holdfast:locks"
     /// How often a waiting request asks again.
     private static let pollInterval: Duration = .milliseconds(25)
-    /// The shortest life of an entry, because some servers count whole seconds.
+    /// The shortest TTL of an entry, because some servers count whole seconds.
     ///
-    /// A released lock stays this long, so that a renewal that is still under way cannot bring it back.
-    private static let shortestLife: Duration = .seconds(2)
+    /// A released lock stays this long, so that a renewal that is still in flight cannot bring it back.
+    private static let minimumTTL: Duration = .seconds(2)
 
     private let tier: any CacheTier
     package let capabilities: StoreCapabilities
@@ -91,7 +91,7 @@ package struct TierLockStore: LockStore {
     }
 
     package func release(_ grant: GrantKey) async throws -> ReleaseReply {
-        // The second attempt follows a renewal that was under way.
+        // The second attempt follows a renewal that was in flight.
         for _ in 0..<2 {
             let (claim, version) = try await self.read(grant.resource)
             guard claim?.id == grant.id else { return .alreadyLost }
@@ -141,13 +141,13 @@ package struct TierLockStore: LockStore {
     }
 
     /// - Returns: The new version; `nil` if the entry has changed.
-    private func write(_ claim: Claim?, to resource: Resource, over seen: UInt64, for life: Duration) async throws
+    private func write(_ claim: Claim?, to resource: Resource, over seen: UInt64, for ttl: Duration) async throws
         -> UInt64?
     {
         let write = TierWrite(
             key: resource.name,
             payload: try claim.map { try JSONCacheCodec<Claim>().encode($0) } ?? [],
-            timeToLive: max(life, Self.shortestLife),
+            timeToLive: max(ttl, Self.minimumTTL),
             condition: .version(seen)
         )
         let replies = try await self.call { try await self.tier.write([write], in: Self.namespace) }

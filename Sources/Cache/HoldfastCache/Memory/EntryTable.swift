@@ -2,7 +2,7 @@
 
 import HoldfastCore
 
-/// The entries of a part of the memory without their keys and values: slots, lifetimes, and eviction.
+/// The entries of a shard of the memory without their keys and values: slots, lifetimes, and eviction.
 ///
 /// Separate from ``MemoryShard`` because nothing here depends on the types of the cache, so the compiler makes one copy
 /// of the code without generics. An entry is known by its slot, a small number that is reused.
@@ -120,9 +120,6 @@ struct EntryTable: Sendable {
 
     /// The total weight of the entries.
     var weight: Int { self.policy.weight }
-    /// The number of slots, used or free.
-    @usableFromInline
-    var slotCount: Int { self.slots.count }
 
     /// The version of the next entry in a cache without a shared tier.
     @usableFromInline

@@ -97,8 +97,8 @@ struct ExpiryWheel: Sendable {
         for (wheel, shift) in Self.shifts.enumerated() {
             let distance = (max(deadline, self.now) >> shift) - (self.now >> shift)
             if distance < Int64(Self.bucketsOfWheel) {
-                let place = Int(max(deadline, self.now) >> shift) & (Self.bucketsOfWheel - 1)
-                return Int32(wheel * Self.bucketsOfWheel + place)
+                let index = Int(max(deadline, self.now) >> shift) & (Self.bucketsOfWheel - 1)
+                return Int32(wheel * Self.bucketsOfWheel + index)
             }
         }
         return Self.overflow

@@ -14,7 +14,7 @@ package struct Lifetime: Sendable, Hashable {
     var keptUntil: Int64 = .max
     /// From when on a read refreshes it in the background.
     ///
-    /// For an entry that was expired by hand: the negative of its original time to live.
+    /// For an entry that was expired explicitly: the negative of its original time to live.
     var refreshAt: Int64 = .max
     /// For probabilistic refresh: beta times the duration of the load in nanoseconds; 0 otherwise.
     var spread: Double = 0
@@ -49,12 +49,12 @@ package struct Lifetime: Sendable, Hashable {
         using generator: inout some RandomNumberGenerator
     ) {
         self.idle = rule.idle
-        guard let life = isNegative ? rule.negativeLife : rule.life else { return }
+        guard let ttl = isNegative ? rule.negativeTTL : rule.ttl else { return }
         // Jitter only shortens the time to live, which may be that of an access token.
         let cut = rule.jitter > 0 ? Double.random(in: 0...rule.jitter, using: &generator) : 0
-        let length = life - Int64(Double(life) * cut)
+        let length = ttl - Int64(Double(ttl) * cut)
         self.freshUntil = now.after(nanoseconds: length)
-        guard rule.life != nil, !isNegative else {
+        guard rule.ttl != nil, !isNegative else {
             (self.revalidateUntil, self.keptUntil) = (self.freshUntil, self.freshUntil)
             return
         }
@@ -103,7 +103,7 @@ package struct Lifetime: Sendable, Hashable {
         self.retryAt = 0
         guard self.freshUntil > now else { return }
         let (revalidates, keeps) = (self.revalidateUntil - self.freshUntil, self.keptUntil - self.freshUntil)
-        self.refreshAt = -self.term(from: start).fresh
+        self.refreshAt = -self.durations(from: start).fresh
         self.freshUntil = now
         self.revalidateUntil = now.after(nanoseconds: revalidates)
         self.keptUntil = now.after(nanoseconds: keeps)
@@ -112,12 +112,12 @@ package struct Lifetime: Sendable, Hashable {
     /// Makes the next read look for a newer value in the tier.
     ///
     /// The expiry stays the same, because the newer value may be readable only by another version of the program.
-    mutating func markOutdated() { (self.retryAt, self.isOutdated) = (0, true) }
+    mutating func setOutdated() { (self.retryAt, self.isOutdated) = (0, true) }
 
-    /// The lifetime that the entry was given, also if it was expired by hand.
-    func term(from start: Int64) -> LifeTerm {
+    /// The lifetime that the entry was given, also if it was expired explicitly.
+    func durations(from start: Int64) -> LifetimeDurations {
         let fresh = self.refreshAt < 0 ? -self.refreshAt : self.freshUntil == .max ? .max : self.freshUntil - start
-        return LifeTerm(
+        return LifetimeDurations(
             fresh: fresh,
             revalidates: self.revalidateUntil - self.freshUntil,
             keeps: self.keptUntil - self.freshUntil
@@ -154,9 +154,9 @@ package struct Lifetime: Sendable, Hashable {
 @usableFromInline
 package struct LifetimeRule: Sendable {
     /// The time to live without jitter; `nil` for no limit.
-    let life: Int64?
+    let ttl: Int64?
     /// The time to live of the fact that a key has no value.
-    let negativeLife: Int64?
+    let negativeTTL: Int64?
     /// How long after a read an entry stays in memory; `Int64.max` for no limit.
     let idle: Int64
     let jitter: Double
@@ -169,18 +169,18 @@ package struct LifetimeRule: Sendable {
 
     /// Whether the absence of a value is not cached.
     @usableFromInline
-    var forgetsNothing: Bool { self.negativeLife == 0 }
+    var forgetsNothing: Bool { self.negativeTTL == 0 }
 
     /// Converts options.
     @usableFromInline
     package init(_ options: CacheOptions) {
-        self.life = options.timeToLive?.nanoseconds
-        self.negativeLife = options.negativeTimeToLive?.nanoseconds ?? self.life
+        self.ttl = options.timeToLive?.nanoseconds
+        self.negativeTTL = options.negativeTimeToLive?.nanoseconds ?? self.ttl
         self.idle = options.idleTimeToLive?.nanoseconds ?? .max
         self.jitter = options.jitter
         self.revalidates = options.staleWhileRevalidate.nanoseconds
         self.keeps = max(options.staleWhileRevalidate, options.staleIfError).nanoseconds
         self.refreshAhead = options.refreshAhead
-        self.isEndless = self.life == nil && self.idle == .max
+        self.isEndless = self.ttl == nil && self.idle == .max
     }
 }

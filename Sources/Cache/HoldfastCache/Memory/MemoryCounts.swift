@@ -12,7 +12,7 @@ public enum RemovalCause: Sendable, Hashable, CaseIterable {
     case evicted
 }
 
-/// Counts of one part of the memory, kept under its lock.
+/// Counts of one shard of the memory, kept under its lock.
 @usableFromInline
 struct MemoryCounts: Sendable {
     @usableFromInline
@@ -43,7 +43,7 @@ struct MemoryCounts: Sendable {
         }
     }
 
-    /// Adds the counts of another part.
+    /// Adds the counts of another shard.
     mutating func add(_ other: MemoryCounts) {
         self.hits &+= other.hits
         self.negativeHits &+= other.negativeHits

@@ -83,7 +83,7 @@ enum ValueOrigin: UInt8, Sendable {
     case loader, tier, set
 }
 
-/// Entries that were removed from a part of the memory.
+/// Entries that were removed from a shard of the memory.
 ///
 /// They are reported and freed after its lock is released.
 ///

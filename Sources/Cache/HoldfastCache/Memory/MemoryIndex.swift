@@ -42,15 +42,15 @@ struct MemoryIndex: Sendable {
     @inline(__always)
     func find(_ hash: UInt64, matches: (Int32) -> Bool) -> Int32 {
         let fingerprint = hash >> 32
-        var place = Int(truncatingIfNeeded: fingerprint) & self.mask
+        var position = Int(truncatingIfNeeded: fingerprint) & self.mask
         while true {
-            let cell = self.cells[place]
+            let cell = self.cells[position]
             if cell == 0 { return -1 }
             if cell >> 32 == fingerprint {
                 let slot = Int32(truncatingIfNeeded: cell & 0xFFFF_FFFF) - 1
                 if matches(slot) { return slot }
             }
-            place = (place + 1) & self.mask
+            position = (position + 1) & self.mask
         }
     }
 
@@ -62,14 +62,14 @@ struct MemoryIndex: Sendable {
     mutating func insert(_ fingerprint: UInt32, slot: Int32) {
         // A load factor of at most 5/8 keeps probes short.
         if (self.count + 1) * 8 > self.cells.count * 5 { self.grow() }
-        self.place(Self.cell(fingerprint, slot: slot))
+        self.addCell(Self.cell(fingerprint, slot: slot))
         self.count += 1
     }
 
-    private mutating func place(_ cell: UInt64) {
-        var place = self.home(cell)
-        while self.cells[place] != 0 { place = (place + 1) & self.mask }
-        self.cells[place] = cell
+    private mutating func addCell(_ cell: UInt64) {
+        var position = self.home(cell)
+        while self.cells[position] != 0 { position = (position + 1) & self.mask }
+        self.cells[position] = cell
     }
 
     /// Removes a slot that is in the index.
@@ -103,6 +103,6 @@ struct MemoryIndex: Sendable {
         let old = self.cells
         self.cells = ContiguousArray(repeating: 0, count: old.count * 2)
         self.mask = old.count * 2 - 1
-        for cell in old where cell != 0 { self.place(cell) }
+        for cell in old where cell != 0 { self.addCell(cell) }
     }
 }

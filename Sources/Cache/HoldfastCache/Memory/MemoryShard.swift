@@ -2,7 +2,7 @@
 
 import HoldfastCore
 
-/// The content of a part of the memory: entries, eviction, expiry, and loads in progress.
+/// One shard of the memory: entries, eviction, expiry, and loads in progress.
 ///
 /// A value that is never copied. Its owner keeps it behind a lock. No code of the user runs under that lock, except
 /// `==`, `hash` and `cacheKey` of a key.
@@ -30,7 +30,7 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         /// Load it; serve it if the load fails.
         case stale
         /// Serve it, because the last load failed a moment ago.
-        case resting
+        case backingOff
         /// Check with the shared tier whether it is still valid.
         case needsRevalidation
     }
@@ -204,13 +204,13 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         using generator: inout some RandomNumberGenerator
     ) -> Freshness {
         if lifetime.isOutdated, now < lifetime.freshUntil {
-            if now < lifetime.retryAt { return .resting }
+            if now < lifetime.retryAt { return .backingOff }
             return lifetime.revalidateUntil > lifetime.freshUntil ? .revalidating : .needsRevalidation
         }
         if now < lifetime.freshUntil {
             return lifetime.wantsRefresh(at: now, using: &generator) ? .refreshing : .fresh
         }
-        if now < lifetime.retryAt { return .resting }
+        if now < lifetime.retryAt { return .backingOff }
         return now < lifetime.revalidateUntil ? .revalidating : .stale
     }
 
@@ -257,9 +257,9 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
     ///
     /// - Returns: Whether it was in progress.
     mutating func abandon(_ key: Key, load: InFlightLoad<Value>) -> Bool {
-        if let place = self.unindexedLoads.firstIndex(where: { $0.load === load }) {
-            defer { self.unindexedLoads[place].isAbandoned = true }
-            return !self.unindexedLoads[place].isAbandoned
+        if let index = self.unindexedLoads.firstIndex(where: { $0.load === load }) {
+            defer { self.unindexedLoads[index].isAbandoned = true }
+            return !self.unindexedLoads[index].isAbandoned
         }
         guard !load.hasEnded, !(self.abandoned[key] ?? []).contains(where: { $0 === load }) else { return false }
         if self.loadsInFlight[key] === load { self.loadsInFlight[key] = nil }
@@ -272,14 +272,14 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
     /// - Returns: Whether it had been abandoned.
     mutating func end(_ key: Key, load: InFlightLoad<Value>) -> Bool {
         load.end()
-        if let place = self.unindexedLoads.firstIndex(where: { $0.load === load }) {
-            return self.unindexedLoads.remove(at: place).isAbandoned
+        if let index = self.unindexedLoads.firstIndex(where: { $0.load === load }) {
+            return self.unindexedLoads.remove(at: index).isAbandoned
         }
         if self.loadsInFlight[key] === load { self.loadsInFlight[key] = nil }
-        guard let others = self.abandoned[key], let place = others.firstIndex(where: { $0 === load }) else {
+        guard let others = self.abandoned[key], let index = others.firstIndex(where: { $0 === load }) else {
             return false
         }
-        self.abandoned[key]?.remove(at: place)
+        self.abandoned[key]?.remove(at: index)
         if others.count == 1 { self.abandoned[key] = nil }
         return true
     }

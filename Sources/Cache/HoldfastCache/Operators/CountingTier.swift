@@ -22,7 +22,7 @@ package struct KeyCounts: Sendable, Hashable {
     package var bytes: Int64 = 0
     /// Tombstones of removed entries.
     package var tombstones: Int64 = 0
-    /// Marks of invalidations: of everything, of prefixes and of tags.
+    /// The number of invalidation generations: of everything, of prefixes and of tags.
     package var marks: Int64 = 0
     /// Keys with damaged values or values of other programs.
     package var foreign: Int64 = 0

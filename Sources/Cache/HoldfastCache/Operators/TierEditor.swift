@@ -35,16 +35,16 @@ package actor TierEditor {
         /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument``.
         package func validate(in namespace: String) throws(CacheError) {
             try CacheLimits.check([self.key], in: namespace)
-            if let life = self.timeToLive {
-                guard life > .zero else {
+            if let ttl = self.timeToLive {
+                guard ttl > .zero else {
                     throw CacheError(
                         .invalidArgument,
                         "a time to live must be above zero; leave it out for the longest one"
                     )
                 }
-                guard life <= CacheLimits.longestLife else {
+                guard ttl <= CacheLimits.longestLife else {
                     let days = CacheLimits.longestLife.components.seconds / 86_400
-                    throw CacheError(.invalidArgument, "a time to live is at most \(days) days")
+                    throw CacheError(.invalidArgument, "a time to live must be at most \(days) days")
                 }
             }
             let tags = self.ownTags
@@ -53,11 +53,11 @@ package actor TierEditor {
             var envelope = Envelope(codec: 0)
             envelope.tags = tags
             envelope.writer = String(repeating: "w", count: Envelope.longestWriter)
-            let room = CacheLimits.largestValue - envelope.encoded(for: self.key, in: namespace).count
-            guard self.value.count <= room else {
+            let maximumSize = CacheLimits.largestValue - envelope.encoded(for: self.key, in: namespace).count
+            guard self.value.count <= maximumSize else {
                 throw CacheError(
                     .invalidArgument,
-                    "a value with these tags has at most \(room) bytes, this one \(self.value.count)"
+                    "a value with these tags must have at most \(maximumSize) bytes, this one has \(self.value.count)"
                 )
             }
         }
@@ -179,11 +179,11 @@ package actor TierEditor {
     }
 
     private func write(_ envelope: Envelope, at key: String, if condition: TierWrite.Condition) -> TierWrite {
-        let life = min(Duration.nanoseconds(envelope.keptFor), CacheLimits.longestLife)
+        let ttl = min(Duration.nanoseconds(envelope.keptFor), CacheLimits.longestLife)
         return TierWrite(
             key: key,
             payload: envelope.encoded(for: key, in: self.namespace),
-            timeToLive: max(life, .milliseconds(1)),
+            timeToLive: max(ttl, .milliseconds(1)),
             condition: condition
         )
     }
@@ -266,11 +266,11 @@ package actor TierEditor {
     /// Needs two round trips.
     ///
     /// - Parameter scope: The entries to invalidate.
-    /// - Returns: The new mark.
-    /// - Throws: ``CacheError``; the mark may have been set then.
+    /// - Returns: The new generation.
+    /// - Throws: ``CacheError``; the generation may have been set then.
     package func invalidate(_ scope: InvalidationScope) async throws -> UInt64 {
         var generation: UInt64 = 0
-        for scope in scope.spellings {
+        for scope in scope.unicodeForms {
             generation = try await self.tier.invalidate(scope, in: self.namespace, keepFor: CacheLimits.markLife)
             self.outbox.add(.invalidated(scope, generation: generation), in: self.namespace)
         }

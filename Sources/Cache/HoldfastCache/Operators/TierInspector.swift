@@ -49,10 +49,10 @@ package struct TierInspector: Sendable {
         package struct Invalidation: Sendable, Hashable {
             /// The invalidated entries.
             package let scope: InvalidationScope
-            /// The mark of the invalidation, higher than that of the entry.
+            /// The generation of the invalidation, higher than that of the entry.
             package let mark: UInt64
 
-            /// Whether the marks of the tier cannot be read, so that all entries count as invalid.
+            /// Whether the generations of the tier cannot be read, so that all entries count as invalid.
             package var isDamage: Bool { self.mark == TierMarks.unreadable }
         }
 
@@ -160,7 +160,7 @@ package struct TierInspector: Sendable {
         let reading = try await self.tier.read(keys, in: self.namespace)
         let opened = zip(reading.entries, keys).map { self.open($0, for: $1) }
         let envelopes = opened.compactMap { try? $0?.get() }
-        let marks = try await TagMarks(of: envelopes) { try await self.tier.marks(of: $0, in: self.namespace) }
+        let tags = try await TagGenerations(of: envelopes) { try await self.tier.marks(of: $0, in: self.namespace) }
         return zip(zip(reading.entries, opened), keys).map { pair, key in
             let (entry, opened) = pair
             let content: Inspection.Content =
@@ -169,7 +169,10 @@ package struct TierInspector: Sendable {
                 case .failure(let fault)?: .unreadable(fault)
                 case .success(let envelope)? where envelope.isTombstone: .tombstone
                 case .success(let envelope)?:
-                    .entry(envelope, Self.invalidation(of: key, in: envelope, marks: reading.marks, tagMarks: marks))
+                    .entry(
+                        envelope,
+                        Self.invalidation(of: key, in: envelope, generations: reading.marks, tagGenerations: tags)
+                    )
                 }
             return Inspection(
                 key: key,
@@ -192,16 +195,18 @@ package struct TierInspector: Sendable {
     private static func invalidation(
         of key: String,
         in envelope: Envelope,
-        marks: TierMarks,
-        tagMarks: TagMarks
+        generations: TierMarks,
+        tagGenerations: TagGenerations
     ) -> Inspection.Invalidation? {
-        if envelope.generation < marks.all { return Inspection.Invalidation(scope: .all, mark: marks.all) }
-        let prefixes = marks.prefixes.filter { envelope.generation < $0.value && key.utf8.starts(with: $0.key.utf8) }
+        if envelope.generation < generations.all { return Inspection.Invalidation(scope: .all, mark: generations.all) }
+        let prefixes = generations.prefixes.filter {
+            envelope.generation < $0.value && key.utf8.starts(with: $0.key.utf8)
+        }
         if let (prefix, generation) = prefixes.max(by: { $0.key.utf8.count < $1.key.utf8.count }) {
             return Inspection.Invalidation(scope: .prefix(prefix), mark: generation)
         }
         for tag in envelope.tags {
-            if let generation = tag == CacheLimits.anyTag ? marks.current : tagMarks[tag],
+            if let generation = tag == CacheLimits.anyTag ? generations.current : tagGenerations[tag],
                 envelope.generation < generation
             {
                 return Inspection.Invalidation(scope: .tag(tag), mark: generation)

@@ -20,15 +20,15 @@ package struct AccessPredictor<Key: Hashable & Sendable>: Sendable {
 
         /// Records that a key was read soon after this one.
         mutating func add(_ key: Key) {
-            if let place = self.successors.firstIndex(where: { $0.key == key }) {
-                self.successors[place].count += 1
+            if let index = self.successors.firstIndex(where: { $0.key == key }) {
+                self.successors[index].count += 1
             } else if self.successors.count < 4 {
                 self.successors.append(Successor(key: key, count: 1))
-            } else if let place = self.successors.indices.min(by: {
+            } else if let index = self.successors.indices.min(by: {
                 self.successors[$0].count < self.successors[$1].count
             }) {
-                self.successors[place].count -= 1
-                if self.successors[place].count == 0 { self.successors.remove(at: place) }
+                self.successors[index].count -= 1
+                if self.successors[index].count == 0 { self.successors.remove(at: index) }
             }
         }
 
@@ -37,7 +37,7 @@ package struct AccessPredictor<Key: Hashable & Sendable>: Sendable {
             self.reads += 1
             guard self.reads > 64 else { return }
             self.reads /= 2
-            for place in self.successors.indices { self.successors[place].count /= 2 }
+            for index in self.successors.indices { self.successors[index].count /= 2 }
             self.successors.removeAll { $0.count == 0 }
         }
     }

@@ -16,8 +16,8 @@ import Synchronization
 /// only tries from time to time whether that has changed. Prefetching makes reads faster and costs the source some more
 /// loads; `holdfast bench hit-ratio --prefetch` shows both for a recorded trace.
 ///
-/// That a key has no value is not remembered before somebody asks for it. The tags that the call for a key will have are
-/// unknown, so the invalidation of any tag makes a value that was loaded ahead invalid.
+/// A prefetch does not store negative entries. The tags that the call for a key will have are unknown, so the
+/// invalidation of any tag makes a value that was loaded ahead invalid.
 ///
 /// All reads must go through the prefetcher. It can be used as long as the service of the cache runs.
 public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendable {
@@ -85,7 +85,7 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
         }
         self.cache.service.perform {
             defer { self.loads.subtract(1, ordering: .relaxed) }
-            // An error is that of nobody: whoever needs the key loads it again.
+            // No caller waits for the error; a caller that needs the key loads it again.
             let found = try? await AccessContext.$isAhead.withValue(true) {
                 try await self.cache.values(for: keys, options: options, loader: self.loader)
             }

@@ -196,13 +196,13 @@ final class GuardedService: Sendable {
 /// A call in a task of its own, and the caller that waits for it.
 private final class DetachedCall<Answer: Sendable>: Sendable {
     private enum State {
-        case underWay
+        case inFlight
         case ended(Result<Answer, any Error>)
         /// The caller has stopped waiting.
         case left
     }
 
-    private let state = Mutex(State.underWay)
+    private let state = Mutex(State.inFlight)
     private let ended = OneShotEvent()
     private let stop = OneShotEvent()
 
@@ -240,7 +240,7 @@ private final class DetachedCall<Answer: Sendable>: Sendable {
     @discardableResult
     func end(_ result: Result<Answer, any Error>) -> Bool {
         let isFirst = self.state.withLock { state in
-            guard case .underWay = state else { return false }
+            guard case .inFlight = state else { return false }
             state = .ended(result)
             return true
         }

@@ -17,7 +17,7 @@ final class GuardedTier: Sendable {
     }
 
     /// How long an error counts that does not open the breaker.
-    private static let errorLife: Duration = .seconds(10)
+    private static let errorTTL: Duration = .seconds(10)
     /// How often a tier that is down is tried without a caller.
     private static let probeInterval: Duration = .seconds(1)
 
@@ -93,7 +93,7 @@ final class GuardedTier: Sendable {
     /// Runs the tier, and again after each error.
     func run() async {
         await self.clock.keepRunning(self.tier.run) { error in
-            self.errors.withLock { $0.other = (error, self.clock.now.after(Self.errorLife)) }
+            self.errors.withLock { $0.other = (error, self.clock.now.after(Self.errorTTL)) }
         }
     }
 
@@ -125,7 +125,7 @@ final class GuardedTier: Sendable {
 
     private func record(_ error: CacheError) {
         guard error.code != .invalidArgument, error.code != .conflict else { return }
-        let until = self.clock.now.after(Self.errorLife)
+        let until = self.clock.now.after(Self.errorTTL)
         self.errors.withLock { if error.isTierOutage { $0.outage = error } else { $0.other = (error, until) } }
     }
 

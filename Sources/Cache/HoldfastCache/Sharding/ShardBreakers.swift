@@ -12,7 +12,7 @@ package final class ShardBreakers: Sendable {
     /// Creates closed breakers.
     ///
     /// - Parameters:
-    ///   - names: What messages call each server.
+    ///   - names: The name of each server in messages.
     ///   - clock: The clock of the pauses.
     package init(_ names: [String], clock: any LeaseClock) {
         self.names = names

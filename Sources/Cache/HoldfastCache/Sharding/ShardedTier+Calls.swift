@@ -21,54 +21,54 @@ extension CacheError {
 extension ShardedTier {
     /// The reply of one shard.
     struct Answer<Reply: Sendable>: Sendable {
-        let place: Int
+        let index: Int
         let result: Result<Reply, any Error>
     }
 
     /// Calls a shard, unless it is known to be down.
     ///
     /// - Parameters:
-    ///   - place: The place of the shard in the list.
+    ///   - index: The index of the shard in the list.
     ///   - body: Calls its tier.
     /// - Returns: The reply.
     /// - Throws: The error of the call. If the shard is down, and is not the first one, its cause is a ``ShardOutage``.
     func call<Reply: Sendable>(
-        _ place: Int,
+        _ index: Int,
         _ body: (any CacheTier) async throws -> Reply
     ) async throws -> Reply {
-        let tier = self.shards[place].tier
-        guard place > 0 else { return try await body(tier) }
-        return try await self.breakers.call(place) { try await body(tier) }
+        let tier = self.shards[index].tier
+        guard index > 0 else { return try await body(tier) }
+        return try await self.breakers.call(index) { try await body(tier) }
     }
 
     /// Calls several shards at the same time.
     ///
     /// - Parameters:
-    ///   - places: The places of the shards in the list.
-    ///   - body: Calls the tier of the shard at a place.
-    /// - Returns: The reply or the error of each, by place.
+    ///   - indices: The indices of the shards in the list.
+    ///   - body: Calls the tier of the shard at an index.
+    /// - Returns: The reply or the error of each, by the index of the shard.
     func callAll<Reply: Sendable>(
-        _ places: some Collection<Int>,
+        _ indices: some Collection<Int>,
         _ body: @escaping @Sendable (any CacheTier, Int) async throws -> Reply
     ) async -> [Int: Result<Reply, any Error>] {
         await withTaskGroup(of: Answer<Reply>.self) { group in
-            for place in places {
+            for index in indices {
                 group.addTask {
                     do {
-                        let reply = try await self.call(place) { try await body($0, place) }
-                        return Answer(place: place, result: .success(reply))
+                        let reply = try await self.call(index) { try await body($0, index) }
+                        return Answer(index: index, result: .success(reply))
                     } catch {
-                        return Answer(place: place, result: .failure(error))
+                        return Answer(index: index, result: .failure(error))
                     }
                 }
             }
-            return await group.reduce(into: [:]) { $0[$1.place] = $1.result }
+            return await group.reduce(into: [:]) { $0[$1.index] = $1.result }
         }
     }
 
-    /// Returns the positions of the keys that each shard has, by place.
+    /// Returns the positions of the keys that each shard has, by the index of the shard.
     func positions(of keys: [String], in namespace: String) -> [Int: [Int]] {
-        Dictionary(grouping: keys.indices) { self.place(of: keys[$0], in: namespace) }
+        Dictionary(grouping: keys.indices) { self.shardIndex(of: keys[$0], in: namespace) }
     }
 
     /// Sends each item to the shard of its key.
@@ -87,15 +87,15 @@ extension ShardedTier {
         _ body: @escaping @Sendable (any CacheTier, [Item]) async throws -> [Reply]
     ) async throws -> [Reply] {
         let positions = self.positions(of: items.map(key), in: namespace)
-        if positions.count == 1, let place = positions.keys.first {
-            return try await self.call(place) { try await body($0, items) }
+        if positions.count == 1, let index = positions.keys.first {
+            return try await self.call(index) { try await body($0, items) }
         }
-        let results = await self.callAll(positions.keys) { tier, place in
-            try await body(tier, (positions[place] ?? []).map { items[$0] })
+        let results = await self.callAll(positions.keys) { tier, index in
+            try await body(tier, (positions[index] ?? []).map { items[$0] })
         }
         var replies = [Reply?](repeating: nil, count: items.count)
-        for (place, result) in results.sorted(by: { $0.key < $1.key }) {
-            for (position, reply) in zip(positions[place] ?? [], try result.get()) { replies[position] = reply }
+        for (index, result) in results.sorted(by: { $0.key < $1.key }) {
+            for (position, reply) in zip(positions[index] ?? [], try result.get()) { replies[position] = reply }
         }
         return replies.compactMap(\.self)
     }

@@ -3,70 +3,70 @@
 import HoldfastCore
 import Synchronization
 
-/// The marks of a namespace as of a read.
-struct KnownMarks: Sendable, Hashable {
-    /// The highest mark.
+/// The generations of a namespace as of a read.
+struct KnownGenerations: Sendable, Hashable {
+    /// The highest generation.
     var current: UInt64
-    /// The mark from which on entries count: those from before are of another list of shards, or older than a loss of
-    /// the marks.
+    /// Entries below this generation are invalid: they are from another list of shards, or from before a loss of the
+    /// generations.
     var start: UInt64
-    /// The highest mark that this process has set since.
+    /// The highest generation that this process has set since.
     var highest: UInt64 = 0
 }
 
 /// Reading entries.
 extension ShardedTier {
-    /// How many namespaces' marks to remember.
+    /// The number of namespaces whose generations are remembered.
     private static let namespaces = 1024
-    /// The tag whose mark is ``KnownMarks/start``.
+    /// The tag whose generation is ``KnownGenerations/start``.
     private static let startTag = "\0shards"
-    /// How long the marks stay that are no invalidations.
+    /// The TTL of the generations of ``startTag`` and ``listTag``.
     private static let year: Duration = .seconds(366 * 24 * 60 * 60)
 
     /// A tag of this list of shards.
     ///
-    /// Its mark is higher than that of ``startTag`` if no other list was used since.
+    /// Its generation is higher than that of ``startTag`` if no other list was used since.
     private var listTag: String {
         var hash = FNV1a()
         for shard in self.shards { hash.add("\(shard.name.utf8.count):\(shard.name),\(shard.weight);".utf8) }
         return "\(Self.startTag)/\(Hex.text(of: hash.value))"
     }
 
-    /// Reads entries and marks; see ``CacheTier/read(_:in:)``.
+    /// Reads entries and generations; see ``CacheTier/read(_:in:)``.
     ///
-    /// Asks all shards at the same time. If the marks have changed since the last read, the entries are read again, which
-    /// takes another round trip.
+    /// Asks all shards at the same time. If the generations have changed since the last read, the entries are read
+    /// again, which takes another round trip.
     ///
     /// - Parameters:
     ///   - keys: The keys.
     ///   - namespace: The namespace.
-    /// - Returns: An entry for each key, in order, and marks that are not newer than the entries. Keys of a shard that is
-    ///   down or refuses the call have no entry, if other keys do.
+    /// - Returns: An entry for each key, in order, and generations that are not newer than the entries. Keys of a shard
+    ///   that is down or refuses the call have no entry, if other keys do.
     /// - Throws: ``CacheError`` if the first shard is down, or all those with the keys.
     public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
         try CacheLimits.check(keys, in: namespace)
         let name = Array(namespace.utf8)
         let before = self.known.withLock { $0[name] }
         let positions = self.positions(of: keys, in: namespace)
-        let ask = { @Sendable (tier: any CacheTier, place: Int) in
-            try await tier.read((positions[place] ?? []).map { keys[$0] }, in: namespace)
+        let ask = { @Sendable (tier: any CacheTier, index: Int) in
+            try await tier.read((positions[index] ?? []).map { keys[$0] }, in: namespace)
         }
         let others = positions.keys.filter { $0 > 0 }
         var readings = await self.callAll([0] + others, ask)
-        guard var marks = try readings[0]?.get().marks else { throw CancellationError() }
-        var known = KnownMarks(current: marks.current, start: before?.start ?? 0)
-        if before?.current != marks.current || marks.current < before?.highest ?? 0 {
-            known = try await self.start(of: namespace, at: marks, after: before)
+        guard var generations = try readings[0]?.get().marks else { throw CancellationError() }
+        var known = KnownGenerations(current: generations.current, start: before?.start ?? 0)
+        if before?.current != generations.current || generations.current < before?.highest ?? 0 {
+            known = try await self.start(of: namespace, at: generations, after: before)
             self.known.withLock { all in
                 if all.count >= Self.namespaces { all = [:] }
                 all[name] = known
             }
             readings.merge(await self.callAll(others, ask)) { $1 }
         }
-        marks.current = max(marks.current, known.current)
+        generations.current = max(generations.current, known.current)
         return TierReading(
             entries: try self.entries(readings, at: positions, since: known.start, count: keys.count),
-            marks: marks
+            marks: generations
         )
     }
 
@@ -75,27 +75,31 @@ extension ShardedTier {
         if !self.mayBegin { _ = try await self.read([], in: namespace) }
     }
 
-    /// Reads from which mark on entries count, and begins anew after a loss of marks or with another list of shards.
+    /// Reads the lowest valid generation, and sets a new one after a loss of generations or with another list of
+    /// shards.
     private func start(
         of namespace: String,
-        at marks: TierMarks,
-        after before: KnownMarks?
-    ) async throws -> KnownMarks {
+        at generations: TierMarks,
+        after before: KnownGenerations?
+    ) async throws -> KnownGenerations {
         let tier = self.shards[0].tier
         let tags = [Self.startTag, self.listTag]
         let found = try await tier.marks(of: tags, in: namespace)
-        guard found.count == tags.count else { throw CacheError(.undecodable, "the first shard has sent no marks") }
+        guard found.count == tags.count else {
+            throw CacheError(.undecodable, "the first shard has sent no generations")
+        }
         // The first shard has come back with older data, in which invalidations are missing.
-        let isRolledBack = marks.current < before.map { max($0.current, $0.highest) } ?? 0
-        // A process that runs with another list does not begin anew each time, or two lists would never come to rest.
-        // A shard that has lost its marks reports the same one for all tags.
+        let isRolledBack = generations.current < before.map { max($0.current, $0.highest) } ?? 0
+        // A process that runs with another list does not set a new start each time, or two lists would keep
+        // invalidating each other's entries.
+        // A shard that has lost its generations reports the same one for all tags.
         let hasStart = found[0] != 0 && found[0] != found[1]
         if hasStart, !(isRolledBack && self.mayBegin), before != nil || found[1] > found[0] {
-            return KnownMarks(current: marks.current, start: found[0])
+            return KnownGenerations(current: generations.current, start: found[0])
         }
         guard self.mayBegin else {
-            // Without marks, no process has used the namespace, or the entries are about to become invalid.
-            guard hasStart else { return KnownMarks(current: marks.current, start: 0) }
+            // Without generations, no process has used the namespace, or the entries are about to become invalid.
+            guard hasStart else { return KnownGenerations(current: generations.current, start: 0) }
             throw CacheError(
                 .invalidArgument,
                 "the services use another list of servers for this cache; name the same ones"
@@ -103,7 +107,7 @@ extension ShardedTier {
         }
         let start = try await tier.invalidate(.tag(tags[0]), in: namespace, keepFor: Self.year)
         let current = try await tier.invalidate(.tag(tags[1]), in: namespace, keepFor: Self.year)
-        return KnownMarks(current: current, start: start)
+        return KnownGenerations(current: current, start: start)
     }
 
     private func entries(
@@ -115,9 +119,9 @@ extension ShardedTier {
         var entries = [TierEntry](repeating: .absent, count: count)
         var outage: (any Error)?
         var hasAnswer = false
-        for (place, positions) in positions {
+        for (index, positions) in positions {
             do {
-                guard let reading = try readings[place]?.get() else { continue }
+                guard let reading = try readings[index]?.get() else { continue }
                 hasAnswer = true
                 for (position, entry) in zip(positions, reading.entries) {
                     entries[position] = entry

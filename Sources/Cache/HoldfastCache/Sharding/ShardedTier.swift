@@ -15,8 +15,8 @@ import Synchronization
 /// **Placement.** The names of the shards decide which one has a key, by ``HoldfastCore/ServerRing``. A shard keeps its
 /// keys when its address changes, but not when its name does.
 ///
-/// **The first shard** by name also has the marks of all invalidations. While it is down, the whole tier is. If it loses its
-/// data, all entries become invalid.
+/// **The first shard** by name also has the generations of all invalidations. While it is down, the whole tier is. If
+/// it loses its data, all entries become invalid.
 ///
 /// **Other shards** may be down, one by one. Their keys are then loaded by each process and kept in memory, and changes
 /// of them throw an error. The other keys are not affected.
@@ -26,7 +26,7 @@ import Synchronization
 /// not see which keys another one has changed or removed in shards of its own list, and can read them from the tier
 /// until their time to live ends.
 public final class ShardedTier: CacheTier {
-    /// A part of the tier.
+    /// One of the tiers among which the keys are divided.
     public struct Shard: Sendable {
         /// The name, the same in all processes.
         public let name: String
@@ -52,9 +52,9 @@ public final class ShardedTier: CacheTier {
     public let shards: [Shard]
     /// Which shards are down; that of the first one stays closed, because the cache itself watches over the whole tier.
     let breakers: ShardBreakers
-    /// The marks of each namespace at its last read.
-    let known = Mutex<[[UInt8]: KnownMarks]>([:])
-    /// Whether the tier may begin anew with its list of shards.
+    /// The generations of each namespace at its last read.
+    let known = Mutex<[[UInt8]: KnownGenerations]>([:])
+    /// Whether the tier may invalidate all entries in order to start with its own list of shards.
     let mayBegin: Bool
     private let ring: ServerRing
 
@@ -95,7 +95,7 @@ public final class ShardedTier: CacheTier {
                 "the weight of shard '\(shard.name)' must be from \(least) to \(most), and is \(shard.weight)"
             )
         }
-        // Processes that name the same shards in another order share the entries all the same.
+        // Processes that name the same shards in another order still share the entries.
         self.shards = shards.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
         self.mayBegin = mayBegin
         self.breakers = ShardBreakers(self.shards.map { "shard '\($0.name)'" }, clock: clock)
@@ -140,10 +140,10 @@ public final class ShardedTier: CacheTier {
     ///   - namespace: The namespace.
     /// - Returns: The name of the shard.
     public func shard(of key: String, in namespace: String) -> String {
-        self.shards[self.place(of: key, in: namespace)].name
+        self.shards[self.shardIndex(of: key, in: namespace)].name
     }
 
-    func place(of key: String, in namespace: String) -> Int { self.ring.index(of: "\(namespace):\(key)") }
+    func shardIndex(of key: String, in namespace: String) -> Int { self.ring.index(of: "\(namespace):\(key)") }
 
     // MARK: - CacheTier
 
@@ -178,37 +178,37 @@ public final class ShardedTier: CacheTier {
         }
     }
 
-    /// Invalidates entries by a new mark in the first shard; see ``CacheTier/invalidate(_:in:keepFor:)``.
+    /// Invalidates entries by a new generation in the first shard; see ``CacheTier/invalidate(_:in:keepFor:)``.
     ///
     /// - Parameters:
     ///   - scope: The entries.
     ///   - namespace: The namespace.
-    ///   - keepFor: How long the mark stays.
-    /// - Returns: The new mark.
-    /// - Throws: ``CacheError`` if the first shard is down; the mark may have been set then.
+    ///   - keepFor: How long the generation is kept.
+    /// - Returns: The new generation.
+    /// - Throws: ``CacheError`` if the first shard is down; the generation may have been set then.
     public func invalidate(
         _ scope: InvalidationScope,
         in namespace: String,
         keepFor: Duration
     ) async throws -> UInt64 {
         try CacheLimits.check(scope, in: namespace)
-        // The mark must be higher than those that the first read sets.
+        // The generation must be higher than those that the first read sets.
         let isKnown = self.known.withLock { $0[Array(namespace.utf8)] != nil }
         if !isKnown { _ = try await self.read([], in: namespace) }
-        let mark = try await self.shards[0].tier.invalidate(scope, in: namespace, keepFor: keepFor)
+        let generation = try await self.shards[0].tier.invalidate(scope, in: namespace, keepFor: keepFor)
         self.known.withLock { known in
             let name = Array(namespace.utf8)
-            if mark > known[name]?.highest ?? .max { known[name]?.highest = mark }
+            if generation > known[name]?.highest ?? .max { known[name]?.highest = generation }
         }
-        return mark
+        return generation
     }
 
-    /// Reads the marks of tags in the first shard; see ``CacheTier/marks(of:in:)``.
+    /// Reads the generations of tags in the first shard; see ``CacheTier/marks(of:in:)``.
     ///
     /// - Parameters:
     ///   - tags: The tags.
     ///   - namespace: The namespace.
-    /// - Returns: The mark of each tag, in order; 0 for a tag that was never invalidated.
+    /// - Returns: The generation of each tag, in order; 0 for a tag that was never invalidated.
     /// - Throws: ``CacheError`` if the first shard is down.
     public func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {
         try await self.shards[0].tier.marks(of: tags, in: namespace)
@@ -224,19 +224,19 @@ public final class ShardedTier: CacheTier {
     /// - Throws: ``CacheError`` if the shard is down.
     public func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage {
         try CacheLimits.check([prefix], in: namespace)
-        // The cursor has the place of the shard and, after the first page, the shard's own cursor.
+        // The cursor has the index of the shard and, after the first page, the shard's own cursor.
         let parts = (cursor ?? "0").split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-        guard let place = Int(parts[0]), self.shards.indices.contains(place) else {
-            throw CacheError(.invalidArgument, "the cursor is not a place in the list of keys of a sharded tier")
+        guard let index = Int(parts[0]), self.shards.indices.contains(index) else {
+            throw CacheError(.invalidArgument, "the cursor is not a position in the list of keys of a sharded tier")
         }
         let inner = parts.count == 2 ? String(parts[1]) : nil
-        var page = try await self.call(place) { try await $0.keys(in: namespace, prefix: prefix, after: inner) }
+        var page = try await self.call(index) { try await $0.keys(in: namespace, prefix: prefix, after: inner) }
         // Entries from before the list of shards changed can be in the wrong one.
-        page.keys.removeAll { self.place(of: $0, in: namespace) != place }
+        page.keys.removeAll { self.shardIndex(of: $0, in: namespace) != index }
         if let next = page.next {
-            page.next = "\(place):\(next)"
+            page.next = "\(index):\(next)"
         } else {
-            page.next = place + 1 < self.shards.count ? "\(place + 1)" : nil
+            page.next = index + 1 < self.shards.count ? "\(index + 1)" : nil
         }
         return page
     }

@@ -29,6 +29,6 @@ package struct ByteReader {
 extension [UInt8] {
     /// Appends a big-endian number with a number of bytes.
     package mutating func append(_ number: UInt64, width: Int) {
-        for place in (0..<width).reversed() { self.append(UInt8(truncatingIfNeeded: number >> UInt64(8 * place))) }
+        for index in (0..<width).reversed() { self.append(UInt8(truncatingIfNeeded: number >> UInt64(8 * index))) }
     }
 }

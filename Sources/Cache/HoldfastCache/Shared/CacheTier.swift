@@ -8,12 +8,12 @@
 ///   as a value that was loaded before it may still be written.
 /// - **Conditional writes** are atomic. A write takes effect only while the key has the version that the writer has
 ///   read, or one that an earlier holder of the lock made of it.
-/// - **Marks** are the generations of invalidations. The mark of a namespace grows with each invalidation of a tag, of
-///   a prefix, or of everything. An entry that was loaded under a lower mark than that of one of its tags is invalid,
-///   whoever writes it and whenever.
+/// - **Generations** (*marks* in the names of this API) order invalidations. The generation of a namespace grows with
+///   each invalidation of a tag, of a prefix, or of everything. An entry that was loaded under a lower generation than
+///   that of one of its tags is invalid, whoever writes it and whenever.
 ///
-/// A tier may drop any entry at any time. If it loses a tombstone or a mark before its time is over, it must report
-/// higher marks and refuse the writes that the lost record could have concerned.
+/// A tier may drop any entry at any time. If it loses a tombstone or a generation before its TTL ends, it must report
+/// higher generations and refuse the writes that the lost record could have concerned.
 ///
 /// Keys, tags and namespaces are bytes: a composed and a decomposed `ä` are two keys, although Swift's `String` calls them
 /// equal. The limits are those of ``CacheLimits``, whose `check` functions a tier calls first.
@@ -26,8 +26,8 @@ public protocol CacheTier: Sendable {
     /// It must be the same in all processes that share them. Messages about others are ignored. Empty if unknown; then
     /// no message is ignored.
     var keyspace: String { get }
-    /// How often the tier has switched to another store, whose versions and marks cannot be compared with those from
-    /// before; 0 for a tier that never switches.
+    /// How often the tier has switched to another store, whose versions and generations cannot be compared with those
+    /// from before; 0 for a tier that never switches.
     ///
     /// A tier that forwards calls to another one must forward this too.
     var switches: UInt64 { get }
@@ -57,14 +57,14 @@ public protocol CacheTier: Sendable {
     /// - Throws: ``CacheError`` when the tier cannot be used.
     func run() async throws
 
-    /// Reads entries of one namespace, and the marks of the namespace.
+    /// Reads entries of one namespace, and the generations of the namespace.
     ///
     /// One round trip for all keys; on a cluster, one to each node at the same time.
     ///
     /// - Parameters:
     ///   - keys: The keys, at most ``CacheLimits/maximumBatch``.
     ///   - namespace: The namespace.
-    /// - Returns: An entry for each key, in order, and marks that are not newer than the entries.
+    /// - Returns: An entry for each key, in order, and generations that are not newer than the entries.
     /// - Throws: ``CacheError`` with code ``CacheError/Code/tierUnavailable``.
     func read(_ keys: [String], in namespace: String) async throws -> TierReading
 
@@ -93,22 +93,22 @@ public protocol CacheTier: Sendable {
     /// - Throws: ``CacheError``; any of the keys may have been removed then.
     func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64]
 
-    /// Invalidates entries by a new mark.
+    /// Invalidates entries by a new generation.
     ///
     /// - Parameters:
     ///   - scope: The entries.
     ///   - namespace: The namespace.
-    ///   - keepFor: How long the mark stays: longer than any entry lives.
-    /// - Returns: The new mark, higher than all earlier ones of the namespace.
-    /// - Throws: ``CacheError``; the mark may have been set then.
+    ///   - keepFor: How long the generation is kept: longer than the TTL of any entry.
+    /// - Returns: The new generation, higher than all earlier ones of the namespace.
+    /// - Throws: ``CacheError``; the generation may have been set then.
     func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64
 
-    /// Reads the marks of tags.
+    /// Reads the generations of tags.
     ///
     /// - Parameters:
     ///   - tags: The tags, at most ``CacheLimits/maximumBatch``.
     ///   - namespace: The namespace.
-    /// - Returns: The mark of each tag, in order; 0 for a tag that is known never to have been invalidated.
+    /// - Returns: The generation of each tag, in order; 0 for a tag that is known never to have been invalidated.
     /// - Throws: ``CacheError``.
     func marks(of tags: [String], in namespace: String) async throws -> [UInt64]
 
@@ -117,8 +117,8 @@ public protocol CacheTier: Sendable {
     /// - Parameters:
     ///   - namespace: The namespace.
     ///   - prefix: The prefix of the keys.
-    ///   - cursor: `nil` for the first page, then ``TierKeyPage/next`` of the page before. It is a place of the tier's own
-    ///     making and no key; any other text is refused with ``CacheError/Code/invalidArgument``.
+    ///   - cursor: `nil` for the first page, then ``TierKeyPage/next`` of the page before. It is opaque and not a key;
+    ///     any other string is refused with ``CacheError/Code/invalidArgument``.
     /// - Returns: A page. Keys that change meanwhile may be missing or repeated.
     /// - Throws: ``CacheError``.
     func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage
@@ -147,7 +147,7 @@ extension CacheTier {
     /// - Throws: Its error, or ``CacheError`` with code ``CacheError/Code/tierUnavailable`` when the tier switched
     ///   during each attempt.
     func steadily<Answer>(_ look: () async throws -> Answer) async throws -> Answer {
-        for _ in 0..<CacheLimits.maximumLooks {
+        for _ in 0..<CacheLimits.maximumSwitchAttempts {
             let before = self.switches
             let answer = try await look()
             if self.switches == before { return answer }
@@ -211,37 +211,39 @@ public struct TierEntry: Sendable, Hashable {
     }
 }
 
-/// The marks of a namespace that concern all its entries.
+/// The invalidation generations of a namespace that concern all its entries.
 public struct TierMarks: Sendable, Hashable {
-    /// The highest mark of the namespace.
+    /// The highest generation of the namespace.
     ///
     /// Without invalidations it is 0 in some tiers. Others begin higher, so that they can detect the loss of their
-    /// marks.
+    /// generations.
     ///
-    /// A value that is loaded from now on is valid against all invalidations up to this mark.
+    /// A value that is loaded from now on is valid against all invalidations up to this generation.
     public var current: UInt64
-    /// The mark of the last invalidation of everything, or the mark with which the tier began.
+    /// The generation of the last invalidation of everything, or the generation with which the tier began.
     public var all: UInt64
-    /// The marks of invalidated prefixes.
+    /// The generations of invalidated prefixes.
     ///
-    /// Where two prefixes differ in their bytes and are equal as strings, ``all`` must be as high as the higher mark.
+    /// Where two prefixes differ in their bytes and are equal as strings, ``all`` must be as high as the higher
+    /// generation.
     public var prefixes: [String: UInt64]
 
-    /// The mark that stands for marks that cannot be read.
+    /// The value that replaces generations that cannot be read.
     ///
     /// All entries are older, so no invalidation is lost.
     package static let unreadable = UInt64.max
 
-    /// Creates marks.
+    /// Creates the generations of a namespace.
     public init(current: UInt64 = 0, all: UInt64 = 0, prefixes: [String: UInt64] = [:]) {
         self.current = current
         self.all = all
         self.prefixes = prefixes
     }
 
-    /// Whether an entry that was loaded under a mark is valid, apart from its tags.
-    public func admits(_ key: String, since mark: UInt64) -> Bool {
-        mark >= self.all && self.prefixes.allSatisfy { mark >= $0.value || !key.utf8.starts(with: $0.key.utf8) }
+    /// Whether an entry that was loaded under a generation is valid, apart from its tags.
+    public func admits(_ key: String, since generation: UInt64) -> Bool {
+        generation >= self.all
+            && self.prefixes.allSatisfy { generation >= $0.value || !key.utf8.starts(with: $0.key.utf8) }
     }
 }
 
@@ -249,7 +251,7 @@ public struct TierMarks: Sendable, Hashable {
 public struct TierReading: Sendable {
     /// An entry for each key, in order.
     public var entries: [TierEntry]
-    /// The marks of the namespace.
+    /// The generations of the namespace.
     public var marks: TierMarks
 
     /// Creates a result.

@@ -30,18 +30,18 @@ extension Envelope {
 
     /// Whether the entry has a valid signature.
     package func isSigned(for key: String, in namespace: String, with encryption: any CacheEncryption) -> Bool {
-        guard let mark = self.writer.lastIndex(of: Self.separator),
-            let bytes = Hex.bytes(of: self.writer[mark...].dropFirst())
+        guard let separatorIndex = self.writer.lastIndex(of: Self.separator),
+            let bytes = Hex.bytes(of: self.writer[separatorIndex...].dropFirst())
         else { return false }
         var reader = ByteReader(bytes[...])
         guard let keyID = reader.number(4) else { return false }
         var unsigned = self
-        unsigned.writer = String(self.writer[..<mark].dropLast())
+        unsigned.writer = String(self.writer[..<separatorIndex].dropLast())
         let sealed = SealedValue(keyID: UInt32(keyID), bytes: reader.rest)
         return (try? encryption.open(sealed, authenticating: unsigned.signedBytes(for: key, in: namespace))) != nil
     }
 
-    /// All bytes of the entry, after a text with which nothing else begins that is authenticated.
+    /// All bytes of the entry, after a prefix that no other authenticated data has.
     private func signedBytes(for key: String, in namespace: String) -> [UInt8] {
         "signature".utf8 + self.context(for: key, in: namespace, form: PackedForm())
             + self.encoded(for: key, in: namespace)

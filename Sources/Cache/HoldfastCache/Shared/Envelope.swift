@@ -89,7 +89,8 @@ package struct Envelope: Sendable, Hashable {
         return bytes
     }
 
-    /// What the encryption of a payload authenticates: the place of the entry, and all that decides how long it is valid.
+    /// The data that the encryption of a payload authenticates: namespace and key, and everything that decides how long
+    /// it is valid.
     package func context(for key: String, in namespace: String, form: PackedForm) -> [UInt8] {
         var bytes: [UInt8] = []
         for text in [namespace, key] {

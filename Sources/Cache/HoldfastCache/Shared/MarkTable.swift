@@ -2,68 +2,71 @@
 
 import HoldfastCore
 
-/// The marks of a namespace, all in one item, so that either all of them are known or none.
+/// The invalidation generations of a namespace, all in one item, so that either all of them are known or none.
 ///
-/// A server may evict the item like any other. The next mark table has another epoch, and entries of another epoch are
-/// invalid: the loss of a mark costs loads, and never makes an entry valid again.
+/// A server may evict the item like any other. The next table has another epoch, and entries of another epoch are
+/// invalid: the loss of a generation costs loads, and never makes an entry valid again.
 ///
-/// The value is `HFML`, epoch, current mark, mark of everything, mark of all tags that are not listed (8 bytes each), the
-/// number of prefixes (2), and for each its mark (8), the seconds that it stays (4), its length (2) and its bytes; then
-/// the number of tags (2), and for each a hash (8), its mark (8) and the seconds that it stays (4). The last 8 bytes are
-/// the FNV-1a checksum of those before.
+/// The value is `HFML`, epoch, current generation, generation of everything, generation of all tags that are not listed
+/// (8 bytes each), the number of prefixes (2), and for each its generation (8), its TTL in seconds (4), its length (2)
+/// and its bytes; then the number of tags (2), and for each a hash (8), its generation (8) and its TTL in seconds (4).
+/// The last 8 bytes are the FNV-1a checksum of those before.
 package struct MarkTable: Sendable {
-    /// A mark and the time at which it is not needed any more.
+    /// A generation and the time at which it is not needed any more.
     struct Entry: Sendable, Hashable {
-        var mark: UInt64
+        var generation: UInt64
         var end: ContinuousClock.Instant
     }
 
-    /// The maximum number of tags with marks of their own.
+    /// The maximum number of tags with generations of their own.
     package static let maximumTags = 4096
     private static let magic: UInt64 = 0x4846_4D4C
 
-    /// Identifies the mark table among all that the namespace had; higher than all marks of earlier ones.
+    /// Identifies the table among all that the namespace had; higher than all generations of earlier ones.
     package let epoch: UInt64
     package private(set) var current: UInt64
     package private(set) var all: UInt64
-    /// The mark of all tags that are not listed.
+    /// The generation of all tags that are not listed.
     package private(set) var otherTags: UInt64 = 0
     private(set) var prefixes: [[UInt8]: Entry] = [:]
     private(set) var tags: [UInt64: Entry] = [:]
 
-    /// Creates a mark table without invalidations.
+    /// Creates a table without invalidations.
     ///
     /// - Parameters:
     ///   - epoch: The epoch.
-    ///   - isFirst: Whether nobody has read an earlier mark table. Otherwise everything that was loaded before is invalid.
+    ///   - isFirst: Whether no client has read an earlier table. Otherwise everything that was loaded before is
+    ///     invalid.
     package init(epoch: UInt64, isFirst: Bool) {
         self.epoch = epoch
         self.current = isFirst ? 0 : epoch
         self.all = self.current
     }
 
-    /// Whether the mark table also invalidates what was loaded under earlier ones.
+    /// Whether the table also invalidates what was loaded under earlier ones.
     package var coversEarlierOnes: Bool { self.all >= self.epoch }
 
-    // MARK: - Marks
+    // MARK: - Generations
 
-    /// The marks as the tier reports them.
+    /// The generations as the tier reports them.
     package var marks: TierMarks {
-        var marks = TierMarks(current: self.current, all: self.all)
+        var generations = TierMarks(current: self.current, all: self.all)
         for (bytes, entry) in self.prefixes {
             let prefix = String(decoding: bytes, as: UTF8.self)
             // Swift's `String` can treat different bytes as equal. In this case, invalidate everything.
-            if let other = marks.prefixes[prefix] { marks.all = max(marks.all, entry.mark, other) }
-            marks.prefixes[prefix] = entry.mark
+            if let other = generations.prefixes[prefix] {
+                generations.all = max(generations.all, entry.generation, other)
+            }
+            generations.prefixes[prefix] = entry.generation
         }
-        return marks
+        return generations
     }
 
     /// The number of invalidations that are remembered one by one.
     package var count: Int { self.tags.count + self.prefixes.count + (self.all > 0 ? 1 : 0) }
 
-    /// Returns the mark of a tag.
-    package func mark(of tag: String) -> UInt64 { self.tags[Self.hash(tag)]?.mark ?? self.otherTags }
+    /// Returns the generation of a tag.
+    package func mark(of tag: String) -> UInt64 { self.tags[Self.hash(tag)]?.generation ?? self.otherTags }
 
     private static func hash(_ tag: String) -> UInt64 { PlacementHash.mixed(FNV1a.hash(tag.utf8)) }
 
@@ -71,64 +74,64 @@ package struct MarkTable: Sendable {
     ///
     /// - Parameters:
     ///   - scope: The entries.
-    ///   - keepFor: How long the mark stays.
+    ///   - keepFor: How long the generation is kept.
     ///   - now: The current time.
-    /// - Returns: The new mark.
+    /// - Returns: The new generation.
     package mutating func invalidate(
         _ scope: InvalidationScope,
         keepFor: Duration,
         now: ContinuousClock.Instant
     ) -> UInt64 {
-        let mark = max(self.current, self.epoch) + 1
+        let generation = max(self.current, self.epoch) + 1
         let end = now.advanced(by: min(max(keepFor, .seconds(1)), CacheLimits.markLife))
-        self.current = mark
+        self.current = generation
         self.prefixes = self.prefixes.filter { $0.value.end > now }
         switch scope {
-        case .all: self.invalidateAll(mark)
+        case .all: self.invalidateAll(generation)
         case .prefix(let prefix):
             let bytes = Array(prefix.utf8)
             self.prefixes = self.prefixes.filter { !$0.key.starts(with: bytes) }
             if bytes.isEmpty || self.prefixes.count >= CacheLimits.maximumPrefixes {
-                self.invalidateAll(mark)
+                self.invalidateAll(generation)
             } else {
-                self.prefixes[bytes] = Entry(mark: mark, end: end)
+                self.prefixes[bytes] = Entry(generation: generation, end: end)
             }
         case .tag(let tag):
             let hash = Self.hash(tag)
-            self.tags[hash] = Entry(mark: mark, end: max(end, self.tags[hash]?.end ?? end))
+            self.tags[hash] = Entry(generation: generation, end: max(end, self.tags[hash]?.end ?? end))
             if self.tags.count > Self.maximumTags { self.dropTags(now: now) }
         }
-        return mark
+        return generation
     }
 
-    /// Invalidates everything, also what was loaded under a mark that the server has lost.
+    /// Invalidates everything, also what was loaded under a generation that the server has lost.
     package mutating func invalidateAll(above lost: UInt64) {
         self.current = max(self.current, self.epoch, lost) + 1
         self.invalidateAll(self.current)
     }
 
-    private mutating func invalidateAll(_ mark: UInt64) {
-        self.all = mark
+    private mutating func invalidateAll(_ generation: UInt64) {
+        self.all = generation
         self.prefixes = [:]
     }
 
-    /// Makes room by giving all tags that are not listed the highest mark of those that are dropped.
+    /// Makes room by giving all tags that are not listed the highest generation of those that are dropped.
     private mutating func dropTags(now: ContinuousClock.Instant) {
         self.tags = self.tags.filter { $0.value.end > now }
         guard self.tags.count > Self.maximumTags else { return }
-        let oldest = self.tags.sorted { $0.value.mark < $1.value.mark }.prefix(Self.maximumTags / 4)
+        let oldest = self.tags.sorted { $0.value.generation < $1.value.generation }.prefix(Self.maximumTags / 4)
         for (hash, entry) in oldest {
-            self.otherTags = max(self.otherTags, entry.mark)
+            self.otherTags = max(self.otherTags, entry.generation)
             self.tags[hash] = nil
         }
     }
 
     // MARK: - Tags in a second table
 
-    /// The number of tags with marks of their own.
+    /// The number of tags with generations of their own.
     package var tagCount: Int { self.tags.count }
 
-    /// Whether a tag has a mark of its own.
+    /// Whether a tag has a generation of its own.
     package func lists(_ tag: String) -> Bool { self.tags[Self.hash(tag)] != nil }
 
     /// Whether this table has all tags that were moved out of another one.
@@ -138,7 +141,7 @@ package struct MarkTable: Sendable {
 
     /// Moves the tags to an archive, so that this table stays small.
     ///
-    /// Without the archive, the table gives all tags the highest of the moved marks.
+    /// Without the archive, the table gives all tags the highest of the moved generations.
     ///
     /// - Parameters:
     ///   - earlier: The archive that the server has.
@@ -148,9 +151,9 @@ package struct MarkTable: Sendable {
         var archive = earlier.flatMap { $0.isArchive(of: self) ? $0 : nil } ?? self
         archive.current = max(archive.current, self.current)
         archive.prefixes = [:]
-        archive.tags.merge(self.tags) { Entry(mark: max($0.mark, $1.mark), end: max($0.end, $1.end)) }
+        archive.tags.merge(self.tags) { Entry(generation: max($0.generation, $1.generation), end: max($0.end, $1.end)) }
         archive.dropTags(now: now)
-        self.otherTags = self.tags.values.reduce(self.otherTags) { max($0, $1.mark) }
+        self.otherTags = self.tags.values.reduce(self.otherTags) { max($0, $1.generation) }
         self.tags = [:]
         return archive
     }
@@ -172,8 +175,8 @@ package struct MarkTable: Sendable {
         else { return nil }
         (self.epoch, self.current, self.all, self.otherTags) = (epoch, current, all, otherTags)
         func entry() -> Entry? {
-            guard let mark = reader.number(8), let left = reader.number(4) else { return nil }
-            return Entry(mark: mark, end: now.advanced(by: .seconds(Int64(left) - Int64(age))))
+            guard let generation = reader.number(8), let left = reader.number(4) else { return nil }
+            return Entry(generation: generation, end: now.advanced(by: .seconds(Int64(left) - Int64(age))))
         }
         for _ in 0..<prefixes {
             guard let entry = entry(), let length = reader.number(2), let prefix = reader.bytes(Int(length)) else {
@@ -188,7 +191,7 @@ package struct MarkTable: Sendable {
         }
     }
 
-    /// Encodes the mark table.
+    /// Encodes the table.
     ///
     /// - Parameter now: The current time.
     /// - Returns: The value of the item.
@@ -196,7 +199,7 @@ package struct MarkTable: Sendable {
         var bytes: [UInt8] = []
         func append(_ entry: Entry) {
             let seconds = (now.duration(to: entry.end).millisecondsRoundedUp + 999) / 1000
-            bytes.append(entry.mark, width: 8)
+            bytes.append(entry.generation, width: 8)
             bytes.append(UInt64(UInt32(clamping: seconds)), width: 4)
         }
         bytes.append(Self.magic, width: 4)

@@ -131,7 +131,7 @@ public final class SharedCache<Key: CacheKey, Value: Sendable>: Sendable {
     /// Does not count as a read.
     ///
     /// - Parameter key: The key.
-    /// - Returns: Whether ``cached(_:)`` would return a value. ``get(_:)`` may find one in the tier all the same.
+    /// - Returns: Whether ``cached(_:)`` would return a value. ``get(_:)`` may still find one in the tier.
     public func contains(_ key: Key) -> Bool { self.memory.contains(key) }
 }
 
@@ -157,7 +157,7 @@ extension CacheService {
         guard let tier = self.tier else {
             throw CacheError(.invalidArgument, "a shared cache needs a tier: CacheService(tier:bus:locks:)")
         }
-        guard codec.id > 0 else { throw CacheError(.invalidArgument, "a codec's id is 1 to 255") }
+        guard codec.id > 0 else { throw CacheError(.invalidArgument, "a codec's id must be 1 to 255") }
         var configuration = CacheConfiguration<Key, Value>()
         configure(&configuration)
         try configuration.validate()
@@ -241,7 +241,7 @@ extension SharedCache {
             outer?.inherit(metadata.tags, from: self.memory)
             let update = Cache<Key, Value>.TierUpdate(
                 content: found.content,
-                version: found.place.version,
+                version: found.keyState.version,
                 lifetime: Lifetime(metadata, age: found.age, options: self.options, now: self.memory.now),
                 tags: Set(metadata.tags),
                 entityTag: metadata.entityTag,
@@ -270,7 +270,7 @@ extension SharedCache {
     public func set(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
         try await self.withChange(of: key, options: options) { change in
             try await self.forgetOnFailure(change, removesKey: true) {
-                for _ in 0..<CacheLimits.maximumLooks {
+                for _ in 0..<CacheLimits.maximumSwitchAttempts {
                     let generation = try await self.tierClient.ask(.read) {
                         try await $0.read([change.name], in: self.name).marks.current
                     }
@@ -316,7 +316,10 @@ extension SharedCache {
                 let lookup = await self.tierClient.lookUp(change.name)
                 if case .unavailable(let error) = lookup { throw error }
                 guard self.tierClient.mayReplace(lookup) else {
-                    throw CacheError(.invalidArgument, "the entry is no \(Value.self); set or remove it to replace it")
+                    throw CacheError(
+                        .invalidArgument,
+                        "the entry is not of type \(Value.self); set or remove it to replace it"
+                    )
                 }
                 var old: Value?
                 if case .found(let entry) = lookup, entry.freshness == .fresh, case .value(let value) = entry.content {
@@ -325,7 +328,7 @@ extension SharedCache {
                 }
                 let new = try makeValue(old)
                 let isDone = try await self.forgetOnFailure(change, removesKey: false) {
-                    guard try await self.replace(lookup.place ?? .empty, with: new, as: change) else { return false }
+                    guard try await self.replace(lookup.keyState ?? .empty, with: new, as: change) else { return false }
                     guard case .found(let entry) = lookup, old != nil,
                         try await self.tierClient.isInvalid(entry, besides: change.options.tags)
                     else { return true }
@@ -343,7 +346,7 @@ extension SharedCache {
     /// A change of one key by this process, from the first read of the tier until the new value is in memory.
     private struct Change {
         let key: Key
-        /// What the key is called in the tier.
+        /// The name of the key in the tier.
         let name: String
         let options: CacheOptions
         /// Receives changes of the key by other processes.
@@ -407,11 +410,16 @@ extension SharedCache {
     /// Writes a value in place of what was read, or removes that, if it is still there.
     ///
     /// - Returns: Whether it was.
-    private func replace(_ place: TierPlace, with new: Value?, as change: Change) async throws -> Bool {
+    private func replace(_ keyState: KeyState, with new: Value?, as change: Change) async throws -> Bool {
         if let new {
-            return try await self.write(new, as: change, generation: place.generation, if: .version(place.version))
+            return try await self.write(
+                new,
+                as: change,
+                generation: keyState.generation,
+                if: .version(keyState.version)
+            )
         }
-        guard let removal = self.tierClient.removal(of: change.name, at: place) else { return false }
+        guard let removal = self.tierClient.removal(of: change.name, at: keyState) else { return false }
         let replies = try await self.tierClient.ask(.write) { try await $0.write([removal], in: self.name) }
         guard case .written(let version)? = replies.first else { return false }
         self.tierClient.changed(change.name, version: version)
@@ -424,7 +432,7 @@ extension SharedCache {
     ///
     /// - Parameters:
     ///   - value: The value.
-    ///   - change: The key, and how the value lives.
+    ///   - change: The key, and the lifetime of the value.
     ///   - generation: The tier's invalidation generation before the value was made.
     ///   - condition: When the write takes effect.
     /// - Returns: Whether the tier accepted it.
@@ -497,22 +505,22 @@ extension SharedCache {
         do {
             // The tier first; otherwise a reader could bring the old value from there back into memory.
             for batch in keys.batches {
-                let texts = batch.map(self.tierClient.keyName)
+                let names = batch.map(self.tierClient.keyName)
                 let versions = try await self.tierClient.ask(.removal) {
-                    try await $0.remove(texts, in: self.name, keepFor: CacheLimits.tombstoneLife)
+                    try await $0.remove(names, in: self.name, keepFor: CacheLimits.tombstoneLife)
                 }
-                self.tierClient.recovery.settle(keys: texts, upTo: pending)
-                for (text, version) in zip(texts, versions) { self.tierClient.changed(text, version: version) }
+                self.tierClient.recovery.settle(keys: names, upTo: pending)
+                for (text, version) in zip(names, versions) { self.tierClient.changed(text, version: version) }
                 for key in batch { self.memory.remove(key) }
-                for (text, version) in zip(texts, versions) {
+                for (text, version) in zip(names, versions) {
                     self.tierClient.publish(.changed(key: text, version: version))
                 }
                 left = left.dropFirst(batch.count)
             }
         } catch {
-            let texts = left.map(self.tierClient.keyName)
-            self.tierClient.recovery.add(keys: texts, after: error)
-            for text in texts { self.tierClient.watches.distrust(text) }
+            let names = left.map(self.tierClient.keyName)
+            self.tierClient.recovery.add(keys: names, after: error)
+            for text in names { self.tierClient.watches.distrust(text) }
             for key in left { self.memory.remove(key) }
             throw error
         }
@@ -555,7 +563,7 @@ extension SharedCache {
                         for: name,
                         metadata: metadata,
                         generation: found.generation,
-                        if: .version(found.place.version)
+                        if: .version(found.keyState.version)
                     )
                 else { return try await self.remove(key) }
                 let replies = try await self.tierClient.ask(.write) { try await $0.write([write], in: self.name) }
@@ -607,7 +615,7 @@ extension SharedCache {
         defer { locally() }
         let pending = self.tierClient.recovery.pending.last
         do {
-            for scope in scope.spellings {
+            for scope in scope.unicodeForms {
                 let generation = try await self.tierClient.ask(.removal) {
                     try await $0.invalidate(scope, in: self.name, keepFor: CacheLimits.markLife)
                 }

@@ -30,10 +30,10 @@ package enum Spelling {
 extension CacheKey {
     /// The name of the key in caches.
     ///
-    /// Equal keys have one name, whatever the Unicode form of their texts.
+    /// Equal keys have one name, whatever the Unicode form of their strings.
     ///
-    /// A type may distinguish texts that are equal in Swift, such as file names by their bytes. Its keys keep their own
-    /// texts.
+    /// A type may distinguish strings that are equal in Swift, such as file names by their bytes. Its keys keep their
+    /// own strings.
     var name: String {
         let text = self.cacheKey
         let common = Spelling.common(text)
@@ -45,7 +45,7 @@ extension CacheKey {
 
 extension InvalidationScope {
     /// The scopes to invalidate in a tier: one for each Unicode form, because version 0.1.0 did not normalize strings.
-    var spellings: [InvalidationScope] {
+    var unicodeForms: [InvalidationScope] {
         switch self {
         case .all: [self]
         case .tag(let tag): Spelling.all(tag).map { .tag($0) }

@@ -36,17 +36,17 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         /// A valid entry.
         case found(TierValue<Value>)
         /// No entry, or an invalid one.
-        case nothing(TierPlace)
+        case nothing(KeyState)
         /// Bytes that are not an entry of this cache, or one of another version of the program.
-        case unreadable(TierPlace)
+        case unreadable(KeyState)
         /// The tier is down.
         case unavailable(any Error)
 
         /// The condition of a later write; `nil` when the tier is down.
-        var place: TierPlace? {
+        var keyState: KeyState? {
             switch self {
-            case .found(let value): value.place
-            case .nothing(let place), .unreadable(let place): place
+            case .found(let value): value.keyState
+            case .nothing(let keyState), .unreadable(let keyState): keyState
             case .unavailable: nil
             }
         }
@@ -112,20 +112,20 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         let reading = try await self.ask(.read, by: budget) { try await $0.read(names, in: self.namespace) }
         let opened = zip(reading.entries, names).map { self.open($0, for: $1) }
         let envelopes = opened.compactMap { if case .envelope(let envelope) = $0 { envelope } else { nil } }
-        let tagMarks = try await TagMarks(of: envelopes) { tags in
+        let tagGenerations = try await TagGenerations(of: envelopes) { tags in
             try await self.ask(.read, by: budget) { try await $0.marks(of: tags, in: self.namespace) }
         }
         return zip(zip(reading.entries, opened), names).map { pair, name in
-            let place = TierPlace(version: pair.0.version, generation: reading.marks.current)
+            let keyState = KeyState(version: pair.0.version, generation: reading.marks.current)
             func reject(_ rejection: EntryRejection) -> Lookup {
                 self.meter.reject(rejection, group: self.keyNamed(name).flatMap { self.group?($0) })
-                return .unreadable(place)
+                return .unreadable(keyState)
             }
             if case .unreadable(let rejection) = pair.1 { return reject(rejection) }
-            guard case .envelope(let envelope) = pair.1 else { return .nothing(place) }
+            guard case .envelope(let envelope) = pair.1 else { return .nothing(keyState) }
             guard reading.marks.admits(envelope, for: name), !pending.covers(name, tags: envelope.tags),
-                envelope.tags.allSatisfy({ tagMarks[$0] ?? 0 <= envelope.generation })
-            else { return .nothing(place) }
+                envelope.tags.allSatisfy({ tagGenerations[$0] ?? 0 <= envelope.generation })
+            else { return .nothing(keyState) }
             let content: Content<Value>
             do throws(ValueRejection) { content = try self.content(envelope, for: name) } catch {
                 return reject(EntryRejection(error, of: envelope))
@@ -134,7 +134,7 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 content: content,
                 metadata: EntryMetadata(envelope),
                 age: pair.0.age.nanoseconds,
-                place: place,
+                keyState: keyState,
                 generation: envelope.generation
             )
             return .found(value)
@@ -205,11 +205,11 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 try? envelope.sign(for: name, in: self.namespace, with: encryption)
             }
         }
-        let life = min(Duration.nanoseconds(metadata.keptFor), CacheLimits.longestLife)
+        let ttl = min(Duration.nanoseconds(metadata.keptFor), CacheLimits.longestLife)
         return TierWrite(
             key: name,
             payload: envelope.encoded(for: name, in: self.namespace),
-            timeToLive: max(life, self.tier.tier.timeUncertainty, .milliseconds(1)),
+            timeToLive: max(ttl, self.tier.tier.timeUncertainty, .milliseconds(1)),
             condition: condition
         )
     }
@@ -220,17 +220,17 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     ///
     /// It rejects late writes like a tombstone, unless an entry with a shorter lifetime is written over it and has
     /// expired.
-    func removal(of name: String, at place: TierPlace) -> TierWrite? {
+    func removal(of name: String, at keyState: KeyState) -> TierWrite? {
         var over = Lifetime()
         (over.freshUntil, over.revalidateUntil, over.keptUntil) = (0, 0, 0)
         let metadata = EntryMetadata(over, now: 0)
-        let condition = TierWrite.Condition.version(place.version)
+        let condition = TierWrite.Condition.version(keyState.version)
         guard
             var write = try? self.write(
                 .notFound,
                 for: name,
                 metadata: metadata,
-                generation: place.generation,
+                generation: keyState.generation,
                 if: condition
             )
         else {
@@ -246,8 +246,8 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     func isInvalid(_ found: TierValue<Value>, besides tags: Set<String>) async throws -> Bool {
         let own = found.metadata.tags.filter { !tags.contains($0) }
         guard !own.isEmpty else { return false }
-        let marks = try await self.ask(.read) { try await $0.marks(of: own, in: self.namespace) }
-        return marks.contains { found.generation < $0 }
+        let generations = try await self.ask(.read) { try await $0.marks(of: own, in: self.namespace) }
+        return generations.contains { found.generation < $0 }
     }
 
     /// Whether versions are of the same tier, so that the higher one is newer.

@@ -103,7 +103,7 @@ extension Cache {
             tierClient.changed(text, version: version)
             if let key = tierClient.keyNamed(text) { self.expire(key, olderThan: version) }
         case .refreshed(let text, let version):
-            if let key = tierClient.keyNamed(text) { self.markOutdated(key, by: version) }
+            if let key = tierClient.keyNamed(text) { self.setOutdated(key, by: version) }
             tierClient.watches.notify(text, version: version, isChange: false)
         case .invalidated(.tag(let tag), _): self.invalidate(tag: tag, from: .message)
         case .invalidated(.prefix(let prefix), _): self.invalidate(prefix: prefix, text: tierClient.keyName)
@@ -146,12 +146,12 @@ extension Cache {
     }
 
     /// Handles a load of a key by another process: the next read of an older entry checks the tier.
-    private func markOutdated(_ key: Key, by version: UInt64) {
+    private func setOutdated(_ key: Key, by version: UInt64) {
         let hash = Self.hash(key)
         self.change(hash) { shard, _ in
             guard let present = shard.peek(key, hash: hash)?.1, !self.isAsNew(present.version, as: version)
             else { return }
-            shard.extend(key, hash: hash) { $0.lifetime.markOutdated() }
+            shard.extend(key, hash: hash) { $0.lifetime.setOutdated() }
         }
     }
 
@@ -175,18 +175,20 @@ extension Cache {
 
     /// Removes an entry that may have missed a change, unless the tier has the same one or cannot be read.
     ///
-    /// It must not stay as a stale value: the tier does not tell whether it was evicted there or removed.
+    /// It must not stay as a stale value: the tier does not report whether it was evicted there or removed.
     ///
     /// - Parameters:
     ///   - key: The key.
     ///   - lookup: What the tier has.
     ///   - generation: The invalidation generation before the tier was read.
     func dropUnconfirmed(_ key: Key, by lookup: TierClient<Key, Value>.Lookup, since generation: UInt64) {
-        guard lookup.place != nil else { return }
+        guard lookup.keyState != nil else { return }
         let (hash, now) = (Self.hash(key), self.now)
         let threshold = min(generation, self.generations.revalidateBelow)
         self.change(hash) { shard, removed in
-            if case .found(let found) = lookup, shard.peek(key, hash: hash)?.1.version == found.place.version { return }
+            if case .found(let found) = lookup, shard.peek(key, hash: hash)?.1.version == found.keyState.version {
+                return
+            }
             shard.remove(key, hash: hash, olderThan: threshold, event: .init(.elsewhere, at: now), removed: &removed)
         }
     }

@@ -8,7 +8,7 @@ struct TierValue<Value: Sendable>: Sendable {
     let metadata: EntryMetadata
     /// The age in nanoseconds.
     var age: Int64
-    let place: TierPlace
+    let keyState: KeyState
     /// The invalidation generation up to which the entry is valid.
     let generation: UInt64
 
@@ -20,12 +20,12 @@ struct TierValue<Value: Sendable>: Sendable {
 }
 
 /// The state of a key when it was read: the condition of a later write, and the generation of its value.
-struct TierPlace: Sendable, Hashable {
+struct KeyState: Sendable, Hashable {
     let version: UInt64
     let generation: UInt64
 
     /// No entry.
-    static let empty = TierPlace(version: 0, generation: 0)
+    static let empty = KeyState(version: 0, generation: 0)
 }
 
 /// The metadata of a shared entry.
@@ -70,17 +70,17 @@ struct EntryMetadata: Sendable, Hashable {
         self.tags = envelope.tags
     }
 
-    /// The lifetime that the entry was given; `nil` if it was expired by hand.
-    var term: LifeTerm? {
+    /// The lifetime that the entry was given; `nil` if it was expired explicitly.
+    var durations: LifetimeDurations? {
         guard self.freshFor > 0 else { return nil }
-        return LifeTerm(
+        return LifetimeDurations(
             fresh: self.freshFor,
             revalidates: self.revalidateFor - self.freshFor,
             keeps: self.keptFor - self.freshFor
         )
     }
 
-    /// The metadata of the entry after it is expired by hand.
+    /// The metadata of the entry after it is expired explicitly.
     ///
     /// Stale times count from now on.
     ///

@@ -114,8 +114,8 @@ package struct ValuePacking: Sendable {
     /// Compresses a value if that makes it smaller, and encrypts it if the cache has keys.
     ///
     /// - Parameters:
-    ///   - value: What the codec made.
-    ///   - context: What the encryption authenticates besides the value, for a form without the id of the key.
+    ///   - value: The output of the codec.
+    ///   - context: The associated data of the encryption, for a form without the id of the key.
     /// - Returns: The bytes; the form is `nil` if they are what the codec made, which older versions can read.
     /// - Throws: The error of the encryption.
     func pack(
@@ -146,8 +146,8 @@ package struct ValuePacking: Sendable {
     ///   - bytes: The stored bytes.
     ///   - form: Their form; `nil` if they are what the codec made.
     ///   - limit: The largest value in bytes. Nothing larger is decompressed.
-    ///   - context: What the encryption authenticates besides the value, for a form without the id of the key.
-    /// - Returns: What the codec made.
+    ///   - context: The associated data of the encryption, for a form without the id of the key.
+    /// - Returns: The output of the codec.
     /// - Throws: ``ValueRejection``.
     package func unpack(
         _ bytes: ArraySlice<UInt8>,

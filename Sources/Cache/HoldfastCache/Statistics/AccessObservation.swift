@@ -2,10 +2,10 @@
 
 public import Synchronization
 
-/// Passes the reads of a cache to those who observe them: a sample, and the counts of its usage.
+/// Passes the reads of a cache to their observers: a sample, and the counts of its usage.
 @usableFromInline
 final class AccessObservation<Key: Hashable & Sendable>: Sendable {
-    /// Whether anybody observes.
+    /// Whether there is an observer.
     @usableFromInline
     let isActive = Atomic(false)
     private let isSampled = Atomic(false)
@@ -66,7 +66,7 @@ final class AccessObservation<Key: Hashable & Sendable>: Sendable {
 
 /// Why a task reads a cache.
 enum AccessContext {
-    /// Whether it loads keys that nobody has asked for yet.
+    /// Whether it prefetches keys.
     ///
     /// Such reads are not observed, because a prediction would otherwise confirm itself.
     @TaskLocal static var isAhead = false

@@ -5,9 +5,9 @@ import Synchronization
 
 /// A sample of the reads of a cache.
 ///
-/// Simulated caches with the policy of the real one see a random part of all *keys*, and their capacity is reduced in
+/// Simulated caches with the policy of the real one see a random sample of all *keys*, and their capacity is reduced in
 /// the same proportion. Source: Waldspurger, Saemundsson, Ahmad, Park, "Cache Modeling and Optimization using Miniature
-/// Simulations", USENIX ATC 2017. Frequent keys are found among a part of all *reads*.
+/// Simulations", USENIX ATC 2017. Frequent keys are found in a sample of all *reads*.
 final class AccessSample<Key: Hashable & Sendable>: Sendable {
     private struct State: Sendable {
         var simulations: [any AccessSimulation]

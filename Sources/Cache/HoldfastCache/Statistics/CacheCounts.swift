@@ -4,7 +4,7 @@ import HoldfastCore
 import Synchronization
 
 extension Cache {
-    /// Counts of a cache that the parts of its memory do not keep.
+    /// Counts of a cache that the shards of its memory do not keep.
     struct Counts: Sendable {
         var staleServes: UInt64 = 0
         var loads: UInt64 = 0
@@ -41,7 +41,7 @@ extension Cache {
 
     /// Returns the statistics since the cache was created.
     ///
-    /// - Returns: The statistics. The parts of the memory are read one after the other.
+    /// - Returns: The statistics. The shards of the memory are read one after the other.
     public func statistics() -> CacheStatistics {
         var memory = MemoryCounts()
         var statistics = CacheStatistics()

@@ -12,7 +12,7 @@ public enum CacheEvent: Sendable {
         case error
         /// The load took longer than the soft timeout.
         case late
-        /// The last load failed a moment ago.
+        /// The key is backing off, because its last load failed a moment ago.
         case resting
         /// Too many loads were in progress.
         case bulkhead

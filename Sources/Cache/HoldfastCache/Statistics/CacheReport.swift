@@ -46,7 +46,7 @@ public struct CacheReport: Sendable, Hashable {
 extension CacheService {
     /// Returns the state of the service and its caches.
     ///
-    /// - Returns: The report. Caches and the parts of their memory are read one after the other.
+    /// - Returns: The report. Caches and the shards of their memory are read one after the other.
     public func report() -> CacheReport {
         CacheReport(
             caches: self.statistics(),

@@ -39,7 +39,7 @@ public struct CacheStatistics: Sendable, Hashable {
     public var rejections: [ValueRejection: UInt64] = [:]
     /// How many values of the shared tier each key has decrypted, by the id of the key.
     ///
-    /// After a new key writes, the part of the old one shows how far the rotation is.
+    /// After a new key writes, the share of the old one shows how far the rotation is.
     public var encryptedReads: [UInt32: UInt64] = [:]
     /// Values that were not written to the shared tier, because they are too large, cannot be encoded, or have invalid
     /// tags.
@@ -74,7 +74,7 @@ public struct CacheStatistics: Sendable, Hashable {
     public var groups: [String: CacheGroupStatistics] = [:]
     /// Entries that were evicted.
     public var evictions: UInt64 = 0
-    /// Evicted entries that were too heavy for a part of the memory (``CacheConfiguration/shards``), and were never
+    /// Evicted entries that were too heavy for a shard of the memory (``CacheConfiguration/shards``), and were never
     /// stored.
     public var tooHeavy: UInt64 = 0
     /// Entries that expired.

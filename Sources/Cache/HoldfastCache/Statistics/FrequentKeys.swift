@@ -20,7 +20,7 @@ struct FrequentKeys<Key: Hashable & Sendable>: Sendable {
         }
     }
 
-    /// Returns the counts, and begins anew.
+    /// Returns the counts, and resets them.
     mutating func take() -> [Key: Int] {
         defer { self.counts = [:] }
         return self.counts

@@ -47,7 +47,7 @@ extension SharedCache {
     ///   - onProgress: Called after each 100 keys.
     ///   - loader: Loads the missing values. Keys that are missing in the result have no value.
     /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` if a number is below 1. A quarter whose
-    ///   keys the tier does not tell is left out, and counted in ``CacheStatistics/tierFailures``.
+    ///   keys the tier does not return is left out, and counted in ``CacheStatistics/tierFailures``.
     public func warmByTimeOfDay(
         limit: Int = 1000,
         keysPerSecond: Int? = nil,

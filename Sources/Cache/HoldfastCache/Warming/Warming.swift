@@ -12,9 +12,10 @@ extension SharedCache {
     /// try await products.warm(.lastRun, keysPerSecond: 1000) { ids in try await database.products(ids) }
     /// ```
     ///
-    /// Entries in the tier only come into memory, and only the others are loaded. What cannot be loaded is counted, and
-    /// does not end the work. That a key has no value is not remembered. The tags that the usual loader of a key would set
-    /// are unknown, so the invalidation of any tag makes the loaded entries invalid.
+    /// Entries in the shared tier are copied to memory without calling the loader; only the other keys are loaded. A
+    /// key that cannot be loaded is counted, and does not end the work. Negative entries are not stored. The tags that
+    /// the usual loader of a key would set are unknown, so the invalidation of any tag makes the loaded entries
+    /// invalid.
     ///
     /// - Parameters:
     ///   - source: The keys.
@@ -22,7 +23,7 @@ extension SharedCache {
     ///   - onProgress: Called after each 100 keys.
     ///   - loader: Loads the missing values. Keys that are missing in the result have no value.
     /// - Returns: The numbers at the end.
-    /// - Throws: ``CacheError`` if the tier does not tell the keys, or `CancellationError`.
+    /// - Throws: ``CacheError`` if the tier does not return the keys, or `CancellationError`.
     @discardableResult
     public func warm(
         _ source: WarmingSource<Key>,
@@ -90,7 +91,7 @@ extension SharedCache {
     public func saveKeys(limit: Int = 10_000) async throws -> Int {
         var names: [String] = []
         var size = 0
-        let keys = self.memory.parts.lazy.flatMap { part in part.withLock { $0.keys } }
+        let keys = self.memory.shards.lazy.flatMap { shard in shard.withLock { $0.keys } }
         for key in keys.prefix(max(0, limit)) {
             let name = self.tierClient.keyName(key)
             size += name.utf8.count + 3

@@ -223,8 +223,8 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             defer { state.waiting = [] }
             return state.waiting
         }
-        let room = max(0, self.options.capacity - state.queue.count - state.reserved)
-        let next = Array(state.waiting.prefix(room))
+        let freeSlots = max(0, self.options.capacity - state.queue.count - state.reserved)
+        let next = Array(state.waiting.prefix(freeSlots))
         state.waiting.removeFirst(next.count)
         return next
     }
@@ -444,7 +444,7 @@ extension WriteBehind {
             guard let error = letter.error else { continue }
             self.service.observe(.writeParked(cache: self.name, attempts: attempts, error: error))
         }
-        if verdict.hasNoRoom { self.service.observe(.deadLettersFull(cache: self.name)) }
+        if verdict.isDeadLetterQueueFull { self.service.observe(.deadLettersFull(cache: self.name)) }
     }
 
     private func outcome(_ batch: [CacheChange<Key, Value>]) async -> Queue.Outcome {

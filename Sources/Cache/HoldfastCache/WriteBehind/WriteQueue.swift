@@ -3,7 +3,7 @@
 import HeapModule
 import HoldfastCore
 
-/// The state of write-behind: changes that wait, that are being written, and that have failed for good.
+/// The state of write-behind: changes that wait, that are being written, and that have failed permanently.
 ///
 /// Invariants: The last change of a key wins. Two changes of one key are never written at the same time. A change stays
 /// in the queue or among the dead letters until it is written or replaced by a later one.
@@ -46,7 +46,7 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         /// The new dead letters.
         var parked: [Letter] = []
         /// Whether a change is retried because the number of dead letters is at its limit.
-        var hasNoRoom = false
+        var isDeadLetterQueueFull = false
     }
 
     /// A change that is not written yet.
@@ -63,15 +63,17 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// The changes of a key: one that waits, one that is being written, or both.
     private struct Item: Sendable {
         var waiting: Pending?
-        var underWay: Pending?
+        var inFlight: Pending?
     }
 
     /// A position in a queue.
-    private struct Place: Sendable, Comparable {
+    private struct QueuePosition: Sendable, Comparable {
         let due: Int64
         let ticket: UInt64
 
-        static func < (left: Place, right: Place) -> Bool { (left.due, left.ticket) < (right.due, right.ticket) }
+        static func < (left: QueuePosition, right: QueuePosition) -> Bool {
+            (left.due, left.ticket) < (right.due, right.ticket)
+        }
     }
 
     let options: WriteBehindOptions
@@ -83,22 +85,22 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     var isDraining = false
     private var items: [Key: Item] = [:]
     /// Changes that wait for others, by the time at which they are written anyway.
-    private var fresh = Heap<Place>()
+    private var fresh = Heap<QueuePosition>()
     /// Changes that failed, by the time of their next attempt.
-    private var failed = Heap<Place>()
+    private var failed = Heap<QueuePosition>()
     private var holders: [UInt64: Key] = [:]
     private var nextTicket: UInt64 = 0
     /// The maximum number of changes in the next call.
     private var share: Int
     /// No change is written before this time, because a whole call has failed.
-    private var restUntil: Int64 = .min
-    private var rests: RetrySchedule
+    private var backOffUntil: Int64 = .min
+    private var backOff: RetrySchedule
 
     /// Creates an empty queue.
     init(_ options: WriteBehindOptions) {
         self.options = options
         self.share = options.maximumBatch
-        self.rests = RetrySchedule(base: options.shortestPause, cap: options.longestPause)
+        self.backOff = RetrySchedule(base: options.shortestPause, cap: options.longestPause)
     }
 
     /// The number of keys with changes, without dead letters.
@@ -115,7 +117,7 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// The queued change of a key; `nil` if there is none.
     func pending(_ key: Key) -> CacheAction<Value>? {
         guard let item = self.items[key] else { return nil }
-        return (item.waiting ?? item.underWay)?.action
+        return (item.waiting ?? item.inFlight)?.action
     }
 
     // MARK: - Coming in
@@ -150,7 +152,7 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Adds a change from the journal.
     mutating func restore(_ action: CacheAction<Value>, for key: Key, version: UInt64, isParked: Bool, now: Int64) {
         guard self.items[key] == nil, self.letters[key] == nil else {
-            // Two texts of the journal stand for one key. The later one wins.
+            // Two strings in the journal decode to the same key. The later one wins.
             return self.offer(action, for: key, version: version, now: now)
         }
         if isParked, self.letters.count < self.options.maximumDeadLetters {
@@ -171,10 +173,10 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     private mutating func line(_ key: Key, at due: Int64, hasFailed: Bool) {
-        let place = Place(due: due, ticket: self.nextTicket)
+        let position = QueuePosition(due: due, ticket: self.nextTicket)
         self.holders[self.nextTicket] = key
         self.nextTicket += 1
-        if hasFailed { self.failed.insert(place) } else { self.fresh.insert(place) }
+        if hasFailed { self.failed.insert(position) } else { self.fresh.insert(position) }
     }
 
     // MARK: - Going out
@@ -184,7 +186,7 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         let retry = self.failed.min?.due
         let first = self.isFull ? .min : self.fresh.min?.due
         guard let due = [retry, first].compactMap(\.self).min() else { return nil }
-        return max(due, self.restUntil)
+        return max(due, self.backOffUntil)
     }
 
     /// Whether new changes need not wait for more.
@@ -197,21 +199,21 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// - Parameter now: The current time.
     /// - Returns: Changes of different keys; empty when none is due.
     mutating func nextBatch(now: Int64) -> [Change] {
-        guard now >= self.restUntil else { return [] }
+        guard now >= self.backOffUntil else { return [] }
         let takesFresh = self.isFull || self.fresh.min.map { $0.due <= now } ?? false
         var batch: [Change] = []
         while batch.count < self.share {
             let isRetry = self.failed.min.map { $0.due <= now } ?? false
-            guard let place = isRetry ? self.failed.min : takesFresh ? self.fresh.min : nil,
-                let key = self.holders[place.ticket], var pending = self.items[key]?.waiting
+            guard let position = isRetry ? self.failed.min : takesFresh ? self.fresh.min : nil,
+                let key = self.holders[position.ticket], var pending = self.items[key]?.waiting
             else { break }
             let isAlone = pending.isAlone || self.isLast(pending.attempts + 1)
             if isAlone, !batch.isEmpty { break }
             if isRetry { self.failed.removeMin() } else { self.fresh.removeMin() }
-            self.holders[place.ticket] = nil
+            self.holders[position.ticket] = nil
             if pending.attempts > 0 { self.counts.retries &+= 1 }
             pending.attempts += 1
-            self.items[key] = Item(waiting: nil, underWay: pending)
+            self.items[key] = Item(waiting: nil, inFlight: pending)
             batch.append(
                 Change(key: key, action: pending.action, version: pending.version, attempt: pending.attempts)
             )
@@ -240,14 +242,14 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         switch outcome {
         case .written, .partial:
             self.share = min(self.options.maximumBatch, self.share * 2)
-            self.rests.reset()
+            self.backOff.reset()
         case .failed:
             self.share = max(1, self.share / 2)
-            self.restUntil = max(self.restUntil, now.after(self.rests.next(using: &generator)))
+            self.backOffUntil = max(self.backOffUntil, now.after(self.backOff.next(using: &generator)))
         case .interrupted: break
         }
         for change in batch {
-            guard let item = self.items[change.key], let pending = item.underWay else { continue }
+            guard let item = self.items[change.key], let pending = item.inFlight else { continue }
             var failure: Failure?
             var isItsOwn = batch.count == 1
             switch outcome {
@@ -288,7 +290,7 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                     verdict.parked.append(letter)
                     continue
                 }
-                verdict.hasNoRoom = true
+                verdict.isDeadLetterQueueFull = true
                 self.goOn(change.key, pending: retry, at: now.after(self.options.longestPause), now: now)
                 continue
             }

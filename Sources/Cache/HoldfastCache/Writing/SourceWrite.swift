@@ -168,9 +168,9 @@ final class KeyedLock<Key: Hashable & Sendable>: Sendable {
         guard let slot, await !slot.wait().contains(.admitted) else { return }
         // Cancelled. If the lock was passed on to this caller in the same moment, the next waiter gets it.
         let isOurs = self.waiting.withLock { waiting in
-            let place = waiting[key]?.firstIndex { $0 === slot }
-            if let place { waiting[key]?.remove(at: place) }
-            return place == nil
+            let index = waiting[key]?.firstIndex { $0 === slot }
+            if let index { waiting[key]?.remove(at: index) }
+            return index == nil
         }
         if isOurs { self.end(key) }
         throw CancellationError()

@@ -129,8 +129,8 @@ extension SharedCache {
     ///   - key: The key.
     ///   - options: Options of the entry in the cache; `nil` for the cache's options.
     /// - Throws: As ``Cache/writeToSource(_:for:options:)``. Write-through also: ``CacheError`` with code
-    ///   ``CacheError/Code/lockUnavailable`` when the lock service is down and the write cannot go on without it, and
-    ///   nothing has changed; or with a code of the tier, or `CancellationError`, when the source has the value and
+    ///   ``CacheError/Code/lockUnavailable`` when the lock service is down and the write cannot continue without it,
+    ///   and nothing has changed; or with a code of the tier, or `CancellationError`, when the source has the value and
     ///   other processes may not know. Write-behind has changed nothing whenever it throws.
     public func writeToSource(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
         let options = options ?? self.options
@@ -147,7 +147,7 @@ extension SharedCache {
         try await write.run {
             guard let before else { return try await self.set(value, for: key, options: options) }
             // The tier accepts the write if it has dropped the entry of another writer.
-            guard watch.admits(before.place?.version ?? .max, hasSides: self.tierClient.tier.hasSides) else {
+            guard watch.admits(before.keyState?.version ?? .max, hasSides: self.tierClient.tier.hasSides) else {
                 return try await self.remove(key)
             }
             try await change.store(.value(value), for: key, options: options, over: before)
@@ -170,10 +170,10 @@ extension SharedCache {
         let write = SourceWrite(cache: self.memory, key: key, action: .remove) { try await self.remove(key) }
         try await write.run {
             guard self.memory.source?.behind != nil else { return try await self.remove(key) }
-            // Until the source has the removal, an entry says that there is no value. It lives as long as a value.
+            // Until the source has the removal, the tier has a negative entry with the TTL of a value.
             let options = self.options.with { ($0.negativeTimeToLive, $0.tags) = (nil, []) }
             let change = TierChange(self.memory, tierClient: self.tierClient)
-            var attempts = CacheLimits.maximumLooks
+            var attempts = CacheLimits.maximumSwitchAttempts
             while true {
                 do {
                     let lookup = await self.tierClient.lookUp(name)

@@ -12,7 +12,7 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
         var tags: Set<String> = []
         var entityTag: String?
         /// What the tier must still have, and the generation of the entry.
-        let place: TierPlace
+        let keyState: KeyState
     }
 
     private let cache: Cache<Key, Value>
@@ -28,7 +28,7 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
 
     /// Throws the error with which a write of a value to the tier would be refused.
     func check(_ value: Value, for key: Key, options: CacheOptions) throws {
-        let entry = Entry(key: key, content: .value(value), lifetime: Lifetime(), tags: options.tags, place: .empty)
+        let entry = Entry(key: key, content: .value(value), lifetime: Lifetime(), tags: options.tags, keyState: .empty)
         guard try self.tierWrite(of: entry) != nil else {
             throw CacheError(
                 .invalidArgument,
@@ -53,8 +53,8 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
     ) async throws {
         if case .unavailable(let error) = lookup { throw error }
         let lifetime = Lifetime(options, isNegative: content.isNegative, now: self.cache.now)
-        let place = lookup.place ?? .empty
-        let entry = Entry(key: key, content: content, lifetime: lifetime, tags: options.tags, place: place)
+        let keyState = lookup.keyState ?? .empty
+        let entry = Entry(key: key, content: content, lifetime: lifetime, tags: options.tags, keyState: keyState)
         guard try await self.write([entry]).contains(key) else {
             throw CacheError(.conflict, "another writer has changed the entry")
         }
@@ -80,7 +80,7 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
                 lifetime: Lifetime(found.metadata, age: found.age, options: self.cache.options, now: self.cache.now),
                 tags: Set(found.metadata.tags),
                 entityTag: found.metadata.entityTag,
-                place: TierPlace(version: found.place.version, generation: found.generation)
+                keyState: KeyState(version: found.keyState.version, generation: found.generation)
             )
             entries.append(entry)
         }
@@ -137,8 +137,8 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
             entry.content,
             for: self.tierClient.keyName(entry.key),
             metadata: EntryMetadata(entry.lifetime, now: self.cache.now, entityTag: entry.entityTag, tags: entry.tags),
-            generation: entry.place.generation,
-            if: .version(entry.place.version)
+            generation: entry.keyState.generation,
+            if: .version(entry.keyState.version)
         )
     }
 

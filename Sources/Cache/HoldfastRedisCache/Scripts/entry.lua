@@ -31,7 +31,7 @@ local function read_entry(key)
     entry.remaining = redis.call('PTTL', key)
   elseif kind == 'V' and tonumber(version) % 2 == 1 then
     -- An entry with an odd version replaced a tombstone that ended before it.
-    local left = TOMBSTONE_LIFE - math.floor((now - tonumber(version)) / 1000)
+    local left = TOMBSTONE_TTL - math.floor((now - tonumber(version)) / 1000)
     entry.remaining = math.max(0, math.min(redis.call('PTTL', key), left))
   end
   if kind == 'G' and tonumber(ends) <= now then kind, token = 'T', ZERO end

@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
--- Reads the marks of a namespace at the first key and the index of its tags at the second, and replaces what the server
--- has lost by marks that are at least as high. MarkRecord describes the formats.
+-- Reads the generations of a namespace at the first key and the index of its tags at the second, and replaces what the
+-- server has lost by generations that are at least as high. MarkRecord describes the formats.
 local NUMBER = '(' .. string.rep('%d', 16) .. ')'
 local HEAD = 40
 
@@ -23,83 +23,85 @@ local function has_evicted() return not reports('stats', 'evicted_keys:0') end
 local function may_evict() return not reports('memory', 'maxmemory_policy:noeviction') or has_evicted() end
 
 local function parse(text)
-  local marks = { current = 0, all = 0, prefixes = {}, exists = text ~= '', is_damaged = text ~= '' }
+  local generations = { current = 0, all = 0, prefixes = {}, exists = text ~= '', is_damaged = text ~= '' }
   local current, all = string.match(text, '^HFC1M ' .. NUMBER .. ' ' .. NUMBER .. '\n')
-  if not current or tonumber(current) >= HIGHEST_VERSION then return marks end
-  marks.current, marks.all = tonumber(current), tonumber(all)
-  marks.is_damaged = marks.all > marks.current
+  if not current or tonumber(current) >= HIGHEST_VERSION then return generations end
+  generations.current, generations.all = tonumber(current), tonumber(all)
+  generations.is_damaged = generations.all > generations.current
   local at = HEAD + 1
-  while at <= #text and not marks.is_damaged do
-    local mark, ends, length = string.match(text, '^' .. NUMBER .. ' ' .. NUMBER .. ' (%d%d%d%d) ', at)
+  while at <= #text and not generations.is_damaged do
+    local generation, ends, length = string.match(text, '^' .. NUMBER .. ' ' .. NUMBER .. ' (%d%d%d%d) ', at)
     local next = at + 40 + tonumber(length or '0')
     local prefix = string.sub(text, at + 39, next - 2)
-    if not mark or tonumber(mark) > marks.current or string.sub(text, next - 1, next - 1) ~= '\n' then
-      marks.is_damaged = true
+    local is_whole = generation and string.sub(text, next - 1, next - 1) == '\n'
+    if not is_whole or tonumber(generation) > generations.current then
+      generations.is_damaged = true
     elseif prefix == EPOCH then
-      marks.epoch = tonumber(mark)
+      generations.epoch = tonumber(generation)
     elseif tonumber(ends) > now then
-      marks.prefixes[#marks.prefixes + 1] = { mark = tonumber(mark), ends = tonumber(ends), text = prefix }
+      local prefixes = generations.prefixes
+      prefixes[#prefixes + 1] = { generation = tonumber(generation), ends = tonumber(ends), text = prefix }
     end
     at = next
   end
-  return marks
+  return generations
 end
 
-local marks = parse(read(KEYS[1]))
-local floor, indexed = string.match(read(KEYS[2], 0, HEAD - 1), '^HFC1G ' .. NUMBER .. ' ' .. NUMBER .. '\n')
-local index = { exists = floor ~= nil, floor = tonumber(floor or '0'), current = tonumber(indexed or '0') }
-local is_changed = not marks.epoch or not index.exists or marks.current > index.current
+local generations = parse(read(KEYS[1]))
+local minimum, indexed = string.match(read(KEYS[2], 0, HEAD - 1), '^HFC1G ' .. NUMBER .. ' ' .. NUMBER .. '\n')
+local index = { exists = minimum ~= nil, minimum = tonumber(minimum or '0'), current = tonumber(indexed or '0') }
+local is_changed = not generations.epoch or not index.exists or generations.current > index.current
 
-if marks.is_damaged or (not marks.epoch and marks.all == 0 and (index.exists or has_evicted())) then
+if generations.is_damaged or (not generations.epoch and generations.all == 0 and (index.exists or has_evicted())) then
   -- Any invalidation may be lost.
-  marks.current = math.max(marks.current + 1, math.min(index.current, now + FURTHEST_AHEAD) + 1, now)
-  marks.all, marks.epoch, marks.prefixes = marks.current, marks.current, {}
-  index.floor = marks.current
-elseif not marks.exists then
-  marks.current, marks.epoch = now, now
-elseif marks.epoch and not index.exists then
-  index.floor = marks.current
-elseif marks.current > index.current and may_evict() then
+  generations.current = math.max(generations.current + 1, math.min(index.current, now + FURTHEST_AHEAD) + 1, now)
+  generations.all, generations.epoch, generations.prefixes = generations.current, generations.current, {}
+  index.minimum = generations.current
+elseif not generations.exists then
+  generations.current, generations.epoch = now, now
+elseif generations.epoch and not index.exists then
+  index.minimum = generations.current
+elseif generations.current > index.current and may_evict() then
   -- A program that keeps no index has invalidated something, perhaps a tag.
-  index.floor = marks.current
+  index.minimum = generations.current
 end
-marks.epoch = marks.epoch or 0
+generations.epoch = generations.epoch or 0
 
 local function encoded()
-  local lines = { 'HFC1M ' .. digits(marks.current) .. ' ' .. digits(marks.all) .. '\n' }
-  local function add(mark, ends, text)
-    lines[#lines + 1] = digits(mark) .. ' ' .. digits(ends) .. string.format(' %04d ', #text) .. text .. '\n'
+  local lines = { 'HFC1M ' .. digits(generations.current) .. ' ' .. digits(generations.all) .. '\n' }
+  local function add(generation, ends, text)
+    lines[#lines + 1] = digits(generation) .. ' ' .. digits(ends) .. string.format(' %04d ', #text) .. text .. '\n'
   end
-  add(marks.epoch, now + MARK_LIFE * 1000, EPOCH)
-  for _, prefix in ipairs(marks.prefixes) do add(prefix.mark, prefix.ends, prefix.text) end
+  add(generations.epoch, now + GENERATION_TTL * 1000, EPOCH)
+  for _, prefix in ipairs(generations.prefixes) do add(prefix.generation, prefix.ends, prefix.text) end
   return table.concat(lines)
 end
 
 local function read_slots() return index.exists and read(KEYS[2], HEAD, -1) or '' end
 
--- Writes the marks and the index, for at least a time in ms.
-local function save(life, slots)
-  life = math.max(life, MARK_LIFE, redis.call('PTTL', KEYS[1]))
+-- Writes the generations and the index, for at least a time in ms.
+local function save(ttl, slots)
+  ttl = math.max(ttl, GENERATION_TTL, redis.call('PTTL', KEYS[1]))
   slots = slots or read_slots()
-  store(KEYS[1], encoded(), life)
-  store(KEYS[2], 'HFC1G ' .. digits(index.floor) .. ' ' .. digits(marks.current) .. '\n' .. slots, life)
+  store(KEYS[1], encoded(), ttl)
+  store(KEYS[2], 'HFC1G ' .. digits(index.minimum) .. ' ' .. digits(generations.current) .. '\n' .. slots, ttl)
 end
 
 -- Returns the offset of the slot of a group of tags, after the head of the index.
 local function slot_of(group) return 16 * tonumber(string.sub(group, -2), 16) end
 
--- Returns what stands for a tag in its group.
+-- Returns the digest that identifies a tag in its group.
 local function name_of(tag) return '#' .. string.sub(redis.sha1hex(tag), 1, 7) end
 
--- Returns the mark of the tags that a group does not list, and its list.
+-- Returns the generation of the tags that a group does not list, and its list.
 local function read_group(key)
   local at = HEAD + slot_of(key)
   local slot = index.exists and read(KEYS[2], at, at + 15) or ''
-  local highest = slot == '' and 0 or tonumber(string.match(slot, '^' .. NUMBER .. '$') or marks.current)
+  local highest = slot == '' and 0 or tonumber(string.match(slot, '^' .. NUMBER .. '$') or generations.current)
   if highest == 0 then return 0, '' end
   local group = read(key)
   local others = string.match(group, '^' .. NUMBER)
-  -- The list ends with its highest mark, unless the group is lost or damaged.
+  -- The list ends with its highest generation, unless the group is lost or damaged.
   if not others or string.sub(group, -16) ~= slot then return highest, '' end
   return tonumber(others), string.sub(group, 17)
 end

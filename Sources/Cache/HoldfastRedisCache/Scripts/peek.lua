@@ -4,19 +4,19 @@
 -- KEYS: the entry. ARGV: the last byte to read; how long the key must keep its version, in ms, or 0.
 --
 -- Returns the value of the key, or a tombstone if the entry has ended. A reserved key without a value gets a
--- placeholder. If the server accepts no writes, the read succeeds all the same, and the write of the load fails.
-local life = tonumber(ARGV[2])
-if life > 0 and (entry.kind == 'N' or entry.kind == 'P') then
+-- placeholder. If the server accepts no writes, the read still succeeds, and the write of the load fails.
+local ttl = tonumber(ARGV[2])
+if ttl > 0 and (entry.kind == 'N' or entry.kind == 'P') then
   local version = entry.kind == 'P' and entry.text or digits(now)
-  life = math.max(life, redis.call('PTTL', KEYS[1]))
-  local placeholder = sealed('HFC2P ' .. version .. ' ' .. ZERO .. ' ' .. digits(now + life * 1000))
-  redis.pcall('SET', KEYS[1], placeholder, 'PX', life)
+  ttl = math.max(ttl, redis.call('PTTL', KEYS[1]))
+  local placeholder = sealed('HFC2P ' .. version .. ' ' .. ZERO .. ' ' .. digits(now + ttl * 1000))
+  redis.pcall('SET', KEYS[1], placeholder, 'PX', ttl)
   return placeholder
 end
 if entry.kind == 'N' or entry.kind == 'F' then return '' end
 if entry.kind == 'T' then return tombstone(entry.version) end
 local value = redis.call('GETRANGE', KEYS[1], 0, ARGV[1])
-if entry.kind == 'V' and life > 0 and redis.call('PTTL', KEYS[1]) < life then
-  redis.pcall('SET', KEYS[1], value, 'PX', life)
+if entry.kind == 'V' and ttl > 0 and redis.call('PTTL', KEYS[1]) < ttl then
+  redis.pcall('SET', KEYS[1], value, 'PX', ttl)
 end
 return value

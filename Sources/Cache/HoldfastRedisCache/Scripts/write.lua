@@ -25,30 +25,30 @@ elseif ground ~= 'always' then
     ground = entry.ground
   end
 end
-local life = tonumber(ARGV[3])
+local ttl = tonumber(ARGV[3])
 local version = math.max(entry.version + 1, now)
--- The version is odd if the tombstone may be needed again, when an entry with a shorter life replaces this one.
-if entry.remaining <= life and (version % 2 == 1) ~= (entry.remaining > 0) then version = version + 1 end
+-- The version is odd if the tombstone may be needed again, when an entry with a shorter TTL replaces this one.
+if entry.remaining <= ttl and (version % 2 == 1) ~= (entry.remaining > 0) then version = version + 1 end
 if ground == 'always' then ground = digits(version) end
 local head = ' ' .. digits(version) .. ' ' .. ARGV[2] .. ' ' .. ground
-if entry.remaining > life then
-  head, life = sealed('HFC2G' .. head .. ' ' .. digits(now + life * 1000)), entry.remaining
+if entry.remaining > ttl then
+  head, ttl = sealed('HFC2G' .. head .. ' ' .. digits(now + ttl * 1000)), entry.remaining
 else
   head = sealed('HFC2V' .. head)
 end
 local value = head .. ARGV[4]
-local reply = redis.pcall('SET', KEYS[1], value, 'PX', life)
+local reply = redis.pcall('SET', KEYS[1], value, 'PX', ttl)
 if not reply.err then return { 1, version } end
 -- A server without free memory must not keep the value that the writer has declared outdated.
 if is_full(reply) and entry.kind ~= 'N' then
   if content == 'expired' then
-    store(KEYS[1], value, life)
+    store(KEYS[1], value, ttl)
     return { 1, version }
   elseif content == 'fresh' and ARGV[1] == 'always' then
-    store(KEYS[1], tombstone(version), math.max(TOMBSTONE_LIFE, entry.remaining))
+    store(KEYS[1], tombstone(version), math.max(TOMBSTONE_TTL, entry.remaining))
     return reply
   end
 end
 -- Raises the error.
-redis.call('SET', KEYS[1], value, 'PX', life)
+redis.call('SET', KEYS[1], value, 'PX', ttl)
 return { 1, version }

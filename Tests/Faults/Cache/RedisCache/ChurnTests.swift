@@ -15,12 +15,12 @@ struct ChurnTests {
     }
 
     static func leavesNothing(_ bench: CacheBench, entries: Int) async throws {
-        func write(_ numbers: Range<Int>, life: Duration) async throws {
+        func write(_ numbers: Range<Int>, ttl: Duration) async throws {
             let writes = numbers.map { number in
                 var envelope = Envelope(codec: 1)
                 envelope.tags = ["all", "user \(number)"]
                 let payload = envelope.encoded(for: "\(number)", in: "churn")
-                return TierWrite(key: "\(number)", payload: payload, timeToLive: life)
+                return TierWrite(key: "\(number)", payload: payload, timeToLive: ttl)
             }
             _ = try await bench.tier.write(writes, in: "churn")
         }
@@ -28,7 +28,7 @@ struct ChurnTests {
         try await withThrowingTaskGroup(of: Void.self) { group in
             for start in stride(from: 0, to: entries, by: size) {
                 if start >= 8 * size { try await group.next() }
-                group.addTask { try await write(start..<min(entries, start + size), life: .milliseconds(300)) }
+                group.addTask { try await write(start..<min(entries, start + size), ttl: .milliseconds(300)) }
             }
             try await group.waitForAll()
         }

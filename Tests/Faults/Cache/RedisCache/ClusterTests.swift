@@ -49,16 +49,16 @@ struct ClusterCacheTests {
             _ = try await tier.write(keys.map { CacheEntry.write($0, $0) }, in: name)
             #expect(try await tier.read(keys, in: name).entries.map(\.payload) == keys.map { Array($0.utf8) })
             for key in keys {
-                let place = "slots:\(escaped):\(key)"
-                #expect(try #require(try servers.owner(of: place)).execute("EXISTS", place) == "1", "\(place)")
-                let slot = try servers.servers[0].execute("CLUSTER", "KEYSLOT", place)
-                #expect(RedisSlot(of: place).description == slot)
+                let redisKey = "slots:\(escaped):\(key)"
+                #expect(try #require(try servers.owner(of: redisKey)).execute("EXISTS", redisKey) == "1", "\(redisKey)")
+                let slot = try servers.servers[0].execute("CLUSTER", "KEYSLOT", redisKey)
+                #expect(RedisSlot(of: redisKey).description == slot)
             }
             for tag in ["t", "{x}", "}"] { _ = try await tier.invalidate(.tag(tag), in: name, keepFor: .seconds(60)) }
             let slots = try ["m", "t:t", "t:{x}", "t:}"].map { end in
-                let place = "slots:{\(escaped)}:\(end)"
-                #expect(try #require(try servers.owner(of: place)).execute("EXISTS", place) == "1", "\(place)")
-                return try servers.servers[0].execute("CLUSTER", "KEYSLOT", place)
+                let redisKey = "slots:{\(escaped)}:\(end)"
+                #expect(try #require(try servers.owner(of: redisKey)).execute("EXISTS", redisKey) == "1", "\(redisKey)")
+                return try servers.servers[0].execute("CLUSTER", "KEYSLOT", redisKey)
             }
             #expect(Set(slots).count == 1)
         }
@@ -90,13 +90,13 @@ struct ClusterCacheTests {
         _ = try await tier.read(keys, in: "n")
         #expect(try calls("getrange") == 30)
         #expect(try calls("get") == 1)
-        let mark = try await CacheEntry.tier(servers.url + "?timeout=5s").invalidate(
+        let generation = try await CacheEntry.tier(servers.url + "?timeout=5s").invalidate(
             .all,
             in: "n",
             keepFor: .seconds(60)
         )
         for server in servers.servers.prefix(3) { _ = try server.execute("CONFIG", "RESETSTAT") }
-        #expect(try await tier.read(keys, in: "n").marks.all == mark)
+        #expect(try await tier.read(keys, in: "n").marks.all == generation)
         #expect(try calls("getrange") == 60)
         #expect(try calls("get") == 1)
         for server in servers.servers.prefix(3) { _ = try server.execute("CONFIG", "RESETSTAT") }
@@ -112,24 +112,24 @@ struct ClusterCacheTests {
         let servers = try await RedisClusterServers()
         let tier = try CacheEntry.tier(servers.url + "?timeout=10s")
         let version = try #require(try await tier.put(CacheEntry.write("k", "1")).version)
-        let mark = try await tier.invalidate(.tag("t"), in: "n", keepFor: .seconds(60))
-        for place in ["hfc:n:k", "hfc:{n}:m"] {
-            let old = try #require(try servers.owner(of: place))
+        let generation = try await tier.invalidate(.tag("t"), in: "n", keepFor: .seconds(60))
+        for redisKey in ["hfc:n:k", "hfc:{n}:m"] {
+            let old = try #require(try servers.owner(of: redisKey))
             let target = try #require(servers.servers.prefix(3).first { $0 !== old })
             let during = Mutex(Task<(TierEntry, [UInt64]), any Error>?.none)
-            try await servers.move(slotOf: place, to: target) {
+            try await servers.move(slotOf: redisKey, to: target) {
                 during.withLock {
                     $0 = Task { (try await tier.get("k"), try await tier.marks(of: ["t", "never"], in: "n")) }
                 }
                 try await Task.sleep(for: .milliseconds(100))
             }
-            let (entry, marks) = try await #require(during.withLock { $0 }).value
+            let (entry, generations) = try await #require(during.withLock { $0 }).value
             #expect(entry.payload == Array("1".utf8))
-            #expect(marks == [mark, 0])
+            #expect(generations == [generation, 0])
         }
         #expect(try await tier.get("k").version == version)
         #expect(try await tier.put(CacheEntry.write("k", "2", if: .version(version))).version != nil)
-        #expect(try await tier.invalidate(.tag("t"), in: "n", keepFor: .seconds(60)) > mark)
+        #expect(try await tier.invalidate(.tag("t"), in: "n", keepFor: .seconds(60)) > generation)
         #expect(try await tier.keys(in: "n", prefix: "", after: "2:0").next == nil)
     }
 

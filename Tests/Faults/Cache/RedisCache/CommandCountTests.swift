@@ -44,10 +44,10 @@ struct CommandCountTests {
             _ = try await bench.tier.invalidate(.tag("tag \(number)"), in: "n", keepFor: .seconds(600))
         }
         #expect((1503...1758).contains(try #require(Int(try bench.ask("", ["DBSIZE"])))))
-        // The common marks do not grow with tags.
+        // The common generations do not grow with tags.
         #expect(try bench.ask("", ["STRLEN", "hfc:{n}:m"]) == "86")
         #expect(try #require(Int(try bench.ask("", ["MEMORY", "USAGE", "hfc:{n}:t:tag 7"]))) < 200)
-        // A prefix is never more than its place.
+        // A prefix adds at most one line to the generations.
         for number in 0..<200 {
             _ = try await bench.tier.invalidate(.prefix("prefix \(number)/"), in: "n", keepFor: .seconds(600))
         }
@@ -55,8 +55,8 @@ struct CommandCountTests {
         #expect((1503...1758).contains(try #require(Int(try bench.ask("", ["DBSIZE"])))))
         // And it all goes.
         for number in 0..<1000 {
-            let life = try #require(Int(try bench.ask("", ["PTTL", "hfc:{n}:t:tag \(number)"])))
-            #expect(life > 0 && life <= 600_000)
+            let ttl = try #require(Int(try bench.ask("", ["PTTL", "hfc:{n}:t:tag \(number)"])))
+            #expect(ttl > 0 && ttl <= 600_000)
         }
     }
 
@@ -89,9 +89,9 @@ struct CommandCountTests {
         _ = try bench.ask("", ["CONFIG", "SET", "slowlog-log-slower-than", "0"])
         _ = try await bench.tier.get("k")
         let log = try bench.ask("", ["SLOWLOG", "GET", "10"])
-        let marks = try #require(log.firstRange(of: "GET\nhfc:{n}:m"))
+        let generations = try #require(log.firstRange(of: "GET\nhfc:{n}:m"))
         let entries = try #require(log.firstRange(of: "GETRANGE\nhfc:n:k"))
         // The latest comes first.
-        #expect(entries.lowerBound < marks.lowerBound)
+        #expect(entries.lowerBound < generations.lowerBound)
     }
 }

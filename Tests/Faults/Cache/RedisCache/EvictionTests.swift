@@ -27,8 +27,8 @@ struct EvictionTests {
         let bench = try await CacheBench.own(["--maxmemory", "3mb", "--maxmemory-policy", policy])
         let inspector = try TierInspector(bench.tier, namespace: "n")
         let keys = (0..<400).map { "k\($0)" }
-        let mark = try await bench.tier.read([], in: "n").marks.current
-        let writes = keys.enumerated().map { CacheBench.entry($1, under: mark, tags: ["t\($0 % 100)"]) }
+        let generation = try await bench.tier.read([], in: "n").marks.current
+        let writes = keys.enumerated().map { CacheBench.entry($1, under: generation, tags: ["t\($0 % 100)"]) }
         _ = try await bench.tier.write(writes, in: "n")
         for number in 0..<100 { try await bench.invalidate(.tag("t\(number)")) }
         let fill = "for n = 1, 100 do redis.call('SET', ARGV[1] .. n, string.rep('x', 1000), 'EX', 3600) end"

@@ -16,7 +16,7 @@ struct SentinelCacheTests {
         let connection = try RedisCacheConnection(url: servers.url + "?timeout=2s")
         let (tier, bus) = (try RedisCacheTier(connection), RedisCacheBus(connection))
         let first = try #require(try await tier.put(CacheEntry.write("k", "1")).version)
-        let mark = try await tier.invalidate(.all, in: "n", keepFor: .seconds(60))
+        let generation = try await tier.invalidate(.all, in: "n", keepFor: .seconds(60))
         let old = try #require(try servers.master())
         try await eventually("the replicas do not follow") {
             try servers.servers.allSatisfy { try $0.execute("EXISTS", "hfc:n:k", "hfc:{n}:m") == "2" }
@@ -32,7 +32,7 @@ struct SentinelCacheTests {
             }
             let second = try #require(try await tier.put(CacheEntry.write("k", "2", if: .version(first))).version)
             #expect(second > first)
-            #expect(try await tier.invalidate(.all, in: "n", keepFor: .seconds(60)) > mark)
+            #expect(try await tier.invalidate(.all, in: "n", keepFor: .seconds(60)) > generation)
             try await bus.publish([1])
             try await log.wait("a message") { $0.last == .message([1]) }
         }

@@ -19,8 +19,8 @@ struct ShardedFaultTests {
     }
 
     /// Returns the server of a shard.
-    private func server(_ place: Int, of servers: [RedisServer]) throws -> RedisServer {
-        let name = try self.tier(servers).shards[place].name
+    private func server(_ index: Int, of servers: [RedisServer]) throws -> RedisServer {
+        let name = try self.tier(servers).shards[index].name
         return try #require(servers.first { "127.0.0.1:\($0.port)" == name })
     }
 

@@ -9,7 +9,7 @@ import Testing
 @Suite("A cache on a Redis that loses keys", .timeLimit(.minutes(15)))
 struct KeyLossTests {
     @Test(arguments: KeyLoss.scopes)
-    func `no set of lost marks makes an invalidated entry valid`(_ scope: InvalidationScope) async throws {
+    func `no set of lost generations makes an invalidated entry valid`(_ scope: InvalidationScope) async throws {
         try await KeyLoss.keepsInvalid(scope, on: try await .shared())
     }
 
@@ -33,7 +33,7 @@ struct KeyLossTests {
     }
 
     @Test
-    func `marks that are lost between the two reads of a tagged entry make it invalid`() async throws {
+    func `generations that are lost between the two reads of a tagged entry make it invalid`() async throws {
         let bench = try await CacheBench.shared()
         let loadedUnder = try await bench.tier.read([], in: "n").marks.current
         try await bench.invalidate(.tag("t"))
@@ -42,7 +42,7 @@ struct KeyLossTests {
     }
 
     @Test
-    func `the loss of the mark of one tag leaves other entries valid`() async throws {
+    func `the loss of the generation of one tag leaves other entries valid`() async throws {
         let bench = try await CacheBench.shared()
         try await bench.set("other", tags: ["u"])
         try await bench.invalidate(.tag("t"))
@@ -75,8 +75,8 @@ struct KeyLossTests {
         let bench = try await CacheBench.shared()
         for (loadTime, isKept) in [(Duration.seconds(100), true), (.zero, false)] {
             var envelope = Envelope(codec: 1)
-            let life = Duration.seconds(300).nanoseconds
-            (envelope.freshFor, envelope.revalidateFor, envelope.keptFor) = (life, life, life)
+            let ttl = Duration.seconds(300).nanoseconds
+            (envelope.freshFor, envelope.revalidateFor, envelope.keptFor) = (ttl, ttl, ttl)
             envelope.loadTime = loadTime.nanoseconds
             let payload = envelope.encoded(for: "k", in: "n")
             let reply = try await bench.tier.put(TierWrite(key: "k", payload: payload, timeToLive: .seconds(300)))
@@ -89,15 +89,15 @@ struct KeyLossTests {
     }
 
     @Test
-    func `shards lose no invalidation with the marks of the first one`() async throws {
+    func `shards lose no invalidation with the generations of the first one`() async throws {
         let (first, second) = (try await CacheBench.shared(), try await CacheBench.shared())
         let tier = try ShardedTier([.init("a", tier: first.tier), .init("b", tier: second.tier)])
         let keys = (0..<16).map { "k\($0)" }
         let inspector = try TierInspector(tier, namespace: "n")
         for scope in KeyLoss.scopes {
             for lost in [["m"], ["g", "t:t"], ["m", "g", "t:t"]] {
-                let mark = try await tier.read([], in: "n").marks.current
-                _ = try await tier.write(keys.map { CacheBench.entry($0, under: mark, tags: ["t"]) }, in: "n")
+                let generation = try await tier.read([], in: "n").marks.current
+                _ = try await tier.write(keys.map { CacheBench.entry($0, under: generation, tags: ["t"]) }, in: "n")
                 #expect(try await inspector.inspect(keys).allSatisfy { $0.valid != nil })
                 _ = try await tier.invalidate(scope, in: "n", keepFor: .seconds(600))
                 try first.lose(lost.map { first.at("{n}:\($0)") })

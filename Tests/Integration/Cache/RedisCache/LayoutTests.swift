@@ -22,8 +22,8 @@ struct LayoutTests {
         let token = "00000000000000000042"
         let entry = CacheLayout.sealed("HFC2V \(digits) \(token) \(digits)") + "envelope"
         #expect(try bench.ask("", ["GET", bench.at("n:k")]) == entry)
-        let life = try #require(Int(try bench.ask("", ["PTTL", bench.at("n:k")])))
-        #expect((30_000...60_000).contains(life))
+        let ttl = try #require(Int(try bench.ask("", ["PTTL", bench.at("n:k")])))
+        #expect((30_000...60_000).contains(ttl))
 
         let removed = try await bench.tier.remove(["k"], in: "n", keepFor: .seconds(300))[0]
         let tombstone = CacheLayout.sealed("HFC2T \(removed) 00000000000000000000 \(removed)")
@@ -40,9 +40,9 @@ struct LayoutTests {
         #expect(try bench.ask("", ["GET", bench.at("{a%3Ab%7Bc%7D%25}:t:t")]) == "\(tag)")
         let all = try await bench.tier.invalidate(.all, in: "a:b{c}%", keepFor: .seconds(60))
         let prefix = try await bench.tier.invalidate(.prefix("users/"), in: "a:b{c}%", keepFor: .seconds(60))
-        let marks = try bench.ask("", ["GET", bench.at("{a%3Ab%7Bc%7D%25}:m")])
-        #expect(marks.hasPrefix("HFC1M \(prefix) \(all)\n") && marks.contains(" 0006 \0epoch\n\(prefix) "))
-        #expect(marks.hasSuffix(" 0006 users/\n"))
+        let generations = try bench.ask("", ["GET", bench.at("{a%3Ab%7Bc%7D%25}:m")])
+        #expect(generations.hasPrefix("HFC1M \(prefix) \(all)\n") && generations.contains(" 0006 \0epoch\n\(prefix) "))
+        #expect(generations.hasSuffix(" 0006 users/\n"))
         // Nothing stays for ever.
         for key in try bench.ask("", ["KEYS", bench.at("*")]).split(separator: "\n") {
             #expect(try #require(Int(try bench.ask("", ["PTTL", String(key)]))) > 0, "\(key)")
@@ -84,7 +84,7 @@ struct LayoutTests {
     }
 
     @Test
-    func `marks that cannot be read make everything invalid, and invalidations make new ones`() async throws {
+    func `generations that cannot be read make everything invalid, and invalidations make new ones`() async throws {
         try await CacheLayout.doubtsMarks(try await CacheBench.shared())
         try await CacheLayout.doubtsTags(try await CacheBench.shared())
     }

@@ -372,9 +372,9 @@ struct LifetimeTests {
         options.refreshAhead = .probabilistic(beta: 1)
         var generator = SeededGenerator(seed: 7)
         for (before, expected) in [(1, 0.368), (2, 0.135), (3, 0.050)] {
-            let life = Lifetime(options, isNegative: false, now: 0, loadTime: 1_000_000_000, using: &generator)
-            let time = life.freshUntil - Int64(before) * 1_000_000_000
-            let early = (0..<20_000).count { _ in life.wantsRefresh(at: time, using: &generator) }
+            let lifetime = Lifetime(options, isNegative: false, now: 0, loadTime: 1_000_000_000, using: &generator)
+            let time = lifetime.freshUntil - Int64(before) * 1_000_000_000
+            let early = (0..<20_000).count { _ in lifetime.wantsRefresh(at: time, using: &generator) }
             #expect(abs(Double(early) / 20_000 - expected) < 0.015)
         }
     }
@@ -382,8 +382,8 @@ struct LifetimeTests {
     @Test("an expired value is not served unless the options allow stale values")
     func expireByHand() async throws {
         let clock = ManualClock()
-        for life: Duration? in [nil, .seconds(10)] {
-            try await withCache(clock: clock, options: CacheOptions().with { $0.timeToLive = life }) { cache in
+        for ttl: Duration? in [nil, .seconds(10)] {
+            try await withCache(clock: clock, options: CacheOptions().with { $0.timeToLive = ttl }) { cache in
                 try cache.set("old", for: "k")
                 cache.expire("k")
                 #expect(!cache.contains("k"))

@@ -6,7 +6,7 @@ import Synchronization
 import Testing
 
 /// Gives values and keys access to the cache that contains them.
-private final class Place: Sendable {
+private final class CacheAccess: Sendable {
     let cache = Mutex<Cache<AskingKey, AskingValue>?>(nil)
     let ended = Mutex(0)
 
@@ -24,8 +24,8 @@ private final class AskingValue: Sendable {
     init(_ key: AskingKey) { self.key = key }
 
     deinit {
-        self.key.place.ended.withLock { $0 += 1 }
-        self.key.place.ask(about: self.key)
+        self.key.access.ended.withLock { $0 += 1 }
+        self.key.access.ask(about: self.key)
     }
 }
 
@@ -36,22 +36,22 @@ private final class AskingError: Error {
     init(_ key: AskingKey) { self.key = key }
 
     deinit {
-        self.key.place.ended.withLock { $0 += 1 }
-        self.key.place.ask(about: self.key)
+        self.key.access.ended.withLock { $0 += 1 }
+        self.key.access.ask(about: self.key)
     }
 }
 
 /// A key that reads the cache when its text is made.
 private struct AskingKey: CacheKey, Hashable {
     let text: String
-    let place: Place
+    let access: CacheAccess
 
-    init(_ text: String, _ place: Place) { (self.text, self.place) = (text, place) }
+    init(_ text: String, _ access: CacheAccess) { (self.text, self.access) = (text, access) }
 
-    init?(cacheKey: String) { self.init(cacheKey, Place()) }
+    init?(cacheKey: String) { self.init(cacheKey, CacheAccess()) }
 
     var cacheKey: String {
-        self.place.ask(about: self)
+        self.access.ask(about: self)
         return self.text
     }
 
@@ -65,21 +65,21 @@ struct OutsideOfLocksTests {
     @Test("when a value is freed after any kind of removal, for the text of a key, and in a weigher")
     func sameCache() async throws {
         let clock = ManualClock()
-        let place = Place()
+        let access = CacheAccess()
         let service = try CacheService(clock: clock)
         let cache = try service.cache("test", of: AskingValue.self, keyedBy: AskingKey.self) { configuration in
             configuration.capacity = .weight(8)
             configuration.shards = 1
             configuration.weigher = { key, _ in
-                place.ask(about: key)
+                access.ask(about: key)
                 return 1
             }
         }
-        place.cache.withLock { $0 = cache }
-        defer { place.cache.withLock { $0 = nil } }
-        let keys = (0..<40).map { AskingKey("key \($0)", place) }
+        access.cache.withLock { $0 = cache }
+        defer { access.cache.withLock { $0 = nil } }
+        let keys = (0..<40).map { AskingKey("key \($0)", access) }
         for key in keys { try cache.set(AskingValue(key), for: key) }
-        let evicted = place.ended.withLock { $0 }
+        let evicted = access.ended.withLock { $0 }
         #expect(evicted >= 32)
         for key in keys { try cache.set(AskingValue(key), for: key) }
         for key in keys.prefix(20) { cache.remove(key) }
@@ -101,28 +101,28 @@ struct OutsideOfLocksTests {
         }
         #expect(loaded == keys[1])
         cache.invalidateAll()
-        let ended = place.ended.withLock { $0 }
+        let ended = access.ended.withLock { $0 }
         #expect(ended == 91)
     }
 
     @Test("when a remembered error is freed after any kind of removal")
     func errors() async throws {
         let clock = ManualClock()
-        let place = Place()
+        let access = CacheAccess()
         let service = try CacheService(clock: clock)
         let cache = try service.cache("test", of: AskingValue.self, keyedBy: AskingKey.self) { configuration in
             configuration.shards = 1
             configuration.options.errorBackoff = .seconds(10)
         }
-        place.cache.withLock { $0 = cache }
-        defer { place.cache.withLock { $0 = nil } }
-        let keys = (0..<5).map { AskingKey("key \($0)", place) }
+        access.cache.withLock { $0 = cache }
+        defer { access.cache.withLock { $0 = nil } }
+        let keys = (0..<5).map { AskingKey("key \($0)", access) }
         try await withCacheService(service) { _ in
             func fail(_ key: AskingKey) async {
                 _ = try? await cache.value(for: key) { throw AskingError(key) }
             }
             for key in keys { await fail(key) }
-            let kept = place.ended.withLock { $0 }
+            let kept = access.ended.withLock { $0 }
             #expect(kept == 0)
             try cache.set(AskingValue(keys[0]), for: keys[0])
             cache.remove(keys[1])
@@ -131,13 +131,13 @@ struct OutsideOfLocksTests {
             await fail(keys[2])
             // Expired, and removed by a sweep.
             clock.advance(by: .seconds(20))
-            let isSwept = await eventually { place.ended.withLock { $0 } == 6 }
+            let isSwept = await eventually { access.ended.withLock { $0 } == 6 }
             #expect(isSwept)
             await fail(keys[3])
             cache.invalidateAll()
         }
         // The value was freed too.
-        let ended = place.ended.withLock { $0 }
+        let ended = access.ended.withLock { $0 }
         #expect(ended == 8)
     }
 

@@ -18,14 +18,14 @@ private final class Visitor: CacheObserver {
     private let visited = Mutex<[String: Int]>([:])
     let held = Counter()
 
-    var places: [String: Int] { self.visited.withLock { $0 } }
+    var callSites: [String: Int] { self.visited.withLock { $0 } }
 
     func enter(_ cache: Cache<String, String>) { self.cache.withLock { $0 = cache } }
 
-    func visit(_ place: String) {
+    func visit(_ callSite: String) {
         // Ignores the calls that the visitor itself causes.
         guard Thread.current.name != "visitor", let cache = self.cache.withLock({ $0 }) else { return }
-        self.visited.withLock { $0[place, default: 0] += 1 }
+        self.visited.withLock { $0[callSite, default: 0] += 1 }
         let isBack = DispatchSemaphore(value: 0)
         Thread.detachNewThread {
             Thread.current.name = "visitor"
@@ -90,8 +90,8 @@ struct UserCodeTests {
             cache.invalidateAll()
             _ = try? await cache.value(for: "fails") { throw Failure() }
         }
-        #expect(visitor.held.value == 0, "\(visitor.places)")
-        let seen = Set(visitor.places.keys)
+        #expect(visitor.held.value == 0, "\(visitor.callSites)")
+        let seen = Set(visitor.callSites.keys)
         #expect(seen.isSuperset(of: ["weigher", "group", "loader", "change", "observer"]), "\(seen)")
         #expect(seen.count { $0.hasPrefix("removal") } >= 4, "\(seen)")
     }

@@ -70,7 +70,7 @@ struct TinyLFUModelTests {
     func thePartsOfAMemoryTakeTheShapeThatOneOfThemFindsBest() throws {
         var seed: UInt64 = 0
         let capacities = [Int](repeating: 512, count: 16)
-        let made = TinyLFUPolicy.parts(capacities) {
+        let made = TinyLFUPolicy.forShards(capacities) {
             seed += 1
             return seed
         }
@@ -79,17 +79,17 @@ struct TinyLFUModelTests {
         #expect(policies.allSatisfy { $0.capacity == 512 && $0.number == ShapeSelector.first })
         // In a loop that is longer than the cache, only frequency helps.
         let loop = (0..<100_000).map { TraceRequest(key: UInt64($0 % 800), size: 1) }
-        var parts = policies.map { TraceSimulator($0) }
-        for part in [0, 1, 7, 8] { for request in loop { parts[part].access(request) } }
-        let number = parts[0].policy.number
+        var shards = policies.map { TraceSimulator($0) }
+        for shard in [0, 1, 7, 8] { for request in loop { shards[shard].access(request) } }
+        let number = shards[0].policy.number
         #expect(number < ShapeSelector.first)
-        #expect(parts[1].policy.number == number && parts[7].policy.number == number)
-        #expect(parts[1].hits > loop.count / 3)
-        // The parts of the other selector have not seen the loop.
-        for request in loop.prefix(1000) { parts[9].access(request) }
-        #expect(parts[9].policy.number == parts[8].policy.number)
-        // A single part has no shared shape.
-        let only = try #require(TinyLFUPolicy.parts([512]) { 1 }.first as? TinyLFUPolicy)
+        #expect(shards[1].policy.number == number && shards[7].policy.number == number)
+        #expect(shards[1].hits > loop.count / 3)
+        // The shards of the other selector have not seen the loop.
+        for request in loop.prefix(1000) { shards[9].access(request) }
+        #expect(shards[9].policy.number == shards[8].policy.number)
+        // A single shard has no shared shape.
+        let only = try #require(TinyLFUPolicy.forShards([512]) { 1 }.first as? TinyLFUPolicy)
         #expect(only.selectsShape)
     }
 

@@ -167,7 +167,7 @@ struct ExplainTests {
     }
 
     @Test("show the duration and the callers of a load in progress")
-    func underWay() async throws {
+    func inFlight() async throws {
         try await withCache(clock: self.clock, options: tenSeconds) { cache in
             let gate = Gate()
             async let first = cache.value(for: "a") {

@@ -16,8 +16,8 @@ final class TierPair: Sendable {
         self.secondary = MemoryCacheTier(name: "two", clock: self.clock)
     }
 
-    func join(life: Duration = .seconds(300)) -> FallbackTier {
-        FallbackTier(primary: self.primary, secondary: self.secondary, secondaryLife: life, clock: self.clock)
+    func join(ttl: Duration = .seconds(300)) -> FallbackTier {
+        FallbackTier(primary: self.primary, secondary: self.secondary, secondaryLife: ttl, clock: self.clock)
     }
 
     /// Makes calls of a process until it uses the secondary.
@@ -70,12 +70,12 @@ extension FallbackTier {
         _ text: String,
         if condition: TierWrite.Condition = .always,
         token: UInt64 = 0,
-        life: Duration = .seconds(3600)
+        ttl: Duration = .seconds(3600)
     ) async throws -> TierWriteReply? {
         let write = TierWrite(
             key: key,
             payload: Array(text.utf8),
-            timeToLive: life,
+            timeToLive: ttl,
             condition: condition,
             token: token
         )

@@ -39,7 +39,7 @@ struct FallbackSwitchTests {
         }
     }
 
-    /// Makes the versions and marks of a tier much higher than those of the other one.
+    /// Makes the versions and generations of a tier much higher than those of the other one.
     private func count(_ tier: MemoryCacheTier) async throws {
         for number in 0..<200 {
             _ = try await tier.invalidate(.tag("\(number)"), in: "n", keepFor: .seconds(36000))

@@ -27,7 +27,7 @@ struct FallbackContractTests {
         let pair = TierPair()
         pair.primary.fault = .fail
         let subject = self.subject(pair) {
-            let tier = pair.join(life: .seconds(24 * 60 * 60))
+            let tier = pair.join(ttl: .seconds(24 * 60 * 60))
             await pair.notice(tier)
             return tier
         }
@@ -66,8 +66,8 @@ struct FallbackTests {
     }
 
     @Test("entries in the secondary expire after their maximum lifetime there")
-    func life() async throws {
-        let tier = self.pair.join(life: .seconds(30))
+    func ttl() async throws {
+        let tier = self.pair.join(ttl: .seconds(30))
         self.pair.primary.fault = .fail
         await self.pair.notice(tier)
         _ = try await tier.put("a", "v")
@@ -185,7 +185,7 @@ struct FallbackTests {
 
     @Test("entries of one outage in the secondary are not used in the next one", arguments: [false, true])
     func leftovers(_ failsAtTheEnd: Bool) async throws {
-        let tier = self.pair.join(life: .seconds(3600))
+        let tier = self.pair.join(ttl: .seconds(3600))
         self.pair.primary.fault = .fail
         await self.pair.notice(tier)
         let generation = try await tier.read([], in: "n").marks.current
@@ -253,8 +253,8 @@ struct FallbackTests {
         #expect(try await tier.put("a", "6", if: .version(after)) != .refused(version: after))
     }
 
-    @Test("a value that was loaded under marks of the secondary is invalidated by those of the primary")
-    func marks() async throws {
+    @Test("a value that was loaded under generations of the secondary is invalidated by those of the primary")
+    func generations() async throws {
         for number in 0..<50 {
             _ = try await self.pair.secondary.invalidate(.tag("\(number)"), in: "n", keepFor: .seconds(3600))
         }
@@ -276,7 +276,7 @@ struct FallbackTests {
         self.pair.primary.fault = .fail
         await self.pair.notice(tier)
         guard case .written = try await tier.write([write], in: "n")[0] else {
-            Issue.record("a write with its own marks is refused")
+            Issue.record("a write with its own generations is refused")
             return
         }
     }
@@ -321,8 +321,8 @@ struct FallbackTests {
         for number in 0..<1100 { _ = try await tier.remove(["k\(number)"], in: "n", keepFor: .seconds(60)) }
         try await self.pair.end(tier)
         #expect(tier.counts.replayed == 1)
-        let marks = try await tier.read([], in: "n").marks
-        #expect(!marks.admits("k1", since: generation) && !marks.admits("untouched", since: generation))
+        let generations = try await tier.read([], in: "n").marks
+        #expect(!generations.admits("k1", since: generation) && !generations.admits("untouched", since: generation))
     }
 
     @Test("keys with any bytes and of any length are replayed after an outage")

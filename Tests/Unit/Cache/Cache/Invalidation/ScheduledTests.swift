@@ -80,7 +80,7 @@ struct ScheduledTests {
         }
     }
 
-    @Test("the number is limited, cancelling frees a place, and a negative delay is rejected")
+    @Test("the number is limited, cancelling frees a slot, and a negative delay is rejected")
     func bound() async throws {
         try await withCache(clock: self.clock) { cache in
             var plans: [ScheduledInvalidation] = []

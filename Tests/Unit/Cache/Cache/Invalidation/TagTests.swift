@@ -77,7 +77,7 @@ struct TagTests {
     }
 
     @Test("an invalidated entry with the longest lifetime is never served again")
-    func marksOutliveEntries() async throws {
+    func generationsOutliveEntries() async throws {
         let options = CacheOptions().with {
             $0.timeToLive = CacheLimits.longestLife
             $0.jitter = 0

@@ -124,17 +124,17 @@ struct LoaderSettingsTests {
 /// Keys that a dictionary never finds.
 @Suite("Keys that are not equal to themselves", .timeLimit(.minutes(15)))
 struct UnequalKeyTests {
-    private struct Place: Hashable, Sendable {
+    private struct Coordinate: Hashable, Sendable {
         var latitude: Double
     }
 
-    private static let nowhere = Place(latitude: .nan)
+    private static let nowhere = Coordinate(latitude: .nan)
 
     @Test("are loaded for each caller, and are not kept")
     func loads() async throws {
         let clock = ManualClock()
         let service = try CacheService(clock: clock)
-        let cache = try service.cache("places", of: String.self, keyedBy: Place.self)
+        let cache = try service.cache("places", of: String.self, keyedBy: Coordinate.self)
         try await withCacheService(service) { _ in
             for _ in 0..<3 {
                 let value = try await cache.value(for: Self.nowhere) { "loaded" }
@@ -150,7 +150,7 @@ struct UnequalKeyTests {
     @Test("count as abandoned only while their loaders run")
     func abandoned() async throws {
         let service = try CacheService(clock: ManualClock())
-        let cache = try service.cache("places", of: String.self, keyedBy: Place.self)
+        let cache = try service.cache("places", of: String.self, keyedBy: Coordinate.self)
         try await withCacheService(service) { _ in
             let gate = Gate()
             let caller = Task {
@@ -172,7 +172,7 @@ struct UnequalKeyTests {
     func plans() async throws {
         let clock = ManualClock()
         let service = try CacheService(clock: clock)
-        let cache = try service.cache("places", of: String.self, keyedBy: Place.self)
+        let cache = try service.cache("places", of: String.self, keyedBy: Coordinate.self)
         try await withCacheService(service) { _ in
             let plans = try (0..<3).map { _ in try cache.remove(Self.nowhere, after: .seconds(1)) }
             #expect(plans.allSatisfy { $0.isPending })

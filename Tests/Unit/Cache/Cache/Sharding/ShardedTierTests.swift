@@ -142,7 +142,7 @@ struct ShardedTierTests {
     }
 
     @Test("use no entry whose invalidation was lost with the first server's data")
-    func marksLost() async throws {
+    func generationsLost() async throws {
         let key = try self.servers.key(on: "c")
         #expect(try await self.servers.loads([key]) == [key])
         _ = try await self.servers.tier().invalidate(.tag("t"), in: "test", keepFor: .seconds(60))
@@ -159,7 +159,7 @@ struct ShardedTierTests {
     }
 
     @Test("use no entry whose invalidation is missing because the first server came back with older data")
-    func marksRolledBack() async throws {
+    func generationsRolledBack() async throws {
         let (older, newer, second) = (MemoryCacheTier(), MemoryCacheTier(), MemoryCacheTier())
         _ = try await self.tier(of: older, second).read([], in: "test")
         let (first, key) = (Replaceable(newer), try self.servers.key(on: "b", of: "ab"))

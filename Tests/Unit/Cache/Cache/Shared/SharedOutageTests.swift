@@ -62,10 +62,10 @@ struct SharedOutageTests {
             #expect(try await nodes[0].value("k", "1") == "1")
             let reading = try await shared.tier.read(["k"], in: "test")
             let bytes = try #require(reading.entries.first?.payload)
-            for place in bytes.indices {
+            for index in bytes.indices {
                 for bit in 0..<8 {
                     var damaged = bytes
-                    damaged[place] ^= 1 << UInt8(bit)
+                    damaged[index] ^= 1 << UInt8(bit)
                     try await self.expectMiss(damaged, shared, nodes[1])
                 }
             }

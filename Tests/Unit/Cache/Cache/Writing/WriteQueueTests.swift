@@ -246,7 +246,7 @@ private struct Harness {
     var last: [String: (action: CacheAction<String>, version: UInt64)] = [:]
     var settled: Set<UInt64> = []
     var source: [String: (action: CacheAction<String>, version: UInt64)] = [:]
-    var underWay: [[CacheChange<String, String>]] = []
+    var inFlight: [[CacheChange<String, String>]] = []
 
     init(seed: UInt64) {
         self.generator = SeededGenerator(seed: seed)
@@ -270,7 +270,7 @@ private struct Harness {
                 Bool.random(using: &self.generator) ? .set("v\(self.version)") : .remove
             self.queue.offer(action, for: key, version: self.version, now: self.now)
             self.last[key] = (action, self.version)
-        case 8..<13 where self.underWay.count < 3: self.send()
+        case 8..<13 where self.inFlight.count < 3: self.send()
         case 13..<18: self.end()
         case 18: _ = self.queue.revive(Array(self.queue.letters.keys.sorted().prefix(1)), now: self.now)
         default:
@@ -284,14 +284,14 @@ private struct Harness {
         let batch = self.queue.nextBatch(now: self.now)
         guard !batch.isEmpty else { return }
         #expect(batch.count <= self.queue.options.maximumBatch)
-        let keys = self.underWay.joined().map(\.key) + batch.map(\.key)
+        let keys = self.inFlight.joined().map(\.key) + batch.map(\.key)
         #expect(Set(keys).count == keys.count, "two changes of a key are being written")
-        self.underWay.append(batch)
+        self.inFlight.append(batch)
     }
 
     private mutating func end(works: Bool = false) {
-        guard let place = self.underWay.indices.randomElement(using: &self.generator) else { return }
-        let batch = self.underWay.remove(at: place)
+        guard let index = self.inFlight.indices.randomElement(using: &self.generator) else { return }
+        let batch = self.inFlight.remove(at: index)
         let failure = Queue.Failure(error: Failure(), isPermanent: Int.random(in: 0..<5, using: &self.generator) == 0)
         var outcome = Queue.Outcome.written
         var lost: Set<String> = []
