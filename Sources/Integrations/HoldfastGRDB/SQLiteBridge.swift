@@ -86,14 +86,14 @@ struct WritingStatements: @unchecked Sendable {
 
     /// Returns the SQL of those that match a pattern of `LIKE`.
     func sql(like pattern: String) -> [String] {
-        var texts: [String] = []
+        var statements: [String] = []
         _ = self.contains { statement in
             if let sql = sqlite3_sql(statement), sqlite3_strlike(pattern, sql, 0) == 0 {
-                texts.append(String(cString: sql))
+                statements.append(String(cString: sql))
             }
             return false
         }
-        return texts
+        return statements
     }
 
     private func contains(where matches: (OpaquePointer) -> Bool) -> Bool {

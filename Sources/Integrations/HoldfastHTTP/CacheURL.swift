@@ -14,18 +14,18 @@ package enum CacheURL {
     package static func normalize(_ text: some StringProtocol) -> String {
         guard text.utf8.contains(UInt8(ascii: "%")) else { return String(text) }
         let bytes = Array(text.utf8)
-        var (result, place) = ([UInt8](), 0)
-        while place < bytes.count {
-            guard bytes[place] == UInt8(ascii: "%"), place + 2 < bytes.count,
-                let high = Self.value(bytes[place + 1]), let low = Self.value(bytes[place + 2])
+        var (result, index) = ([UInt8](), 0)
+        while index < bytes.count {
+            guard bytes[index] == UInt8(ascii: "%"), index + 2 < bytes.count,
+                let high = Self.value(bytes[index + 1]), let low = Self.value(bytes[index + 2])
             else {
-                result.append(bytes[place])
-                place += 1
+                result.append(bytes[index])
+                index += 1
                 continue
             }
             let byte = high << 4 | low
             result += Self.isUnreserved(byte) ? [byte] : Self.escaped(byte)
-            place += 3
+            index += 3
         }
         return String(decoding: result, as: UTF8.self)
     }
@@ -33,7 +33,7 @@ package enum CacheURL {
     /// Escapes all characters that have a meaning in URLs.
     ///
     /// - Parameter text: Any text.
-    /// - Returns: A text that consists of letters, digits, `-._~,` and percent escapes.
+    /// - Returns: A string that consists of letters, digits, `-._~,` and percent escapes.
     package static func escape(_ text: String) -> String {
         let bytes = text.utf8.flatMap { Self.isUnreserved($0) || $0 == UInt8(ascii: ",") ? [$0] : Self.escaped($0) }
         return String(decoding: bytes, as: UTF8.self)

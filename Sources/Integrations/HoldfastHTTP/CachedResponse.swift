@@ -18,7 +18,7 @@ public struct CachedResponse: Sendable {
     package enum Content: Sendable {
         /// A response.
         case response(StoredResponse)
-        /// A mark that the response must not be stored, so that each request needs its own response.
+        /// A marker that the response must not be stored, so that each request needs its own response.
         case uncacheable
         /// The reason why a load has no response, which is passed to the callers that waited for it and never stored.
         case failed(any Error)
@@ -38,8 +38,8 @@ public struct CachedResponse: Sendable {
     public var size: Int {
         guard let response = self.response else { return StoredResponse.overhead }
         let fields = response.fields.reduce(0) { $0 + $1.name.rawName.utf8.count + $1.value.utf8.count + 64 }
-        let texts = response.history.flatMap { [$0.url, $0.reason] + $0.fields.joined() }
-        let history = texts.reduce(0) { $0 + $1.utf8.count + 32 }
+        let strings = response.history.flatMap { [$0.url, $0.reason] + $0.fields.joined() }
+        let history = strings.reduce(0) { $0 + $1.utf8.count + 32 }
         return response.body.readableBytes + fields + history + response.variant.utf8.count + StoredResponse.overhead
     }
 }

@@ -10,13 +10,13 @@ package enum HTTPList {
     package static func split(_ text: String) -> [Substring] {
         var (parts, start) = ([Substring](), text.startIndex)
         var (isQuoted, isEscaped) = (false, false)
-        for place in text.indices {
-            defer { isEscaped = isQuoted && !isEscaped && text[place] == "\\" }
+        for index in text.indices {
+            defer { isEscaped = isQuoted && !isEscaped && text[index] == "\\" }
             guard !isEscaped else { continue }
-            if text[place] == "\"" { isQuoted.toggle() }
-            guard text[place] == ",", !isQuoted else { continue }
-            parts.append(text[start..<place])
-            start = text.index(after: place)
+            if text[index] == "\"" { isQuoted.toggle() }
+            guard text[index] == ",", !isQuoted else { continue }
+            parts.append(text[start..<index])
+            start = text.index(after: index)
         }
         parts.append(text[start...])
         return parts.map { Self.trim($0) }.filter { !$0.isEmpty }

@@ -4,7 +4,7 @@
 package import HoldfastCache
 
 extension LoadContext<CachedResponse> {
-    /// Sets the lifetime of a mark that the response must not be stored, and ends the response that was stored before.
+    /// Sets the TTL of a marker that the response must not be stored, and ends the response that was stored before.
     package func markUncacheable(for time: Duration) {
         self.endStaleValue()
         self.options = self.options.with { options in

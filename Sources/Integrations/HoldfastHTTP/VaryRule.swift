@@ -34,7 +34,7 @@ package struct VaryRule: Sendable, Hashable {
     /// - Parameters:
     ///   - fields: The headers of the request.
     ///   - names: The names of the headers, always in the same order.
-    /// - Returns: The hash, or an empty text if there are no names.
+    /// - Returns: The hash, or an empty string if there are no names.
     package static func variant(of fields: HTTPFields, by names: [String]) -> String {
         guard !names.isEmpty else { return "" }
         let parts = names.map { name in

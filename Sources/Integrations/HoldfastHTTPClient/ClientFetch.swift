@@ -110,13 +110,15 @@ struct ClientFetch: Sendable {
         stored.varyNames = Set(heads.flatMap { VaryRule(in: $0.headerFields).names }).sorted()
         stored.variant = VaryRule.variant(of: self.request.head.headerFields, by: stored.varyNames)
 
-        let lives = heads.map { Freshness(of: $0.headerFields, for: audience, requested: requested, received: now) }
-        let (own, redirects) = (lives[lives.count - 1], lives.dropLast())
+        let freshnesses = heads.map {
+            Freshness(of: $0.headerFields, for: audience, requested: requested, received: now)
+        }
+        let (own, redirects) = (freshnesses[freshnesses.count - 1], freshnesses.dropLast())
         let lifetime = own.lifetime ?? own.age + (self.configuration.defaultTimeToLive?.seconds ?? 0)
         stored.initialAge = own.age
         stored.lifetime = redirects.reduce(lifetime) { min($0, own.age + ($1.remaining ?? 0)) }
-        stored.staleWhileRevalidate = lives.map { $0.staleWhileRevalidate ?? 0 }.min() ?? 0
-        stored.staleIfError = lives.map { $0.staleIfError ?? 0 }.min() ?? 0
+        stored.staleWhileRevalidate = freshnesses.map { $0.staleWhileRevalidate ?? 0 }.min() ?? 0
+        stored.staleIfError = freshnesses.map { $0.staleIfError ?? 0 }.min() ?? 0
         let end = (stored.lifetime ?? 0) + max(stored.staleWhileRevalidate, stored.staleIfError)
         return own.age < end || !stored.conditions.isEmpty ? stored : nil
     }

@@ -29,7 +29,7 @@ struct ClientLoad: Sendable {
     }
 
     /// How a read of the cache ends.
-    enum Turn: Sendable {
+    enum ReadResult: Sendable {
         /// The cache has an entry, or an error.
         case entry(Result<CachedResponse, any Error>)
         /// The caller has to send the request.
@@ -53,7 +53,7 @@ struct ClientLoad: Sendable {
     // MARK: - The caller
 
     /// Reads an entry of the cache, and waits for the load of another caller until the deadline of the request.
-    func read(_ key: String, in store: ResponseStore) async -> Turn {
+    func read(_ key: String, in store: ResponseStore) async -> ReadResult {
         let left = Duration.nanoseconds((self.fetch.deadline - .now()).nanoseconds)
         let time = min(max(left, .milliseconds(1)), CacheLimits.longestLoad)
         let options = store.options.with { options in
@@ -63,20 +63,20 @@ struct ClientLoad: Sendable {
             options.abandonment = .finish
             options.tags.formUnion(self.fetch.request.tags)
         }
-        let turn = await Self.race { () -> Turn? in
+        let readResult = await Self.race { () -> ReadResult? in
             try? await Task.sleep(for: time)
             return Task.isCancelled ? nil : .entry(.failure(NoResponse()))
         } against: {
             await Self.race {
-                await self.contexts.stream.first { _ in true }.map { Turn.send($0) }
+                await self.contexts.stream.first { _ in true }.map { ReadResult.send($0) }
             } against: {
                 let contexts = LoaderStream(self.contexts.continuation)
                 return .entry(await store.entry(of: key, options: options) { try await self.run($0, with: contexts) })
             }
         }
-        if case .send(let context)? = turn { return .send(context) }
+        if case .send(let context)? = readResult { return .send(context) }
         self.reports.continuation.finish()
-        return turn ?? .entry(.failure(CancellationError()))
+        return readResult ?? .entry(.failure(CancellationError()))
     }
 
     /// Tells the load what has happened.

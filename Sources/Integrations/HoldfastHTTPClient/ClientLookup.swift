@@ -58,9 +58,9 @@ struct ClientLookup {
         for _ in 0..<Self.attempts {
             let load = ClientLoad(for: self.fetch)
             let entry: CachedResponse
-            let turn = await load.read(key, in: self.store)
-            if !self.hasWaitedForServer(until: turn, key: key) { self.restartTimeout() }
-            switch turn {
+            let readResult = await load.read(key, in: self.store)
+            if !self.hasWaitedForServer(until: readResult, key: key) { self.restartTimeout() }
+            switch readResult {
             case .send(let context):
                 return try await self.send(for: load, validating: context.stale?.value.response ?? present)
             case .entry(.success(let found)): entry = found
@@ -95,8 +95,8 @@ struct ClientLookup {
     private mutating func restartTimeout() { self.fetch.deadline = .now() + self.timeout }
 
     /// Returns whether the caller has waited for another caller's request, to which the server has not responded.
-    private func hasWaitedForServer(until turn: ClientLoad.Turn, key: String) -> Bool {
-        guard case .entry(let entry) = turn else { return false }
+    private func hasWaitedForServer(until readResult: ClientLoad.ReadResult, key: String) -> Bool {
+        guard case .entry(let entry) = readResult else { return false }
         if case .failed(let reason as ClientLoad.NoResponse)? = try? entry.get().content {
             return reason.isServerSilent
         }

@@ -10,7 +10,7 @@ public struct CachedFunction: Sendable {
     /// The functions that have loaded values in this process.
     private static let known = Mutex<Set<FunctionMark>>([])
 
-    private let mark: FunctionMark
+    private let fingerprint: FunctionMark
     private let tags: @Sendable () -> Set<String>
 
     /// Identifies a function.
@@ -24,7 +24,7 @@ public struct CachedFunction: Sendable {
         of type: Any.Type = Never.self,
         tags: @autoclosure @escaping @Sendable () -> Set<String> = []
     ) {
-        self.mark = FunctionMark(of: "\(declaration) \(_typeName(type, qualified: false))")
+        self.fingerprint = FunctionMark(of: "\(declaration) \(_typeName(type, qualified: false))")
         self.tags = tags
     }
 
@@ -74,8 +74,8 @@ public struct CachedFunction: Sendable {
     ) async throws -> Value {
         for isFirst in [true, false] {
             do {
-                return try await cache.value(for: key, of: self.mark) { context in
-                    Self.known.withLock { _ = $0.insert(self.mark) }
+                return try await cache.value(for: key, of: self.fingerprint) { context in
+                    Self.known.withLock { _ = $0.insert(self.fingerprint) }
                     context.tags.formUnion(self.tags())
                     configure(context)
                     return try await body()

@@ -36,7 +36,7 @@
 ///   - mode: The mode of the lock.
 ///   - lease: The time after which the lock expires if its holder crashes, or `nil` for the lease of the lock service.
 ///   - waitingAtMost: The maximum time to wait for the lock, or `nil` for no limit.
-///   - label: A text that `holdfast ls` shows for the lock.
+///   - label: A string that `holdfast ls` shows for the lock.
 @attached(body)
 @attached(peer, names: suffixed(WhileLocked))
 public macro Locked(
@@ -60,7 +60,7 @@ public macro Locked(
 ///   - mode: The mode of the lock.
 ///   - lease: The time after which the lock expires if its holder crashes, or `nil` for the lease of the lock service.
 ///   - waitingAtMost: The maximum time to wait for the lock, or `nil` for no limit.
-///   - label: A text that `holdfast ls` shows for the lock.
+///   - label: A string that `holdfast ls` shows for the lock.
 @attached(body)
 @attached(peer, names: suffixed(WhileLocked))
 public macro Locked<Locks>(

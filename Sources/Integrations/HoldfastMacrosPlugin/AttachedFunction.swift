@@ -6,10 +6,10 @@ import SwiftSyntax
 import SwiftSyntaxBuilder
 import SwiftSyntaxMacros
 
-/// A function to which a macro is attached, with the place of its declaration.
+/// A function to which a macro is attached, with the scope of its declaration.
 struct AttachedFunction {
-    /// The place where a function is declared, which determines how its body calls other functions.
-    enum Place {
+    /// The scope in which a function is declared, which determines how its body calls other functions.
+    enum DeclarationScope {
         /// At the top level of a file.
         case file
         /// In a type, as an instance method.
@@ -20,7 +20,7 @@ struct AttachedFunction {
 
     let syntax: FunctionDeclSyntax
     let attribute: AttributeSyntax
-    let place: Place
+    let scope: DeclarationScope
     let parameters: [Parameter]
     /// The attributes of the type or extension that declares the function.
     let typeAttributes: [AttributeSyntax]
@@ -50,9 +50,9 @@ struct AttachedFunction {
             return nil
         }
         switch context.lexicalContext.first {
-        case nil: self.place = .file
+        case nil: self.scope = .file
         case let type? where type.asProtocol((any DeclGroupSyntax).self) != nil:
-            self.place = function.modifiers.contains { ["static", "class"].contains($0.name.text) } ? .type : .instance
+            self.scope = function.modifiers.contains { ["static", "class"].contains($0.name.text) } ? .type : .instance
         default:
             problems.add("\(macro) cannot be attached to a function inside another function", at: attribute)
             return nil
@@ -71,7 +71,7 @@ struct AttachedFunction {
         }
         let parameters = self.parameters.map { "\($0.label ?? "_"): \($0.syntax.type.trimmedDescription)" }
         self.identity =
-            (self.place == .type ? "static " : "") + (types + [function.name.text]).joined(separator: ".")
+            (self.scope == .type ? "static " : "") + (types + [function.name.text]).joined(separator: ".")
             + "(\(parameters.joined(separator: ", ")))"
     }
 
@@ -81,8 +81,8 @@ struct AttachedFunction {
     /// The name with the labels of its parameters, such as `take(_:from:)`.
     var fullName: String { "\(self.name)(\(self.parameters.map { "\($0.label ?? "_"):" }.joined()))" }
 
-    /// The prefix for a call to a function in the same place from a closure: `self.` or nothing.
-    var receiver: String { self.place == .file ? "" : "self." }
+    /// The prefix for a call to a function in the same scope from a closure: `self.` or nothing.
+    var receiver: String { self.scope == .file ? "" : "self." }
 
     /// Returns the name of a function that a macro adds.
     func name(suffix: String) -> String { (self.name + suffix).asVariable }

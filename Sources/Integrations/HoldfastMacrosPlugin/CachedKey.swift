@@ -73,7 +73,7 @@ struct CachedKey {
 
     /// Returns the function that creates the key, for the new body and for users who remove or explain an entry.
     func declaration(for function: AttachedFunction) -> DeclSyntax {
-        let isStatic = function.place == .type || (function.place == .instance && !self.usesSelf)
+        let isStatic = function.scope == .type || (function.scope == .instance && !self.usesSelf)
         let modifiers = [
             function.syntax.modifiers.access,
             // A key without values of the instance needs no access to the actor.
@@ -91,7 +91,7 @@ struct CachedKey {
 
     /// Returns the call of the key function for the new body.
     func call(in function: AttachedFunction) -> String {
-        let receiver = function.place == .file ? "" : self.usesSelf ? "self." : "Self."
+        let receiver = function.scope == .file ? "" : self.usesSelf ? "self." : "Self."
         let arguments = self.parameters.map(\.argument).joined(separator: ", ")
         return "\(receiver)\(function.name(suffix: "Key"))(\(arguments))"
     }

@@ -31,15 +31,17 @@ enum CachedMacro: WrappingMacro {
         guard let key = CachedKey(of: function, problems: &problems) else { return .unusable }
 
         let moved = function.name(suffix: "WithoutCache")
-        let life = arguments.labelled("timeToLive").map { " configure: { $0.timeToLive = \($0.trimmedDescription) }" }
-        let type = function.place == .file ? "" : ", of: Self.self"
+        let configure = arguments.labelled("timeToLive").map {
+            " configure: { $0.timeToLive = \($0.trimmedDescription) }"
+        }
+        let type = function.scope == .file ? "" : ", of: Self.self"
         let tagList = tags.isEmpty ? "" : ", tags: [\(tags.map { $0.swift() }.joined(separator: ", "))]"
         return Expansion(
             body: """
                 try await HoldfastMacros.CachedFunction(\(literal: function.identity)\(raw: type + tagList))
                 .value(for: \(raw: key.call(in: function)), in: \(raw: cache)) {
                     try await \(raw: function.call(moved))
-                }\(raw: life ?? "")
+                }\(raw: configure ?? "")
                 """,
             peers: [function.moved(to: moved), key.declaration(for: function)]
         )

@@ -62,7 +62,7 @@ struct KeyTemplate: Equatable {
 
     /// Returns the characters that separate the values: those between placeholders that are not letters or digits.
     ///
-    /// They are escaped in values, so that different values always result in different texts.
+    /// They are escaped in values, so that different values always result in different strings.
     ///
     /// - Throws: ``Problem`` if there is no such character between two placeholders.
     func separators() throws(Problem) -> String {
@@ -88,7 +88,7 @@ struct KeyTemplate: Equatable {
         return separators
     }
 
-    /// Returns whether a text consists of one or more names with dots between them.
+    /// Returns whether a string consists of one or more names with dots between them.
     private static func isPath(_ text: String) -> Bool {
         text.split(separator: ".", omittingEmptySubsequences: false).allSatisfy { name in
             guard let first = name.first, first.isLetter || first == "_" else { return false }

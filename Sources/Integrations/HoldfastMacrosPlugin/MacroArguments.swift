@@ -50,7 +50,7 @@ extension AttachedFunction {
     /// - Returns: The expression.
     func service(_ expression: ExprSyntax, problems: inout Problems) -> String {
         guard let keyPath = expression.as(KeyPathExprSyntax.self) else { return expression.trimmedDescription }
-        guard self.place == .instance else {
+        guard self.scope == .instance else {
             problems.add(
                 "'\(self.fullName)' has no instance for this key path; use a static or global constant",
                 at: expression

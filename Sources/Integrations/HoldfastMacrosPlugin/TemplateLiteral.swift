@@ -67,7 +67,7 @@ struct TemplateLiteral {
     /// Returns the reason why a placeholder has no value in a function, or `nil` if it has one.
     private static func problem(with placeholder: KeyTemplate.Placeholder, in function: AttachedFunction) -> String? {
         if placeholder.name == "self" {
-            if function.place == .file { return "'\(function.fullName)' has no self" }
+            if function.scope == .file { return "'\(function.fullName)' has no self" }
             return placeholder.members.isEmpty ? "'self' is not a key; name a member, such as {self.id}" : nil
         }
         let names = function.parameters.compactMap(\.name)

@@ -21,7 +21,7 @@ public struct CompressionError: Error, Sendable, Hashable {
         public static let unknownFormat = Code(description: "unknownFormat")
         /// The data ends before the expected decoded size.
         public static let tooShort = Code(description: "tooShort")
-        /// The data goes on after the expected decoded size.
+        /// The data continues after the expected decoded size.
         public static let tooLong = Code(description: "tooLong")
         /// The data is larger than the limit of the caller.
         public static let overLimit = Code(description: "overLimit")
@@ -29,7 +29,7 @@ public struct CompressionError: Error, Sendable, Hashable {
         public static let implausibleSize = Code(description: "implausibleSize")
         /// The data was compressed with a dictionary that is not there.
         public static let unknownDictionary = Code(description: "unknownDictionary")
-        /// The bytes are no dictionary, or there are too few samples to make one.
+        /// The bytes are not a dictionary, or there are too few samples to make one.
         public static let invalidDictionary = Code(description: "invalidDictionary")
         /// The library for this format failed, for example for want of memory.
         public static let failed = Code(description: "failed")

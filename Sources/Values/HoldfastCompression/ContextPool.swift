@@ -23,10 +23,10 @@ final class ContextPool<Context: CompressionContext>: Sendable {
     /// - Parameter create: Creates a context.
     init(create: @escaping @Sendable () throws -> Context) { self.create = create }
 
-    /// Calls a function with a context that nobody else uses.
+    /// Calls a function with a context that no other thread uses.
     ///
-    /// After an error the context is not used again: LZ4 1.9.4, for example, keeps the rest of a damaged frame in mind
-    /// when it is reset, and then refuses the next frame that states no size.
+    /// After an error the context is not used again: LZ4 1.9.4, for example, retains the rest of a damaged frame when
+    /// it is reset, and then refuses the next frame that states no size.
     ///
     /// - Parameter body: The function.
     /// - Returns: What `body` returns.

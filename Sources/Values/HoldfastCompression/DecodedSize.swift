@@ -10,7 +10,7 @@ enum DecodedSize {
     /// The most bytes that the C libraries can count.
     static let largest = Int(UInt32.max)
 
-    /// What the compressed bytes say about the decoded size.
+    /// The decoded size according to the compressed bytes.
     struct Evidence {
         /// The number of compressed bytes.
         let packed: Int
@@ -26,7 +26,7 @@ enum DecodedSize {
         }
     }
 
-    /// The error for data that goes on when the buffer is full.
+    /// The error for data that continues when the buffer is full.
     var overflow: CompressionError {
         switch self {
         case .exactly(let size):
@@ -39,7 +39,7 @@ enum DecodedSize {
     /// Allocates the buffer for the decoded bytes, and has it filled.
     ///
     /// - Parameters:
-    ///   - evidence: What the compressed bytes say.
+    ///   - evidence: The size according to the compressed bytes.
     ///   - decode: Writes the decoded bytes into a buffer, and returns how many there are.
     /// - Returns: The decoded bytes.
     /// - Throws: ``CompressionError`` before anything is allocated, if the size cannot be right; errors of `decode`; and

@@ -87,7 +87,7 @@ final class AlertDelivery: Sendable {
             }
             let first = await group.next() ?? .timedOut
             group.cancelAll()
-            // A sink can succeed or refuse in the moment in which its time is over.
+            // A sink can succeed or refuse at the moment of its timeout.
             guard case .timedOut = first, let last = await group.next() else { return first }
             return last
         }

@@ -7,7 +7,7 @@
 struct AlertDeliveryQueue: Sendable {
     private struct Entry: Sendable {
         var alert: Alert
-        /// The place in the queue.
+        /// The position in the queue.
         let number: Int
     }
 
@@ -16,12 +16,12 @@ struct AlertDeliveryQueue: Sendable {
     private let grouping: AlertGrouping
     private let capacity: Int
     private var waiting: [Alert.Identity: Entry] = [:]
-    private var underWay: [Entry] = []
+    private var inFlight: [Entry] = []
     /// All alerts that fire, whether they were delivered or not.
     private var firing: [Alert.Identity: Alert] = [:]
     private var nextNumber = 0
     private var omitted = 0
-    private var omittedUnderWay = 0
+    private var omittedInFlight = 0
     private var failures = 0
 
     init(grouping: AlertGrouping, capacity: Int) {
@@ -59,10 +59,10 @@ struct AlertDeliveryQueue: Sendable {
         )
     }
 
-    /// The newer message, in the place of the older one.
+    /// The newer message, at the queue position of the older one.
     private static func merge(_ older: Entry, with alert: Alert) -> Entry {
         var entry = Entry(alert: alert, number: older.number)
-        // If nobody knows of the alert yet, this is not a reminder.
+        // If the alert has not been delivered yet, this is not a reminder.
         if !older.alert.isReminder { entry.alert.isReminder = false }
         return entry
     }
@@ -74,24 +74,24 @@ struct AlertDeliveryQueue: Sendable {
         guard let first = self.waiting.values.min(by: { $0.number < $1.number })?.alert else { return nil }
         let isTogether = self.grouping == .together
         func isInGroup(_ alert: Alert) -> Bool { isTogether || alert.name == first.name }
-        self.underWay = self.waiting.values.filter { isInGroup($0.alert) }.sorted { $0.number < $1.number }
-        for entry in self.underWay { self.waiting[entry.alert.identity] = nil }
-        (self.omittedUnderWay, self.omitted) = (self.omitted, 0)
-        let reported = Set(self.underWay.map(\.alert.identity))
+        self.inFlight = self.waiting.values.filter { isInGroup($0.alert) }.sorted { $0.number < $1.number }
+        for entry in self.inFlight { self.waiting[entry.alert.identity] = nil }
+        (self.omittedInFlight, self.omitted) = (self.omitted, 0)
+        let reported = Set(self.inFlight.map(\.alert.identity))
         let ongoing = self.firing.values.filter { isInGroup($0) && !reported.contains($0.identity) }
             .sorted { ($0.startsAt, $0.name) < ($1.startsAt, $1.name) }
         return AlertNotification(
-            self.underWay.map(\.alert),
+            self.inFlight.map(\.alert),
             ongoing: Array(ongoing.prefix(Self.maximumOngoing)),
             groupLabels: isTogether ? [:] : ["alertname": first.name],
-            omitted: self.omittedUnderWay
+            omitted: self.omittedInFlight
         )
     }
 
-    /// Ends a delivery that succeeded, or that nobody repeats.
+    /// Ends a delivery that succeeded, or that is not retried.
     mutating func finish() {
-        self.underWay = []
-        self.omittedUnderWay = 0
+        self.inFlight = []
+        self.omittedInFlight = 0
         self.failures = 0
     }
 
@@ -99,13 +99,13 @@ struct AlertDeliveryQueue: Sendable {
     ///
     /// - Returns: The pause before the next attempt: 1 s, which doubles up to a minute.
     mutating func retry() -> Duration {
-        for entry in self.underWay {
+        for entry in self.inFlight {
             let newer = self.waiting[entry.alert.identity]?.alert
             self.waiting[entry.alert.identity] = newer.map { Self.merge(entry, with: $0) } ?? entry
         }
-        self.omitted += self.omittedUnderWay
-        self.underWay = []
-        self.omittedUnderWay = 0
+        self.omitted += self.omittedInFlight
+        self.inFlight = []
+        self.omittedInFlight = 0
         self.add([])
         self.failures += 1
         return min(.seconds(1 << min(self.failures - 1, 6)), .seconds(60))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A place to which alerts are delivered.
+/// A destination for alerts.
 ///
 /// ```swift
 /// struct ChatSink: AlertSink {

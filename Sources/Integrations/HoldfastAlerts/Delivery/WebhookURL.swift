@@ -6,7 +6,7 @@ import FoundationEssentials
 import Foundation
 #endif
 
-/// What the URL of a webhook says: where alerts go, with which login, and in which format.
+/// The parsed URL of a webhook: destination, login and format.
 package struct WebhookURL: Sendable {
     /// What the receiver accepts.
     enum Format: Sendable {

@@ -20,7 +20,7 @@ public import Foundation
 /// - counters that start again at 0.
 /// - an instant before the former one, or long after it because the machine slept. The times of a rule count only while
 ///   there are samples.
-/// - a change of the time of day, which is used for texts only.
+/// - a change of the time of day, which is used for messages only.
 public struct AlertEvaluator: Sendable {
     /// A condition that uses a metric.
     private struct Use {
@@ -79,8 +79,8 @@ public struct AlertEvaluator: Sendable {
     ///
     /// - Parameters:
     ///   - samples: All samples of one moment.
-    ///   - instant: The moment, on a clock that nobody sets.
-    ///   - date: The time of day, for the texts of alerts.
+    ///   - instant: The moment, on a monotonic clock.
+    ///   - date: The time of day, for the messages of alerts.
     /// - Returns: The alerts that begin or end now.
     public mutating func evaluate(
         _ samples: [MetricSample],

@@ -10,7 +10,7 @@
 ///     └──────────────────────────────────────────────────────────┘
 /// ```
 ///
-/// Only time with data counts. After a longer gap, `duration` and `calm` begin anew.
+/// Only time with data counts. After a longer gap, `duration` and `calm` start again.
 struct AlertState: Sendable {
     enum Phase: Sendable {
         case idle
@@ -101,7 +101,7 @@ struct AlertState: Sendable {
         }
     }
 
-    /// What both conditions say together.
+    /// The combined result of both conditions.
     private mutating func verdict(at time: AlertTime, longestStep: Duration) -> Verdict {
         var verdicts: [Verdict] = []
         for (index, limit) in self.limits.enumerated() {

@@ -2,7 +2,7 @@
 
 /// Calculates one measure for one combination of labels.
 struct MeasureState: Sendable {
-    /// What the metrics say.
+    /// The measured result.
     enum Reading: Sendable, Equatable {
         /// There are no data.
         case missing
@@ -79,7 +79,7 @@ struct MeasureState: Sendable {
     /// - Parameters:
     ///   - time: The time of the snapshot.
     ///   - longestStep: The longest time that a value counts for in an average.
-    /// - Returns: What the metrics say.
+    /// - Returns: The measured result.
     mutating func read(at time: AlertTime, longestStep: Duration) -> Reading {
         // Of a share, the whole decides: there is no series of failures before the first one.
         guard self.inputs.last?.isSeen == true else {

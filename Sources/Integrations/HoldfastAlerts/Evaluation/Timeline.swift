@@ -12,13 +12,13 @@ struct AlertTime: Sendable {
     ///
     /// It never runs backwards.
     var elapsed: Duration = .zero
-    /// The same without long gaps, in which the machine slept or nobody evaluated.
+    /// The elapsed time without long gaps, in which the machine slept or no evaluation ran.
     var observed: Duration = .zero
-    /// The time of day, for people only.
+    /// The time of day, for messages only.
     var date = Date(timeIntervalSince1970: 0)
 }
 
-/// Makes a time that can be trusted of instants that may jump.
+/// Tracks elapsed time, with and without long gaps.
 struct Timeline: Sendable {
     /// A longer step is a gap.
     let longestStep: Duration

@@ -12,7 +12,7 @@ public struct Alert: Sendable, Hashable {
     public enum Status: String, Sendable, Hashable {
         /// It holds.
         case firing
-        /// It is over.
+        /// It is resolved.
         case resolved
     }
 

@@ -97,7 +97,7 @@ extension AlertMeasure {
         }
     }
 
-    /// What is measured, for rules without a text of their own.
+    /// What is measured, for rules without a summary of their own.
     var name: String {
         let first = self.inputs.first?.name ?? ""
         let window = AlertText.duration(self.window.inSeconds)
@@ -125,7 +125,7 @@ extension AlertMeasure {
     }
 }
 
-/// How numbers, times and names from outside appear in texts.
+/// How numbers, times and names from outside appear in messages.
 enum AlertText {
     /// A number with about three digits.
     static func number(_ value: Double) -> String {
@@ -160,12 +160,12 @@ enum AlertText {
         return rounded.formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: !isWhole))
     }
 
-    /// A text of at most 200 characters.
+    /// A string of at most 200 characters.
     static func short(_ text: String) -> String {
         text.utf8.count <= 200 || text.count <= 200 ? text : "\(text.prefix(199))…"
     }
 
-    /// A text without line breaks and control characters, which could change what a terminal shows.
+    /// A string without line breaks and control characters, which could change what a terminal shows.
     static func line(_ text: String) -> String {
         var scalars = String.UnicodeScalarView()
         for scalar in text.unicodeScalars {
@@ -177,7 +177,7 @@ enum AlertText {
         return String(scalars)
     }
 
-    /// A text as one word of a shell.
+    /// A string as one word of a shell.
     static func shellWord(_ text: String) -> String {
         let plain = text.utf8.allSatisfy { byte in
             switch byte {

@@ -122,7 +122,7 @@ extension Encodable {
     /// The message as JSON.
     ///
     /// - Returns: The bytes.
-    /// - Throws: `EncodingError`, which does not happen with texts and numbers.
+    /// - Throws: `EncodingError`, which does not happen with strings and numbers.
     func json() throws -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]

@@ -39,7 +39,7 @@ public struct AlertLimit: Sendable, Hashable {
     }
 }
 
-/// What one evaluation says about a condition.
+/// The result of one evaluation of a condition.
 enum Verdict: Sendable {
     /// Beyond the limit.
     case exceeded

@@ -234,7 +234,7 @@ extension AlertRule {
         return rule
     }
 
-    /// The rule with texts for people.
+    /// The rule with a summary and advice for operators.
     func says(
         _ summary: String,
         advice: String,

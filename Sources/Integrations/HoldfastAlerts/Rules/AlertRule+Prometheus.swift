@@ -37,7 +37,7 @@ extension AlertRule {
         return self.conditions.flatMap { $0.promQL(by: group) }.joined(separator: "\nand on (\(common)) ")
     }
 
-    /// A text with `{label}` as a template of Prometheus, in the quotation marks of YAML.
+    /// A string with `{label}` as a template of Prometheus, in the quotation marks of YAML.
     private static func template(_ text: String) -> String {
         let escaped = text.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"")
         return "\"\(escaped.replacing("}", with: " }}").replacing("{", with: "{{ $labels."))\""

@@ -41,7 +41,7 @@ public struct AlertRule: Sendable, Hashable {
     public var condition: Condition
     /// A second condition that must hold as well.
     ///
-    /// The alert ends when one of the two is over.
+    /// The alert ends when either condition ends.
     public var provided: Condition?
     /// How long the condition must hold before the alert begins.
     public var duration: Duration

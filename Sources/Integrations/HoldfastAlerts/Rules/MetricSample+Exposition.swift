@@ -44,7 +44,7 @@ private struct ExpositionLine {
         }
     }
 
-    /// The rest of a text in quotation marks.
+    /// The rest of a string in quotation marks.
     private mutating func quoted() -> String? {
         var bytes: [UInt8] = []
         while let byte = self.rest.popFirst() {

@@ -33,7 +33,7 @@ struct PageTag {
         return Set(references.compactMap { self.path(of: $0) }.map { self.name(of: $0) } + [self.name])
     }
 
-    /// Returns the same tag for all spellings of a path that a router may treat alike.
+    /// Returns the same tag for all forms of a path that a router may treat alike.
     private func name(of path: String) -> String {
         var segments: [String] = []
         for segment in path.split(separator: "/").map({ QueryItems.decode($0).lowercased() }) where segment != "." {

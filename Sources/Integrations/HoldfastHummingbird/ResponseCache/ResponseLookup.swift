@@ -15,7 +15,7 @@ struct ResponseLookup: Sendable {
         case stored(StoredResponse, CacheStatus)
         /// The response that the handler returned for this request.
         case own(Rendering)
-        /// A mark that the last response could not be stored.
+        /// A marker that the last response could not be stored.
         case uncacheable
         /// No response that this request can use. `detail` is the error code if the cache failed.
         case nothing(detail: String? = nil)
@@ -99,7 +99,7 @@ struct ResponseLookup: Sendable {
             case .uncacheable:
                 let rendering = await render()
                 if case .storable = rendering, let entry = self.store.cached(key), entry.response == nil {
-                    // Ends the mark, so that the next request loads the response. The cache repeats a failed call.
+                    // Removes the marker, so that the next request loads the response. The cache repeats a failed call.
                     try? await self.store.remove(key)
                 }
                 return try self.respond(with: rendering, reason: .bypass)

@@ -116,7 +116,7 @@ public struct HoldfastPersistDriver: PersistDriver {
     ///   - key: The key, with at most `CacheLimits.maximumKey` bytes.
     ///   - value: The value, with at most `CacheLimits.largestValue` bytes as JSON.
     ///   - expires: The time after which the value expires. If it is `nil`, the value keeps the expiration time of the
-    ///     current one, or lives for ``longestLife`` if the key has no value.
+    ///     current one, or expires after ``longestLife`` if the key has no value.
     /// - Throws: `CacheError` with code `conflict` if the value was removed before the call, and it is a session or
     ///   `expires` is `nil`; `CacheError` if the tier fails or a limit is exceeded; or `EncodingError`.
     public func set<Object: Codable & Sendable>(key: String, value: Object, expires: Duration?) async throws {
@@ -173,8 +173,8 @@ public struct HoldfastPersistDriver: PersistDriver {
         let names = try await self.read(key)
         // A tombstone shows its name, so a plain name gets one only if it is in use.
         let used = names.prefix(1) + names.dropFirst().filter { self.usesPlainNames || $0.version > 0 }
-        let life = Self.removalLife(of: names.last { $0.value != nil })
-        _ = try await self.tier.remove(used.map(\.key), in: self.name, keepFor: life)
+        let ttl = Self.removalTTL(of: names.last { $0.value != nil })
+        _ = try await self.tier.remove(used.map(\.key), in: self.name, keepFor: ttl)
     }
 
     // MARK: - Beyond PersistDriver
@@ -197,7 +197,7 @@ public struct HoldfastPersistDriver: PersistDriver {
         var taken: Object?
         try await self.change(key) { present, _ in
             taken = present.value(as: type)
-            return taken == nil ? nil : present.replacement(nil, life: .zero, keptFor: Self.removalLife(of: present))
+            return taken == nil ? nil : present.replacement(nil, ttl: .zero, keptFor: Self.removalTTL(of: present))
         }
         return taken
     }
@@ -220,7 +220,7 @@ public struct HoldfastPersistDriver: PersistDriver {
     private func read(_ key: String) async throws -> [StoredValue] {
         let key = Spelling.common(key)
         try CacheLimits.check([key], in: self.name)
-        // Somebody who has seen a hashed name must not be able to use it as a key.
+        // A client that has seen a hashed name must not be able to use it as a key.
         let keys = [Self.hashPrefix + Credentials.digest(of: [key])] + (key.hasPrefix(Self.hashPrefix) ? [] : [key])
         for _ in 0..<Self.maximumAttempts {
             let askedAt = self.clock.now
@@ -230,8 +230,8 @@ public struct HoldfastPersistDriver: PersistDriver {
             // An earlier version has replaced or removed the value, which must not return when the plain name ends.
             let removal =
                 names.contains(where: { $0.isRemoved })
-                ? names[0].replacement(nil, life: .zero, keptFor: Self.removalLife(of: names[0]))
-                : names[0].replacement([], life: .zero, keptFor: .milliseconds(1))
+                ? names[0].replacement(nil, ttl: .zero, keptFor: Self.removalTTL(of: names[0]))
+                : names[0].replacement([], ttl: .zero, keptFor: .milliseconds(1))
             _ = try await self.tier.write([removal], in: self.name)
         }
         throw Self.contention
@@ -252,7 +252,7 @@ public struct HoldfastPersistDriver: PersistDriver {
             var writes = [write]
             if present.value == nil, present.key != names[0].key {
                 // Excludes processes that create the hashed name. The write of the plain name supersedes this value.
-                writes.insert(names[0].replacement([], life: Self.reservation, keptFor: Self.reservation), at: 0)
+                writes.insert(names[0].replacement([], ttl: Self.reservation, keptFor: Self.reservation), at: 0)
             }
             for write in writes {
                 guard case .written? = try await self.tier.write([write], in: self.name).first else {
@@ -283,14 +283,14 @@ public struct HoldfastPersistDriver: PersistDriver {
     }
 
     /// Returns the time for which the tier remembers the removal of a value.
-    private static func removalLife(of present: StoredValue?) -> Duration {
+    private static func removalTTL(of present: StoredValue?) -> Duration {
         let left = present?.value == nil ? .zero : present?.timeToLive ?? CacheLimits.longestLife
         return min(max(left, Self.tombstoneLife), CacheLimits.longestLife)
     }
 
     /// Returns the remaining time to live of a value, less the time since it was read.
     ///
-    /// Without this subtraction, each change would extend the life of the value.
+    /// Without this subtraction, each change would extend the TTL of the value.
     private func remaining(of present: StoredValue) -> Duration? {
         present.timeToLive.map { $0 - present.askedAt.duration(to: self.clock.now) }
     }
@@ -305,13 +305,13 @@ public struct HoldfastPersistDriver: PersistDriver {
         guard payload.count <= CacheLimits.largestValue else {
             throw CacheError(
                 .invalidArgument,
-                "a value has at most \(CacheLimits.largestValue) bytes, this one \(payload.count)"
+                "a value must have at most \(CacheLimits.largestValue) bytes, this one has \(payload.count)"
             )
         }
-        let life = expires.map { min(max($0, .zero), Self.longestLife) }
+        let ttl = expires.map { min(max($0, .zero), Self.longestLife) }
         // The tier requires a positive time, so it keeps a value that has already expired for 1 ms. The value is never
         // valid.
-        return present.replacement(payload, life: life, keptFor: max(life ?? Self.longestLife, .milliseconds(1)))
+        return present.replacement(payload, ttl: ttl, keptFor: max(ttl ?? Self.longestLife, .milliseconds(1)))
     }
 }
 #endif

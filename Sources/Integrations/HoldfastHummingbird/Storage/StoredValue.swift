@@ -84,12 +84,12 @@ struct StoredValue: Sendable {
     ///
     /// - Parameters:
     ///   - payload: The new value as JSON, or `nil` to remove the value.
-    ///   - life: The time to live of the new value, or `nil` for no expiration time.
+    ///   - ttl: The time to live of the new value, or `nil` for no expiration time.
     ///   - keptFor: The time for which the tier keeps the entry.
     /// - Returns: The write.
-    func replacement(_ payload: [UInt8]?, life: Duration?, keptFor: Duration) -> TierWrite {
+    func replacement(_ payload: [UInt8]?, ttl: Duration?, keptFor: Duration) -> TierWrite {
         var envelope = Envelope(codec: 1)
-        let nanoseconds = life?.nanoseconds ?? .max
+        let nanoseconds = ttl?.nanoseconds ?? .max
         envelope.generation = self.generation
         (envelope.freshFor, envelope.revalidateFor, envelope.keptFor) = (nanoseconds, nanoseconds, nanoseconds)
         (envelope.payload, envelope.isNotFound) = ((payload ?? [])[...], payload == nil)

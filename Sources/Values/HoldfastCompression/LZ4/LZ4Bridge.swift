@@ -3,7 +3,7 @@
 #if LZ4
 import CLZ4
 
-/// What the library needs to read one frame.
+/// The state that the library needs to read one frame.
 ///
 /// Sendable because the pool gives it to one call at a time.
 @safe final class LZ4FrameReader: CompressionContext, @unchecked Sendable {

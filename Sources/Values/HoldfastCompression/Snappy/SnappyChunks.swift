@@ -26,7 +26,7 @@ struct SnappyChunks {
         let decodedSize: Int
     }
 
-    /// What was not read yet.
+    /// The unread bytes.
     private(set) var rest: ArraySlice<UInt8>
 
     /// Starts to read a stream.
@@ -41,7 +41,7 @@ struct SnappyChunks {
     /// Reads up to the next chunk with data.
     ///
     /// - Returns: The chunk, or `nil` at the end.
-    /// - Throws: ``CompressionError`` if the bytes are no chunks.
+    /// - Throws: ``CompressionError`` if the bytes are not chunks.
     mutating func next() throws -> Chunk? {
         while !self.rest.isEmpty {
             let header = try self.take(4)

@@ -7,7 +7,7 @@
 enum SnappyElements {
     /// Reads the decoded size, which has seven bits in each byte and the lowest ones first.
     ///
-    /// - Parameter bytes: The size and the elements. What is read is removed.
+    /// - Parameter bytes: The size and the elements. The bytes that are read are removed.
     /// - Returns: The size.
     /// - Throws: ``CompressionError`` when there is no size of at most 32 bits.
     static func readSize(from bytes: inout ArraySlice<UInt8>) throws -> Int {

@@ -65,7 +65,7 @@ public struct SnappyFramedCompression: SelfContainedCompression {
         try self.decompress(bytes, size: .atMost(limit))
     }
 
-    /// Adds up the sizes of all chunks, then decompresses each into its place.
+    /// Adds up the sizes of all chunks, then decompresses each at its offset.
     private func decompress(_ bytes: ArraySlice<UInt8>, size: DecodedSize) throws -> [UInt8] {
         let start = try SnappyChunks(bytes)
         let announced = try self.decodedSize(of: start, expected: size)
@@ -100,7 +100,7 @@ public struct SnappyFramedCompression: SelfContainedCompression {
                 guard let chunk = try chunks.next() else { return count }
                 count += chunk.decodedSize
             } catch {
-                // The format has no end mark. Bytes that are no chunk follow the data if the data is complete.
+                // The format has no end marker. After complete data, bytes that are not a chunk are trailing bytes.
                 if case .exactly(count) = expected { throw CompressionError.trailing(rest) }
                 throw error
             }

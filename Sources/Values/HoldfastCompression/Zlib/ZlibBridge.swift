@@ -114,7 +114,7 @@ final class Inflater: ZlibStream, @unchecked Sendable {
         var status = unsafe inflate(self.stream, Z_FINISH)
         let count = unsafe buffer.count - Int(self.stream.pointee.avail_out)
         if status == Z_BUF_ERROR || status == Z_OK, count == buffer.count {
-            // The buffer is full. Whether the data goes on or was cut off shows when there is room for one more byte.
+            // The buffer is full. Whether the data continues or was cut off shows when there is room for one more byte.
             status = try unsafe withUnsafeTemporaryAllocation(byteCount: 1, alignment: 1) { spare in
                 unsafe self.setOutput(spare)
                 let status = unsafe inflate(self.stream, Z_FINISH)

@@ -21,7 +21,7 @@ import Synchronization
 /// ``notice``, so that all others know it by then.
 ///
 /// The tier keeps the last eight dictionaries. If it drops one, a process that knows it writes it again within an hour;
-/// until then, the others load its values anew.
+/// until then, the others load its values again.
 public final class SharedZstdCompression: SelfContainedCompression {
     /// The time from the training of a dictionary until values are written with it: two minutes.
     public static let notice: Duration = .seconds(120)
@@ -140,7 +140,7 @@ public final class SharedZstdCompression: SelfContainedCompression {
         let unknown = index.ids.filter { found[$0] == nil }
         if !unknown.isEmpty {
             let entries = try await self.tier.read(unknown.map(self.key), in: Self.namespace).entries
-            // What is damaged counts as dropped.
+            // Damaged data counts as dropped.
             for dictionary in entries.compactMap(\.payload).compactMap({ try? ZstdDictionary(bytes: $0) }) {
                 found[dictionary.id] = dictionary
             }

@@ -48,7 +48,10 @@ public struct ZstdDictionary: Sendable {
     /// - Throws: ``CompressionError`` with ``CompressionError/Code/invalidDictionary`` if there are too few samples.
     public static func trained(on samples: some Collection<[UInt8]>, size: Int) throws -> ZstdDictionary {
         guard self.sizes ~= size else {
-            throw CompressionError(.invalidDictionary, message: "a dictionary has 256 bytes to 64 MB, not \(size)")
+            throw CompressionError(
+                .invalidDictionary,
+                message: "a dictionary must have 256 bytes to 64 MB, not \(size)"
+            )
         }
         return try ZstdDictionary(
             bytes: ZstdTrainer.train(on: Array(samples.joined()), sizes: samples.map(\.count), size: size)

@@ -75,7 +75,7 @@ struct UnreportedChangeTests {
         }
     }
 
-    @Test("a missing row that was asked for with a text is cached until the row is inserted")
+    @Test("a missing row that was asked for with a string is cached until the row is inserted")
     func missingRow() async throws {
         try await withStage { stage async throws in
             @Sendable func read() async throws -> String {

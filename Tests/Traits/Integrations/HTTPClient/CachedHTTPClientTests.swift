@@ -241,9 +241,9 @@ struct CachedHTTPClientTests {
     func redirects() async throws {
         let bench = try ClientBench()
         try await bench.run { request in
-            let life = request.path == "/old" ? 10 : 60
-            let headers: HTTPHeaders = ["Cache-Control": "max-age=\(life)", "Location": "/new"]
-            return Origin.Answer(status: life == 10 ? .found : .ok, headers: headers, body: "\(request.number)")
+            let maxAge = request.path == "/old" ? 10 : 60
+            let headers: HTTPHeaders = ["Cache-Control": "max-age=\(maxAge)", "Location": "/new"]
+            return Origin.Answer(status: maxAge == 10 ? .found : .ok, headers: headers, body: "\(request.number)")
         } body: { origin, url async throws in
             #expect(try await bench.send("\(url)/old").text == "2")
             bench.clock.advance(by: .seconds(9))

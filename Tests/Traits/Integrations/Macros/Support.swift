@@ -26,8 +26,8 @@ struct Expanded {
         }
         self.text = expanded.description
         self.problems = context.diagnostics.map { problem in
-            let place = context.location(for: problem.position, anchoredAt: problem.node, fileName: "")
-            return "\(place.line):\(place.column): \(problem.message)"
+            let location = context.location(for: problem.position, anchoredAt: problem.node, fileName: "")
+            return "\(location.line):\(location.column): \(problem.message)"
         }
     }
 }

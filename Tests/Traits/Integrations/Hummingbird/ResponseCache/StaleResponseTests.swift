@@ -118,7 +118,7 @@ struct StaleResponseTests {
     }
 
     @Test("the lifetime in the headers of a response overrides the time to live of the cache")
-    func ownLife() async throws {
+    func ownTTL() async throws {
         let server = try PageServer()
         let headers: HTTPFields = [.cacheControl: "public, S-MaxAge=\"10\", max-age=300, stale-while-revalidate=5"]
         let handler = PageHandler.numbers(headers: headers)

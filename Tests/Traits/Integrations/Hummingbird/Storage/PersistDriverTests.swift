@@ -176,7 +176,7 @@ struct PersistDriverTests {
     }
 
     @Test("Changing a value does not extend its time to live")
-    func lifeIsExact() async throws {
+    func ttlIsExact() async throws {
         let clock = self.clock
         let slow = try HoldfastPersistDriver(
             InterruptedTier(self.tier) { clock.advance(by: .seconds(10)) },
