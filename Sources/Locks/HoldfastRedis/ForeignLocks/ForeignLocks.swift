@@ -15,6 +15,19 @@ import Synchronization
 /// first live request in the queue. If the connection that enabled tracking closes, the server stops tracking, and all
 /// requests ask again.
 final class ForeignLocks: Sendable {
+    /// A request that waits for a foreign holder, until it is known whether the server tracks the key.
+    struct Watch: Sendable {
+        let key: String
+        /// The client id of the connection for messages.
+        let listener: Int64
+        /// Whether another request has already asked the server to track the key.
+        let isTracked: Bool
+        fileprivate let id: RequestID
+        fileprivate let holder: Holder
+        fileprivate let waiting: AcquireReply.Waiting
+        fileprivate let subscription: Subscription
+    }
+
     private let watchers = Mutex(ForeignLockWatchers())
     private let prefix: String
     private let onChange: @Sendable (RequestID, Duration) -> Void
@@ -35,43 +48,63 @@ final class ForeignLocks: Sendable {
     /// has no permission for it, the reply tells the first request in the queue to poll every 100 ms.
     ///
     /// - Parameters:
-    ///   - place: The place of the request in the queue.
+    ///   - waiting: The reply to the request.
     ///   - request: The request.
-    ///   - subscription: The connection for messages, which receives the reports.
-    ///   - track: Asks the server to track a key for a listener, and calls its last argument with the result.
-    ///   - done: Called with the place, and the time at which the request should ask again.
+    ///   - master: The server.
+    ///   - deadline: The time limit.
+    /// - Returns: The reply, with the time at which the request should ask again.
     func watch(
-        _ place: AcquireReply.Waiting,
+        _ waiting: AcquireReply.Waiting,
         for request: LockRequest,
-        reportingTo subscription: Subscription,
-        track: (String, Int64, @escaping @Sendable (KeyTracking) -> Void) -> Void,
-        done: @escaping @Sendable (AcquireReply.Waiting) -> Void
-    ) {
-        guard let holder = ForeignLockWatchers.holder(in: place), let listener = subscription.tracker else {
-            return done(place)
+        on master: RedisMaster,
+        by deadline: NIODeadline
+    ) async -> AcquireReply.Waiting {
+        guard let watch = self.begin(waiting, for: request, reportingTo: master.subscription) else { return waiting }
+        if watch.isTracked { return self.finish(watch, tracking: .tells) }
+        let commands = KeyTracking.commands(for: watch.key, listener: watch.listener)
+        return self.finish(watch, tracking: KeyTracking(await master.connection.send(all: commands, by: deadline)))
+    }
+
+    /// Registers a request; returns `nil` if its blocker is not foreign or the server cannot report changes.
+    func begin(
+        _ waiting: AcquireReply.Waiting,
+        for request: LockRequest,
+        reportingTo subscription: Subscription
+    ) -> Watch? {
+        guard let holder = ForeignLockWatchers.holder(in: waiting), let listener = subscription.tracker else {
+            return nil
         }
         let key = self.key(of: request.key)
-        let told = { @Sendable (tracking: KeyTracking) in
-            var place = place
-            switch tracking {
-            // The key may have changed in the meantime, or the connection may be closed.
-            case .tells where self.watchers.withLock({ $0.isWatched(key) }):
-                place.checkAfter = ForeignLockWatchers.check(on: holder)
-            case .refused:
-                subscription.giveUpTracking()
-                self.watchers.withLock { $0.drop(key) }
-            // The next attempt may succeed.
-            case .failed:
-                self.askAgain(forKeys: [key], besides: request.id, after: ForeignLockWatchers.longestPause)
-                place.checkAfter = min(place.checkAfter, ForeignLockWatchers.longestPause)
-            case .gone, .tells:
-                self.askAgain(forKeys: [key], besides: request.id)
-                place.checkAfter = .zero
-            }
-            done(place)
+        return Watch(
+            key: key,
+            listener: listener,
+            isTracked: self.watchers.withLock { $0.enter(request.id, at: waiting.position, for: key) },
+            id: request.id,
+            holder: holder,
+            waiting: waiting,
+            subscription: subscription
+        )
+    }
+
+    /// Returns the reply to a registered request, with the time at which it should ask again.
+    func finish(_ watch: Watch, tracking: KeyTracking) -> AcquireReply.Waiting {
+        var waiting = watch.waiting
+        switch tracking {
+        // The key may have changed in the meantime, or the connection may be closed.
+        case .tells where self.watchers.withLock({ $0.isWatched(watch.key) }):
+            waiting.checkAfter = ForeignLockWatchers.check(on: watch.holder)
+        case .refused:
+            watch.subscription.giveUpTracking()
+            self.watchers.withLock { $0.drop(watch.key) }
+        // The next attempt may succeed.
+        case .failed:
+            self.askAgain(forKeys: [watch.key], besides: watch.id, after: ForeignLockWatchers.longestPause)
+            waiting.checkAfter = min(waiting.checkAfter, ForeignLockWatchers.longestPause)
+        case .gone, .tells:
+            self.askAgain(forKeys: [watch.key], besides: watch.id)
+            waiting.checkAfter = .zero
         }
-        if self.watchers.withLock({ $0.enter(request.id, at: place.position, for: key) }) { return told(.tells) }
-        track(key, listener, told)
+        return waiting
     }
 
     /// Makes the requests that wait for keys ask again, the first in the queue at once.
@@ -81,8 +114,8 @@ final class ForeignLocks: Sendable {
     ///   - known: A request that need not be notified.
     ///   - pause: The pause before the first request asks.
     func askAgain(forKeys keys: [String]?, besides known: RequestID? = nil, after pause: Duration = .zero) {
-        for look in self.watchers.withLock({ $0.take(keys) }) where look.id != known {
-            self.onChange(look.id, pause + look.pause)
+        for check in self.watchers.withLock({ $0.take(keys) }) where check.id != known {
+            self.onChange(check.id, pause + check.pause)
         }
     }
 

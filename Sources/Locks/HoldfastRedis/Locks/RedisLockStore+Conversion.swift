@@ -22,15 +22,15 @@ extension RedisLockStore {
         if case .permit(of: let count) = conversion.mode, count < 1 {
             throw LockError(.invalidArgument, "a semaphore needs at least 1 permit, not \(count)")
         }
-        guard conversion.contention == .queue else { return try await self.convert(conversion, waiting: .none) }
+        guard conversion.contention == .queue else { return try await self.send(conversion, waiting: .none) }
         if let master = self.knownMaster(of: conversion.key.resource), master.subscription.finalStatus == nil {
             master.subscription.start()
-            let reply = try await self.convert(conversion, waiting: .none)
+            let reply = try await self.send(conversion, waiting: .none)
             guard case .busy = reply else { return reply }
         }
         switch try await self.listening(for: conversion.key.resource).status {
-        case .listening: return try await self.convert(conversion, waiting: .listening)
-        case .forbidden: return try await self.convert(conversion, waiting: .polling)
+        case .listening: return try await self.send(conversion, waiting: .listening)
+        case .forbidden: return try await self.send(conversion, waiting: .polling)
         case .late, .refused:
             throw LockError(
                 .storeUnavailable,
@@ -39,10 +39,8 @@ extension RedisLockStore {
         }
     }
 
-    private func convert(
-        _ conversion: Conversion,
-        waiting: LockCommands.Waiting
-    ) async throws -> ConvertReply {
+    /// Runs `convert.lua`, with a higher number if the server has seen a later conversion.
+    private func send(_ conversion: Conversion, waiting: LockCommands.Waiting) async throws -> ConvertReply {
         for _ in 0..<ConversionCounter.mostAttempts {
             let number = self.conversions.next()
             let command = self.commands.convert(

@@ -130,6 +130,8 @@ public final class RedisLockStore: LockStore {
         showsWaits: true
     )
 
+    // MARK: - Acquiring
+
     /// Acquires a lock or queues the request; see ``LockStore/acquire(_:)``.
     ///
     /// Takes one round trip. The first request that has to wait takes two, because it can rely on messages only when
@@ -137,58 +139,32 @@ public final class RedisLockStore: LockStore {
     /// first.
     ///
     /// - Parameter request: The request.
-    /// - Returns: Whether the lock is granted, or the place of the request in the queue.
+    /// - Returns: Whether the lock is granted, or the position of the request in the queue.
     /// - Throws: ``LockError``; it is unknown then whether the request took effect, unless the message says so.
     public func acquire(_ request: LockRequest) async throws -> AcquireReply {
         try Self.capabilities.check(request)
-        guard request.contention == .queue else {
-            if case .cluster = self.servers {
-                // Without a subscription, a message to the new holder would be lost. On a cluster, subscribing takes
-                // much longer than the request.
-                let master = try await self.master(of: request.resource)
-                if master.subscription.finalStatus == nil { _ = try await self.listening(for: request.resource) }
-            }
-            let channel = self.knownMaster(of: request.resource)?.channel ?? self.channel
-            return try await self.acquire(request, queues: false, channel: channel)
+        guard request.contention == .queue else { return try await self.tryWithoutQueueing(request) }
+        let master = try await self.master(of: request.resource)
+        guard let status = master.subscription.finalStatus else {
+            return try await self.subscribeAndEnqueue(request, on: master)
         }
-        var master = try await self.master(of: request.resource)
-        if let status = master.subscription.finalStatus {
-            return try await self.acquire(request, on: master, status: status)
-        }
-        if case .cluster = self.servers {
-            let (listener, status) = try await self.listening(for: request.resource)
-            if status == .listening { return try await self.acquire(request, on: listener, status: .listening) }
-            master = listener
-        } else {
-            master.subscription.start()
-        }
-        // Without a subscription, a hand-over cannot be reported. Most locks are free, so try once before waiting for
-        // the subscription.
-        let reply = try await self.acquire(request, queues: false, channel: master.channel)
-        guard case .busy = reply else { return reply }
-        let (listener, status) = try await self.listening(for: request.resource)
-        return try await self.acquire(request, on: listener, status: status)
+        return try await self.enqueue(request, on: master, subscription: status)
     }
 
-    private func acquire(
+    /// Sends a request that joins the queue unless it is granted at once.
+    private func enqueue(
         _ request: LockRequest,
         on master: RedisMaster,
-        status: Subscription.Status
+        subscription status: Subscription.Status
     ) async throws -> AcquireReply {
         switch status {
         case .listening:
-            let reply = try await self.acquire(request, queues: true, channel: master.channel)
-            guard case .waiting(let place) = reply else { return reply }
-            let deadline = self.client.deadline
-            return await withCheckedContinuation { continuation in
-                self.foreignLocks.watch(place, for: request, reportingTo: master.subscription) { key, listener, told in
-                    master.connection.track(key, listener: listener, by: deadline, done: told)
-                } done: {
-                    continuation.resume(returning: .waiting($0))
-                }
-            }
-        // Without a channel, the server still hands over the lock, and the request polls.
-        case .forbidden: return try await self.acquire(request, queues: true, channel: "")
+            let reply = try await self.send(request, queues: true, channel: master.channel)
+            guard case .waiting(let waiting) = reply else { return reply }
+            return .waiting(await self.foreignLocks.watch(waiting, for: request, on: master, by: self.client.deadline))
+        case .forbidden:
+            // Without a channel, the server still hands over the lock, and the request polls.
+            return try await self.send(request, queues: true, channel: "")
         case .late, .refused:
             throw LockError(
                 .storeUnavailable,
@@ -197,7 +173,10 @@ public final class RedisLockStore: LockStore {
         }
     }
 
-    private func acquire(_ request: LockRequest, queues: Bool, channel: String) async throws -> AcquireReply {
+    /// Runs `acquire.lua`, and records what its reply says.
+    ///
+    /// Cancellation does not interrupt the call, because an unread reply could be a grant that nobody releases.
+    private func send(_ request: LockRequest, queues: Bool, channel: String) async throws -> AcquireReply {
         let minimum = self.isAlone ? nil : self.seen.withLock { $0.minimum(for: request.id) }
         let attempt = LockCommands.Attempt(queues: queues, channel: channel, minimum: minimum)
         let command = self.commands.acquire(request, as: attempt)
@@ -224,6 +203,38 @@ public final class RedisLockStore: LockStore {
         }
         return reply
     }
+
+    /// Sends a request that does not wait.
+    private func tryWithoutQueueing(_ request: LockRequest) async throws -> AcquireReply {
+        if case .cluster = self.servers {
+            // Without a subscription, a message to the new holder would be lost. On a cluster, subscribing takes much
+            // longer than the request.
+            let master = try await self.master(of: request.resource)
+            if master.subscription.finalStatus == nil { _ = try await self.listening(for: request.resource) }
+        }
+        let channel = self.knownMaster(of: request.resource)?.channel ?? self.channel
+        return try await self.send(request, queues: false, channel: channel)
+    }
+
+    /// Sends a request that may wait, while the store has no subscription to the master.
+    private func subscribeAndEnqueue(_ request: LockRequest, on master: RedisMaster) async throws -> AcquireReply {
+        var master = master
+        if case .cluster = self.servers {
+            let (listener, status) = try await self.listening(for: request.resource)
+            if status == .listening { return try await self.enqueue(request, on: listener, subscription: status) }
+            master = listener
+        } else {
+            master.subscription.start()
+        }
+        // Without a subscription, a hand-over cannot be reported. Most locks are free, so try once before waiting for
+        // the subscription.
+        let reply = try await self.send(request, queues: false, channel: master.channel)
+        guard case .busy = reply else { return reply }
+        let (listener, status) = try await self.listening(for: request.resource)
+        return try await self.enqueue(request, on: listener, subscription: status)
+    }
+
+    // MARK: - Failovers and late copies
 
     /// The minimum of new tokens on servers where a new master may lack the latest ones; otherwise `nil`.
     var minimumToken: Int64? { self.isAlone ? nil : self.seen.withLock { $0.minimum } }
@@ -253,17 +264,6 @@ public final class RedisLockStore: LockStore {
         )
     }
 
-    /// Sets the handler for warnings about the configuration of servers.
-    ///
-    /// The store reports each warning once, when it connects to a server. Warnings concern masters behind Sentinel or
-    /// on a cluster that grant locks without their replicas (`min-replicas-to-write 0`), unless
-    /// ``RedisConfiguration/refusesLoneMaster`` refuses them, and servers that do not report whether they evict keys.
-    ///
-    /// - Parameter handler: The handler, which replaces the previous one. It must not block.
-    public func onCaution(_ handler: @escaping @Sendable (RedisCaution) -> Void) {
-        self.connections.warnings.handle(handler)
-    }
-
     /// Remembers a request of which a late copy may arrive.
     private func remember(_ id: RequestID) {
         self.repeated.withLock { repeated in
@@ -272,6 +272,8 @@ public final class RedisLockStore: LockStore {
             repeated.insert(id)
         }
     }
+
+    // MARK: - Renewing and releasing
 
     /// Renews grants; see ``LockStore/renew(_:)``.
     ///
@@ -313,7 +315,7 @@ public final class RedisLockStore: LockStore {
     ///
     /// - Parameter request: The request.
     /// - Returns: Whether the request was withdrawn, released or not found.
-    /// - Throws: ``LockError``; the place in the queue then ends at its wait limit or claim timeout.
+    /// - Throws: ``LockError``; the request then leaves the queue at its wait limit or claim timeout.
     public func withdraw(_ request: GrantKey) async throws -> WithdrawReply {
         self.foreignLocks.forget(request)
         self.forgetLocalWaiter(request)
@@ -321,6 +323,19 @@ public final class RedisLockStore: LockStore {
         _ = self.repeated.withLock { $0.remove(request.id) }
         if !self.isAlone { self.seen.withLock { $0.forget(request.id) } }
         return reply
+    }
+
+    // MARK: - Signals and warnings
+
+    /// Sets the handler for warnings about the configuration of servers.
+    ///
+    /// The store reports each warning once, when it connects to a server. Warnings concern masters behind Sentinel or
+    /// on a cluster that grant locks without their replicas (`min-replicas-to-write 0`), unless
+    /// ``RedisConfiguration/refusesLoneMaster`` refuses them, and servers that do not report whether they evict keys.
+    ///
+    /// - Parameter handler: The handler, which replaces the previous one. It must not block.
+    public func onCaution(_ handler: @escaping @Sendable (RedisCaution) -> Void) {
+        self.connections.warnings.handle(handler)
     }
 
     /// Subscribes to signals; see ``LockStore/subscribe(_:)``.

@@ -41,17 +41,22 @@ struct NodeAcquire: Sendable {
     /// Returns the reply, after the server was told to report when a holder of another library releases the lock.
     private func finish(_ outcome: Outcome, by deadline: NIODeadline) {
         switch outcome {
-        case .success(.waiting(let place)):
-            let (locks, subscription) = (self.node.foreignLocks, self.node.subscription)
-            locks.watch(place, for: self.request, reportingTo: subscription) { key, listener, told in
-                self.node.connection.track(key, listener: listener, by: deadline, done: told)
-            } done: {
-                self.done(.success(.waiting($0)))
-            }
+        case .success(.waiting(let waiting)): self.watchForeignHolder(waiting, by: deadline)
         case .success:
             self.node.foreignLocks.forget(self.request.key)
             self.done(outcome)
         case .failure: self.done(outcome)
+        }
+    }
+
+    private func watchForeignHolder(_ waiting: AcquireReply.Waiting, by deadline: NIODeadline) {
+        let locks = self.node.foreignLocks
+        guard let watch = locks.begin(waiting, for: self.request, reportingTo: self.node.subscription) else {
+            return self.done(.success(.waiting(waiting)))
+        }
+        if watch.isTracked { return self.done(.success(.waiting(locks.finish(watch, tracking: .tells)))) }
+        self.node.connection.track(watch.key, listener: watch.listener, by: deadline) {
+            self.done(.success(.waiting(locks.finish(watch, tracking: $0))))
         }
     }
 
