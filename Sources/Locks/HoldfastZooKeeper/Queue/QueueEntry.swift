@@ -67,7 +67,7 @@ extension QueueMachine {
         var phase: Phase
         var node: Node?
         /// The pending questions about the request.
-        var askers: [Asker]
+        var questions: [Question]
         /// The number of pending calls that determine the place in the queue; only the last reply counts.
         var calls = 0
         /// Whether the request had to wait, so that the store signals the grant.
@@ -83,10 +83,10 @@ extension QueueMachine {
         /// The end of the wait limit, which starts again whenever the request is sent again.
         private var waitLimit: Moment?
 
-        init(attempt: Attempt, phase: Phase = .creating, askers: [Asker]) {
+        init(attempt: Attempt, phase: Phase = .creating, questions: [Question]) {
             self.attempt = attempt
             self.phase = phase
-            self.askers = askers
+            self.questions = questions
             self.startWait(of: attempt.request, at: attempt.since)
         }
 
@@ -139,25 +139,6 @@ extension QueueMachine {
             guard name.standing == .upgrade, let node = self.node else { return false }
             return created > node.created && self.request.mode.isCompatible(with: [name.mode])
         }
-    }
-
-    /// A caller that waits for an answer about a request.
-    struct Asker: Sendable {
-        enum Purpose: Sendable {
-            /// Acquires the lock, and accepts the grant.
-            case acquire
-            /// Only asks for the state of the request.
-            case look
-            /// Asks which node a grant has.
-            case settle
-            /// Asks for the other holders of a grant's lock.
-            case listHolders
-            /// Upgrades a grant to exclusive mode.
-            case upgrade
-        }
-
-        let number: Int
-        let purpose: Purpose
     }
 
     /// A node that a request waits for.

@@ -68,12 +68,12 @@ extension QueueMachine {
 
     // MARK: - After a lost answer
 
-    mutating func settle(_ id: RequestID, asker: Int? = nil) {
+    mutating func settle(_ id: RequestID, asker: Asker<ServerCode>? = nil) {
         guard let entry = self.entries[id], let successor = entry.hold?.successor else {
-            if let asker { self.answer(asker, with: .settled(.ok)) }
+            if let asker { self.answer(.settle(asker, .ok)) }
             return
         }
-        if let asker { self.entries[id]?.askers.append(Asker(number: asker, purpose: .settle)) }
+        if let asker { self.conversionAskers[id, default: ConversionAskers()].settle.append(asker) }
         self.entries[id]?.hold?.isUnsettled = false
         self.effects.append(.settle(entry.attempt, successor: successor))
     }
@@ -86,19 +86,19 @@ extension QueueMachine {
         case .noNode: self.convert(attempt, step: .kept(without: successor))
         default: self.convert(attempt, step: .unsettled)
         }
-        self.answerAll(of: id, for: .settle, with: .settled(isKnown ? .ok : reply.code))
+        for asker in self.takeAskers(\.settle, of: id) { self.answer(.settle(asker, isKnown ? .ok : reply.code)) }
     }
 
     // MARK: - Becoming exclusive
 
     /// Lists the other holders of a grant's lock, whose node is an upgrade node.
-    mutating func listHolders(beside id: RequestID, asker: Int? = nil) {
+    mutating func listHolders(beside id: RequestID, asker: Asker<GrantResult<[LockName]>>? = nil) {
         guard let entry = self.entries[id], let hold = entry.hold else {
-            if let asker { self.answer(asker, with: .gone) }
+            if let asker { self.answer(.holders(asker, .lost)) }
             return
         }
         if let asker {
-            self.entries[id]?.askers.append(Asker(number: asker, purpose: .listHolders))
+            self.conversionAskers[id, default: ConversionAskers()].holders.append(asker)
         } else {
             self.unwatch(hold.upgrade?.watch)
             self.entries[id]?.hold?.upgrade?.watch = nil
@@ -142,7 +142,7 @@ extension QueueMachine {
             created[name] = reply.code == .noNode ? .max : reply.stat?.created
         }
         let others = view.others(besides: place, created: created).map { view.contenders[$0] }
-        self.answerAll(of: id, for: .listHolders, with: .holders(others))
+        for asker in self.takeAskers(\.holders, of: id) { self.answer(.holders(asker, .success(others))) }
         guard entry.hold?.upgrade != nil else { return }
         if let first = others.first {
             self.wait(toUpgrade: id, behind: first.text)
@@ -180,10 +180,10 @@ extension QueueMachine {
     }
 
     /// Takes a new fencing token and makes a grant exclusive.
-    mutating func upgrade(_ id: RequestID, asker: Int) {
-        guard let entry = self.entries[id], let hold = entry.hold else { return self.answer(asker, with: .gone) }
-        guard hold.mode != .exclusive else { return self.answer(asker, with: .granted(hold.token)) }
-        self.entries[id]?.askers.append(Asker(number: asker, purpose: .upgrade))
+    mutating func upgrade(_ id: RequestID, asker: Asker<GrantResult<FencingToken>>) {
+        guard let entry = self.entries[id], let hold = entry.hold else { return self.answer(.upgrade(asker, .lost)) }
+        guard hold.mode != .exclusive else { return self.answer(.upgrade(asker, .success(hold.token))) }
+        self.conversionAskers[id, default: ConversionAskers()].upgrade.append(asker)
         self.effects.append(.readLock(entry.attempt))
     }
 
@@ -200,7 +200,7 @@ extension QueueMachine {
             if hold.upgrade != nil { self.effects.append(.signal(.granted(id))) }
         }
         let present = self.entries[id]?.hold?.token ?? token
-        self.answerAll(of: id, for: .upgrade, with: .granted(present))
+        for asker in self.takeAskers(\.upgrade, of: id) { self.answer(.upgrade(asker, .success(present))) }
     }
 
     /// Records that the check for other holders failed; a later tick repeats it.
@@ -208,7 +208,7 @@ extension QueueMachine {
         let id = attempt.request.id
         self.entries[id]?.hold?.upgrade?.isLooking = false
         if !code.isTransient { self.pause(id, at: now) }
-        self.answerAll(of: id, for: .listHolders, with: .notListed(code))
-        self.answerAll(of: id, for: .upgrade, with: .notListed(code))
+        for asker in self.takeAskers(\.holders, of: id) { self.answer(.holders(asker, .failed(code))) }
+        for asker in self.takeAskers(\.upgrade, of: id) { self.answer(.upgrade(asker, .failed(code))) }
     }
 }

@@ -24,13 +24,13 @@ struct QueueMachine: Sendable {
     /// An event for the machine.
     enum Event: Sendable {
         /// A caller asks for a lock, possibly again; `epoch` is the session to use.
-        case request(LockRequest, parent: String, epoch: Int, asker: Int)
-        /// A caller asks for the state of a request.
-        case look(RequestID, asker: Int)
+        case request(LockRequest, parent: String, epoch: Int, asker: Asker<AcquireResult>)
+        /// A caller asks whether a request holds its lock.
+        case isGranted(RequestID, asker: Asker<Bool>)
         /// A holder releases its lock; if `isConfirmed` is `true`, the caller waits until the node is deleted.
-        case release(RequestID, isConfirmed: Bool, asker: Int)
+        case release(RequestID, isConfirmed: Bool, asker: Asker<RemovalResult>)
         /// A caller withdraws a request.
-        case withdraw(RequestID, asker: Int)
+        case withdraw(RequestID, asker: Asker<RemovalResult>)
         /// A request that does not wait leaves the queue; it can be sent again.
         case leave(RequestID)
         /// The replies to ``Effect/create(_:)``.
@@ -50,11 +50,11 @@ struct QueueMachine: Sendable {
         /// A step in the change of a grant's mode; see ``ConversionStep``.
         case conversion(Attempt, ConversionStep)
         /// A caller asks which node a grant has, because the reply to a replacement was lost.
-        case settle(RequestID, asker: Int)
+        case settle(RequestID, asker: Asker<ServerCode>)
         /// A caller asks for the other holders of a grant's lock, whose node is an upgrade node.
-        case listHolders(RequestID, asker: Int)
+        case listHolders(RequestID, asker: Asker<GrantResult<[LockName]>>)
         /// A caller makes a grant exclusive, because there is no other holder.
-        case upgrade(RequestID, asker: Int)
+        case upgrade(RequestID, asker: Asker<GrantResult<FencingToken>>)
         /// The reply to ``Effect/settle(_:successor:)``.
         case settled(Attempt, successor: LockName, CallReply)
         /// The reply to ``Effect/listHolders(_:)``.
@@ -79,7 +79,7 @@ struct QueueMachine: Sendable {
         case watch(node: String, for: Attempt)
         case unwatch(UInt)
         /// Delete a node, and repeat that until it is gone; the asker gets the first reply.
-        case delete(path: String, epoch: Int, asker: Int? = nil)
+        case delete(path: String, epoch: Int, asker: Asker<RemovalResult>? = nil)
         /// Search for the node of an attempt, and delete it if it exists.
         case search(Attempt)
         /// Read the lock's own node.
@@ -94,44 +94,8 @@ struct QueueMachine: Sendable {
         indirect case readHolders([String], QueueView, for: Attempt)
         /// Find out whether a node has replaced the node of a grant.
         indirect case settle(Attempt, successor: LockName)
-        case answer(Int, Answer)
+        case answer(Answer)
         case signal(StoreSignal)
-    }
-
-    /// The answer to a caller.
-    enum Answer: Sendable {
-        case granted(FencingToken)
-        /// The request has held the lock since before; the servers were not asked again.
-        case held(FencingToken)
-        indirect case waiting(Place)
-        /// The request was released or withdrawn before.
-        case finished
-        /// The request has no node any more.
-        case gone
-        /// The lock's node does not exist.
-        case noParent
-        /// It is unknown whether the node of an earlier attempt was created.
-        case unresolved(Attempt)
-        /// The queue contains a node of another layout.
-        case refused(stranger: String)
-        case notCreated(ServerCode)
-        case notListed(ServerCode)
-        /// The node is being deleted.
-        case released
-        /// The reply to the delete.
-        case deleted(ServerCode)
-        /// The other holders of the lock.
-        case holders([LockName])
-        /// The result of finding out which node a grant has.
-        case settled(ServerCode)
-    }
-
-    /// The place of a request in a queue.
-    struct Place: Sendable {
-        /// The node of the request.
-        let node: Node
-        let position: Int
-        let view: QueueView
     }
 
     let layout: ZooKeeperConfiguration.Layout
@@ -144,6 +108,8 @@ struct QueueMachine: Sendable {
     var entries: [RequestID: Entry] = [:]
     /// The requests by the names of their nodes, which are unique.
     var owners: [String: RequestID] = [:]
+    /// The callers that wait for a change of a grant's mode.
+    var conversionAskers: [RequestID: ConversionAskers] = [:]
     private var finished = RecentRequests(capacity: Limits.rememberedRequests)
     /// The number of the last session that ended.
     private var lastEnded = -1
@@ -175,8 +141,8 @@ struct QueueMachine: Sendable {
         if case .tick = event {} else { self.hasChanged = true }
         switch event {
         case .request(let request, let parent, let epoch, let asker):
-            self.take(request, parent: parent, epoch: epoch, asker: asker, at: now)
-        case .look(let id, let asker): self.look(at: id, asker: Asker(number: asker, purpose: .look))
+            self.take(request, parent: parent, epoch: epoch, question: .acquire(asker), at: now)
+        case .isGranted(let id, let asker): self.check(id, for: .isGranted(asker))
         case .release(let id, let isConfirmed, let asker):
             self.release(id, isConfirmed: isConfirmed, asker: asker, at: now)
         case .withdraw(let id, let asker): self.withdraw(id, asker: asker)
@@ -207,21 +173,21 @@ struct QueueMachine: Sendable {
 
     // MARK: - Acquiring
 
-    private mutating func take(_ request: LockRequest, parent: String, epoch: Int, asker: Int, at now: Instant) {
+    private mutating func take(_ request: LockRequest, parent: String, epoch: Int, question: Question, at now: Instant) {
         let id = request.id
-        guard !self.finished.contains(id) else { return self.answer(asker, with: .finished) }
-        guard epoch > self.lastEnded else { return self.answer(asker, with: .notCreated(.sessionExpired)) }
+        guard !self.finished.contains(id) else { return self.answer(question, with: .finished) }
+        guard epoch > self.lastEnded else { return self.answer(question, with: .notCreated(.sessionExpired)) }
         if let entry = self.entries[id], entry.attempt.epoch == epoch {
             switch entry.phase {
             case .creating, .waiting:
                 self.entries[id]?.startWait(of: request, at: now)
-                return self.look(at: id, asker: Asker(number: asker, purpose: .acquire))
-            case .unresolved: return self.answer(asker, with: .unresolved(entry.attempt))
+                return self.check(id, for: question)
+            case .unresolved: return self.answer(question, with: .unresolved(entry.attempt))
             case .held(let hold) where hold.expires > now:
-                guard !hold.isAccepted else { return self.answer(asker, with: .held(hold.token)) }
+                guard !hold.isAccepted else { return self.answer(question, with: .held(hold.token)) }
                 self.entries[id]?.hold?.isAccepted = true
                 self.entries[id]?.hold?.expires = now.advanced(by: request.lease)
-                return self.answer(asker, with: .granted(hold.token))
+                return self.answer(question, with: .granted(hold.token))
             case .held: break
             }
         }
@@ -229,7 +195,7 @@ struct QueueMachine: Sendable {
         self.remove(id)
         let guid = self.nextGUID(for: id)
         let attempt = Attempt(request: request, parent: parent, guid: guid, epoch: epoch, since: now)
-        self.entries[id] = Entry(attempt: attempt, askers: [Asker(number: asker, purpose: .acquire)])
+        self.entries[id] = Entry(attempt: attempt, questions: [question])
         self.effects.append(.create(attempt))
     }
 
@@ -274,14 +240,14 @@ struct QueueMachine: Sendable {
     // MARK: - Waiting
 
     /// Answers a question about the state of a request, at once or after the queue was listed.
-    private mutating func look(at id: RequestID, asker: Asker) {
-        guard let entry = self.entries[id] else { return self.answer(asker.number, with: .gone) }
+    private mutating func check(_ id: RequestID, for question: Question) {
+        guard let entry = self.entries[id] else { return self.answer(question, with: .gone) }
         switch entry.phase {
-        case .held(let hold): self.answer(asker.number, with: .held(hold.token))
-        case .unresolved: self.answer(asker.number, with: .unresolved(entry.attempt))
-        case .creating: self.entries[id]?.askers.append(asker)
+        case .held(let hold): self.answer(question, with: .held(hold.token))
+        case .unresolved: self.answer(question, with: .unresolved(entry.attempt))
+        case .creating: self.entries[id]?.questions.append(question)
         case .waiting:
-            self.entries[id]?.askers.append(asker)
+            self.entries[id]?.questions.append(question)
             self.list(CollectionOfOne(id), below: entry.attempt.parent)
         }
     }
@@ -342,7 +308,7 @@ struct QueueMachine: Sendable {
             self.effects.append(.readLock(attempt))
         case .blocked(let position, let places):
             self.wait(id, behind: places.map { view.contenders[$0] })
-            self.answerAll(of: id, with: .waiting(Place(node: node, position: position, view: view)))
+            self.answerAll(of: id, with: .waiting(QueuePosition(node: node, position: position, view: view)))
         }
     }
 
@@ -414,7 +380,7 @@ struct QueueMachine: Sendable {
 
     /// Moves a request to the end of the queue with a new attempt.
     private mutating func stepBack(_ id: RequestID) {
-        let isAsked = self.entries[id]?.askers.isEmpty == false
+        let isAsked = self.entries[id]?.questions.isEmpty == false
         self.remove(id)
         if !isAsked { self.effects.append(.signal(.check(id, after: .zero))) }
     }
@@ -434,7 +400,7 @@ struct QueueMachine: Sendable {
 
     /// Records that the place of a request could not be determined; a later tick repeats the check.
     private mutating func failed(_ id: RequestID, with code: ServerCode, at now: Instant) {
-        let isAsked = self.entries[id]?.askers.isEmpty == false
+        let isAsked = self.entries[id]?.questions.isEmpty == false
         self.answerAll(of: id, with: .notListed(code))
         guard !code.isTransient else { return }
         self.pause(id, at: now)
@@ -444,14 +410,14 @@ struct QueueMachine: Sendable {
 
     /// Handles a queue that contains nodes of another layout; the caller gets the error when it asks.
     private mutating func refuse(_ id: RequestID, stranger: String, at now: Instant) {
-        guard let askers = self.entries[id]?.askers else { return }
-        if askers.contains(where: { $0.purpose == .acquire }) {
+        guard let questions = self.entries[id]?.questions else { return }
+        if questions.contains(where: \.acceptsGrant) {
             return self.remove(id, answer: .refused(stranger: stranger))
         }
         self.answerAll(of: id, with: .refused(stranger: stranger))
         self.stopWaiting(id)
         self.pause(id, at: now)
-        if askers.isEmpty { self.effects.append(.signal(.check(id, after: .zero))) }
+        if questions.isEmpty { self.effects.append(.signal(.check(id, after: .zero))) }
     }
 
     mutating func pause(_ id: RequestID, at now: Instant) {
@@ -504,7 +470,7 @@ struct QueueMachine: Sendable {
         self.deleteRegistration(of: id)
         guard let entry = self.entries[id] else { return }
         let request = entry.request
-        let isAccepted = entry.askers.contains { $0.purpose == .acquire }
+        let isAccepted = entry.questions.contains { $0.acceptsGrant }
         self.entries[id]?.pause = nil
         self.entries[id]?.phase = .held(
             Hold(
@@ -595,27 +561,27 @@ struct QueueMachine: Sendable {
 
     // MARK: - Ending
 
-    private mutating func release(_ id: RequestID, isConfirmed: Bool, asker: Int, at now: Instant) {
-        guard let hold = self.entries[id]?.hold else { return self.answer(asker, with: .gone) }
+    private mutating func release(_ id: RequestID, isConfirmed: Bool, asker: Asker<RemovalResult>, at now: Instant) {
+        guard let hold = self.entries[id]?.hold else { return self.answer(.removal(asker, .notFound)) }
         self.finished.insert(id)
         guard hold.expires > now else {
             self.remove(id)
-            return self.answer(asker, with: .gone)
+            return self.answer(.removal(asker, .notFound))
         }
         // The reply to the delete of a node that is being replaced would be meaningless.
         guard isConfirmed, hold.successor == nil else {
             self.remove(id)
-            return self.answer(asker, with: .released)
+            return self.answer(.removal(asker, .deleting))
         }
         self.remove(id, deleteFor: asker)
     }
 
-    private mutating func withdraw(_ id: RequestID, asker: Int) {
+    private mutating func withdraw(_ id: RequestID, asker: Asker<RemovalResult>) {
         self.finished.insert(id)
-        guard let entry = self.entries[id] else { return self.answer(asker, with: .gone) }
+        guard let entry = self.entries[id] else { return self.answer(.removal(asker, .notFound)) }
         guard entry.node != nil, entry.hold?.successor == nil else {
             self.remove(id)
-            return self.answer(asker, with: .released)
+            return self.answer(.removal(asker, .deleting))
         }
         self.remove(id, deleteFor: asker)
     }
@@ -636,9 +602,9 @@ struct QueueMachine: Sendable {
     ///   - asker: The caller that waits until the node is deleted.
     private mutating func remove(
         _ id: RequestID,
-        answer: Answer = .gone,
+        answer: AcquireResult = .gone,
         isDeleted: Bool = false,
-        deleteFor asker: Int? = nil
+        deleteFor asker: Asker<RemovalResult>? = nil
     ) {
         guard let entry = self.entries.removeValue(forKey: id) else { return }
         let epoch = entry.attempt.epoch
@@ -660,7 +626,8 @@ struct QueueMachine: Sendable {
         } else if case .unresolved = entry.phase {
             self.effects.append(.search(entry.attempt))
         }
-        for asker in entry.askers { self.answer(asker.number, with: answer) }
+        for question in entry.questions { self.answer(question, with: answer) }
+        self.endConversions(of: id)
         self.wake(entry.followers, below: entry.attempt.parent)
     }
 
@@ -680,7 +647,8 @@ struct QueueMachine: Sendable {
             for blocker in entry.blockers { self.unwatch(blocker.watch) }
             self.unwatch(entry.hold?.watch)
             self.unwatch(entry.hold?.upgrade?.watch)
-            for asker in entry.askers { self.answer(asker.number, with: .notListed(.sessionExpired)) }
+            for question in entry.questions { self.answer(question, with: .notListed(.sessionExpired)) }
+            self.endConversions(of: id, failure: .sessionExpired)
             self.effects.append(.signal(entry.hold == nil ? .check(id, after: .zero) : .lost(id, .expired)))
         }
     }
@@ -780,17 +748,6 @@ struct QueueMachine: Sendable {
     }
 
     // MARK: - Effects
-
-    mutating func answer(_ asker: Int, with answer: Answer) { self.effects.append(.answer(asker, answer)) }
-
-    /// Answers the pending questions about a request, or only those with one purpose.
-    mutating func answerAll(of id: RequestID, for purpose: Asker.Purpose? = nil, with answer: Answer) {
-        guard let askers = self.entries[id]?.askers, !askers.isEmpty else { return }
-        self.entries[id]?.askers = purpose.map { purpose in askers.filter { $0.purpose != purpose } } ?? []
-        for asker in askers where purpose == nil || asker.purpose == purpose {
-            self.answer(asker.number, with: answer)
-        }
-    }
 
     mutating func unwatch(_ watch: UInt?) { if let watch { self.effects.append(.unwatch(watch)) } }
 }

@@ -24,21 +24,22 @@ extension ZooKeeperLockStore {
         let start = Instant.now
         try self.capabilities.check(request)
         let context = try await self.connect()
-        let reply = try await self.acquire(request, in: context)
+        let reply = try await self.joinQueue(request, in: context)
         if case .granted = reply {
             try await self.confirmSession(for: request.lease, from: start, in: context)
         }
         return reply
     }
 
-    private func acquire(_ request: LockRequest, in context: CallContext) async throws -> AcquireReply {
+    /// Passes a request to the machine, and again after each obstacle that can be removed.
+    private func joinQueue(_ request: LockRequest, in context: CallContext) async throws -> AcquireReply {
         let parent = self.path(of: request.resource)
         if let reply = try await self.refuse(request, at: parent, in: context) { return reply }
         for _ in 0..<Self.maximumRounds where Instant.now < context.deadline {
-            let answer = await self.ask(in: context) { asker in
+            let result = await self.ask(for: self.askers.acquire, in: context) { asker in
                 .request(request, parent: parent, epoch: context.connection.epoch, asker: asker)
             }
-            switch answer {
+            switch result {
             case .granted(let token): return .granted(token)
             case .waiting(let place): return await self.reply(to: request, at: place, below: parent, in: context)
             case .finished: return .finished
@@ -46,6 +47,7 @@ extension ZooKeeperLockStore {
                 // The lock can have been released by force.
                 let renewals = [Renewal(key: request.key, lease: request.lease)]
                 if case .renewed? = try await self.renew(renewals).first { return .granted(token) }
+            case .gone: continue
             case .noParent: try await self.createParents(of: parent, in: context)
             case .unresolved(let attempt): try await self.resolve(attempt, in: context)
             case .refused(let stranger): throw self.strangerError(stranger, at: parent)
@@ -56,7 +58,6 @@ extension ZooKeeperLockStore {
                 )
             case .notCreated(let code): throw code.error(to: "create a node below \(parent)", at: self.place)
             case .notListed(let code): throw code.error(to: "look at the queue of \(parent)", at: self.place)
-            case .gone, .released, .deleted, .holders, .settled: continue
             }
         }
         guard Instant.now < context.deadline else {
@@ -68,7 +69,7 @@ extension ZooKeeperLockStore {
     /// Returns the reply for a request that is not granted, and removes it from the queue if it does not wait.
     private func reply(
         to request: LockRequest,
-        at place: QueueMachine.Place,
+        at place: QueueMachine.QueuePosition,
         below parent: String,
         in context: CallContext
     ) async -> AcquireReply {

@@ -101,19 +101,19 @@ extension ZooKeeperLockStore {
         beside attempt: Attempt,
         in context: CallContext
     ) async throws(LockError) -> [LockName]? {
-        switch await self.ask(in: context, { .listHolders(attempt.request.id, asker: $0) }) {
-        case .holders(let others): return others
-        case .notListed(let code): throw code.error(to: "list \(attempt.parent)", at: self.place)
-        default: return nil
+        switch await self.ask(for: self.askers.holders, in: context, { .listHolders(attempt.request.id, asker: $0) }) {
+        case .success(let others): return others
+        case .failed(let code): throw code.error(to: "list \(attempt.parent)", at: self.place)
+        case .lost: return nil
         }
     }
 
     /// Makes a grant exclusive; there must be no other holder.
     private func upgrade(_ attempt: Attempt, in context: CallContext) async throws(LockError) -> ConvertReply {
-        switch await self.ask(in: context, { .upgrade(attempt.request.id, asker: $0) }) {
-        case .granted(let token): return .converted(token)
-        case .notListed(let code): throw code.error(to: "take a token at \(attempt.parent)", at: self.place)
-        default: return .lost
+        switch await self.ask(for: self.askers.upgrade, in: context, { .upgrade(attempt.request.id, asker: $0) }) {
+        case .success(let token): return .converted(token)
+        case .failed(let code): throw code.error(to: "take a token at \(attempt.parent)", at: self.place)
+        case .lost: return .lost
         }
     }
 
@@ -218,8 +218,7 @@ extension ZooKeeperLockStore {
     ///
     /// - Returns: `ok`, or the error of the attempt.
     func settle(_ id: RequestID, in context: CallContext) async -> ServerCode {
-        let answer = await self.ask(in: context) { .settle(id, asker: $0) }
-        return if case .settled(let code) = answer { code } else { .ok }
+        await self.ask(for: self.askers.settle, in: context) { .settle(id, asker: $0) }
     }
 
     /// Returns whether the node of a grant exists, and reads it unless it is watched.

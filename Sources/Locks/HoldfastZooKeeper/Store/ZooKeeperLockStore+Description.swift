@@ -16,7 +16,7 @@ extension ZooKeeperLockStore {
 
     /// Returns the place of a request and the holders of the lock.
     func describe(
-        _ place: QueueMachine.Place,
+        _ place: QueueMachine.QueuePosition,
         below parent: String,
         in context: CallContext
     ) async -> AcquireReply.Waiting {

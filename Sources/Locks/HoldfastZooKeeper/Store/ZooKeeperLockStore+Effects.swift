@@ -46,16 +46,18 @@ extension ZooKeeperLockStore {
     /// The function is `@concurrent`, so that its continuation does not run on the caller's actor.
     ///
     /// - Parameters:
+    ///   - askers: The callers that wait for this kind of result.
     ///   - context: The connection for all calls that the answer requires.
-    ///   - event: The function that creates the question from the number of the asker.
-    /// - Returns: The answer.
+    ///   - event: The function that creates the question for an asker.
+    /// - Returns: The result.
     @concurrent
-    func ask(
+    func ask<Result: Sendable>(
+        for askers: Askers.Table<Result>,
         in context: CallContext?,
-        _ event: @Sendable (_ asker: Int) -> QueueMachine.Event
-    ) async -> QueueMachine.Answer {
+        _ event: @Sendable (QueueMachine.Asker<Result>) -> QueueMachine.Event
+    ) async -> Result {
         await withCheckedContinuation { continuation in
-            self.handle(event(self.askers.add(continuation)), in: context)
+            self.handle(event(askers.add(continuation)), in: context)
         }
     }
 
@@ -106,7 +108,7 @@ extension ZooKeeperLockStore {
         case .readHolders(let names, let view, let attempt):
             let calls = names.map { ServerCall.read(path: LockPath.child($0, of: attempt.parent)) }
             context?.send(calls) { self.handle(.holdersRead(names, view, attempt, $0), in: context) }
-        case .answer(let asker, let answer): self.askers.answer(asker, with: answer)
+        case .answer(let answer): self.askers.deliver(answer)
         case .signal(let signal): self.handlers.emit(signal)
         }
     }
@@ -154,35 +156,10 @@ extension ZooKeeperLockStore {
         }
     }
 
-    private func delete(_ path: String, epoch: Int, asker: Int?, in context: CallContext?) {
+    private func delete(_ path: String, epoch: Int, asker: QueueMachine.Asker<QueueMachine.RemovalResult>?, in context: CallContext?) {
         guard let asker else { return self.deletions.delete(path, epoch: epoch, over: context?.connection) }
         self.deletions.delete(path, epoch: epoch, over: context?.connection) { [askers] code in
-            askers.answer(asker, with: .deleted(code))
+            askers.removal.resume(asker, with: .deleted(code))
         }
-    }
-}
-
-/// The callers that wait for an answer of the machine.
-final class Askers: Sendable {
-    private struct State {
-        var last = 0
-        var waiting: [Int: CheckedContinuation<QueueMachine.Answer, Never>] = [:]
-    }
-
-    private let state = Mutex(State())
-
-    /// Adds a caller.
-    ///
-    /// - Returns: The number of the caller, for the answer.
-    func add(_ continuation: CheckedContinuation<QueueMachine.Answer, Never>) -> Int {
-        self.state.withLock { state in
-            state.last += 1
-            state.waiting[state.last] = continuation
-            return state.last
-        }
-    }
-
-    func answer(_ asker: Int, with answer: QueueMachine.Answer) {
-        self.state.withLock { $0.waiting.removeValue(forKey: asker) }?.resume(returning: answer)
     }
 }

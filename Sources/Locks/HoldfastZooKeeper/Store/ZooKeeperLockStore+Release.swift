@@ -22,18 +22,18 @@ extension ZooKeeperLockStore {
             guard await self.isGranted(grant.id, in: context) else { return .alreadyLost }
         }
         let isConfirmed = self.configuration.release == .confirmed
-        let answer = await self.ask(in: context) { asker in
+        let result = await self.ask(for: self.askers.removal, in: context) { asker in
             .release(grant.id, isConfirmed: isConfirmed, asker: asker)
         }
-        switch answer {
-        case .released where context != nil, .deleted(.ok): return .released
-        case .released: throw ServerCode.notConnected.error(to: "release \(grant.resource)", at: self.place)
+        switch result {
+        case .deleting where context != nil, .deleted(.ok): return .released
+        case .deleting: throw ServerCode.notConnected.error(to: "release \(grant.resource)", at: self.place)
         case .deleted(.noNode):
             // The node was deleted by force, but the store has not been notified yet.
             self.handlers.emit(.lost(grant.id, .forced))
             return .alreadyLost
         case .deleted(let code): throw code.error(to: "release \(grant.resource)", at: self.place)
-        default: return .alreadyLost
+        case .notFound: return .alreadyLost
         }
     }
 
@@ -49,15 +49,14 @@ extension ZooKeeperLockStore {
         let context = self.currentContext
         var isGranted = self.machine.withLock { $0[request.id]?.hold != nil }
         if self.isWaiting(request.id) { isGranted = await self.isGranted(request.id, in: context) }
-        let answer = await self.ask(in: context) { .withdraw(request.id, asker: $0) }
-        switch answer {
-        case .released, .deleted(.ok): return isGranted ? .released : .withdrawn
+        let result = await self.ask(for: self.askers.removal, in: context) { .withdraw(request.id, asker: $0) }
+        switch result {
         case .deleted(.noNode):
             // The node was deleted by force, but the store has not been notified yet.
             if isGranted { self.handlers.emit(.lost(request.id, .forced)) }
             return .notFound
-        case .deleted: return isGranted ? .released : .withdrawn
-        default: return .notFound
+        case .deleting, .deleted: return isGranted ? .released : .withdrawn
+        case .notFound: return .notFound
         }
     }
 
@@ -67,9 +66,6 @@ extension ZooKeeperLockStore {
 
     /// Checks whether a waiting request has been granted.
     func isGranted(_ id: RequestID, in context: CallContext?) async -> Bool {
-        switch await self.ask(in: context, { .look(id, asker: $0) }) {
-        case .granted, .held: true
-        default: false
-        }
+        await self.ask(for: self.askers.isGranted, in: context) { .isGranted(id, asker: $0) }
     }
 }

@@ -12,11 +12,11 @@ import ZooKeeperTestSupport
 @Suite("The queue machine of ZooKeeper")
 struct QueueMachineTests {
     private static func isGranted(_ answer: QueueMachine.Answer?) -> Bool {
-        if case .granted? = answer { true } else { false }
+        if case .acquire(_, .granted)? = answer { true } else { false }
     }
 
     private static func isWaiting(_ answer: QueueMachine.Answer?) -> Bool {
-        if case .waiting? = answer { true } else { false }
+        if case .acquire(_, .waiting)? = answer { true } else { false }
     }
 
     @Test
@@ -33,7 +33,7 @@ struct QueueMachineTests {
         #expect(queue.calls == ["create": 1, "delete": 1])
         #expect(queue.queue.isEmpty)
         let again = queue.acquire(request)
-        guard case .finished? = queue.answers[again] else {
+        guard case .acquire(_, .finished)? = queue.answers[again] else {
             Issue.record("a late copy is not known to have ended")
             return
         }
@@ -172,7 +172,7 @@ struct QueueMachineTests {
         #expect(Set(queue.signals[0]) == [.lost(held.id, .expired), .check(next.id, after: .zero)])
         #expect(queue.isQuiet, "its nodes have ended with it")
         let asker = queue.acquire(next)
-        guard case .notCreated(.sessionExpired)? = queue.answers[asker] else {
+        guard case .acquire(_, .notCreated(.sessionExpired))? = queue.answers[asker] else {
             Issue.record("a session that is over is used again")
             return
         }
@@ -185,14 +185,14 @@ struct QueueMachineTests {
     func lostAnswer(_ isWithdrawnFirst: Bool) {
         var machine = QueueMachine(layout: .curator, origin: 1)
         let (request, now) = (Fixture.request("q"), ContinuousClock.now)
-        let effects = machine.handle(.request(request, parent: "/q", epoch: 0, asker: 1), at: now)
+        let effects = machine.handle(.request(request, parent: "/q", epoch: 0, asker: .init(number: 1)), at: now)
         guard case .create(let attempt)? = effects.first else {
             Issue.record("nothing is created")
             return
         }
         let lost = CallReply(code: .connectionLoss)
         var events = [
-            QueueMachine.Event.created(attempt, node: lost, list: lost), .withdraw(request.id, asker: 2),
+            QueueMachine.Event.created(attempt, node: lost, list: lost), .withdraw(request.id, asker: .init(number: 2)),
         ]
         if isWithdrawnFirst { events.reverse() }
         let searches = events.flatMap { machine.handle($0, at: now) }.count { effect in
@@ -235,7 +235,7 @@ struct QueueMachineTests {
         #expect(isHeld)
         let asker = queue.ask(in: 0) { .listHolders(update.id, asker: $0) }
         queue.run()
-        guard case .holders(let others)? = queue.answers[asker], let other = others.first else {
+        guard case .holders(_, .success(let others))? = queue.answers[asker], let other = others.first else {
             Issue.record("the reader is not found")
             return
         }
@@ -254,6 +254,28 @@ struct QueueMachineTests {
         queue.release(update)
         queue.run()
         #expect(queue.machines[1][newcomer.id]?.hold.map { $0.token > hold.token } == true)
+    }
+
+    @Test("A grant that ends answers each caller that changes its mode", arguments: [true, false])
+    func endedConversion(_ isSessionOver: Bool) throws {
+        var queue = VirtualQueue()
+        let request = Fixture.request("q", mode: .update)
+        queue.acquire(request)
+        queue.run()
+        let attempt = try #require(queue.machines[0][request.id]?.attempt)
+        let name = LockName(guid: "new", mode: .update, standing: .upgrade, sequence: 0, layout: .curator)
+        queue.handle(.conversion(attempt, .replacing(by: name)))
+        let holders = queue.ask(in: 0) { .listHolders(request.id, asker: $0) }
+        let upgrade = queue.ask(in: 0) { .upgrade(request.id, asker: $0) }
+        let settle = queue.ask(in: 0) { .settle(request.id, asker: $0) }
+        if isSessionOver { queue.handle(.sessionEnded(epoch: 0)) } else { queue.release(request) }
+        switch (queue.answers[holders], queue.answers[upgrade], queue.answers[settle]) {
+        case (.holders(_, .lost)?, .upgrade(_, .lost)?, .settle(_, .ok)?): #expect(!isSessionOver)
+        case (.holders(_, .failed(.sessionExpired))?, .upgrade(_, .failed(.sessionExpired))?, .settle(_, .ok)?):
+            #expect(isSessionOver)
+        default: Issue.record("the answers are \(queue.answers)")
+        }
+        #expect(queue.machines[0].conversionAskers.isEmpty)
     }
 
     @Test("After a lost answer the servers say which of two nodes a grant has", arguments: [true, false])
@@ -363,7 +385,7 @@ private struct RandomRun {
             return
         }
         if let asker = client.upgrade {
-            guard case .holders(let others)? = self.queue.answers[asker],
+            guard case .holders(_, .success(let others))? = self.queue.answers[asker],
                 let attempt = self.queue.machines[client.store][client.request.id]?.attempt
             else { return }
             self.active[place].upgrade = nil

@@ -61,7 +61,7 @@ struct VirtualQueue {
     mutating func handle(_ event: QueueMachine.Event, in store: Int = 0) {
         for effect in self.machines[store].handle(event, at: self.now) {
             switch effect {
-            case .answer(let asker, let answer): self.answers[asker] = answer
+            case .answer(let answer): self.answers[answer.asker] = answer
             case .signal(let signal): self.signals[store].append(signal)
             case .unwatch(let number): self.watches.removeAll { $0.number == number }
             default: self.requests[store].append(effect)
@@ -85,10 +85,10 @@ struct VirtualQueue {
     ///
     /// - Returns: The number of the asker.
     @discardableResult
-    mutating func ask(in store: Int, _ event: (Int) -> QueueMachine.Event) -> Int {
+    mutating func ask<Result>(in store: Int, _ event: (QueueMachine.Asker<Result>) -> QueueMachine.Event) -> Int {
         self.lastAsker += 1
         let asker = self.lastAsker
-        self.handle(event(asker), in: store)
+        self.handle(event(QueueMachine.Asker(number: asker)), in: store)
         return asker
     }
 
@@ -142,7 +142,7 @@ struct VirtualQueue {
         case .delete(let path, _, let asker):
             self.count("delete")
             let isThere = self.delete(String(path.dropFirst(Self.parent.count + 1)))
-            if let asker { self.answers[asker] = .deleted(isThere ? .ok : .noNode) }
+            if let asker { self.answers[asker.number] = .removal(asker, .deleted(isThere ? .ok : .noNode)) }
         case .search(let attempt): for name in self.queue where name.contains(attempt.guid) { self.delete(name) }
         case .readLock(let attempt):
             self.events[store].append(.lockRead(attempt, CallReply(code: .ok, stat: self.stat(created: 1))))
@@ -242,5 +242,19 @@ struct VirtualQueue {
             self.events[watch.store].append(.changed(watch.attempt, node: name, isDeleted: isDeleted))
         }
         self.watches.removeAll { $0.node == name }
+    }
+}
+
+extension QueueMachine.Answer {
+    /// The number of the caller that the answer is for.
+    fileprivate var asker: Int {
+        switch self {
+        case .acquire(let asker, _): asker.number
+        case .isGranted(let asker, _): asker.number
+        case .removal(let asker, _): asker.number
+        case .holders(let asker, _): asker.number
+        case .upgrade(let asker, _): asker.number
+        case .settle(let asker, _): asker.number
+        }
     }
 }
