@@ -47,10 +47,81 @@ package struct ClientLocks: Sendable {
     {
         let deadline = self.engine.now.advanced(by: limit)
         if !self.engine.isRunning { try await self.engine.ensureRunning(for: request.id, until: deadline) }
-        var wait = ClientWait(for: request, until: deadline, after: waited, in: self.engine)
-        let answer = try await wait.run()
-        if case .held(let grant) = answer { self.promise(until: LeaseInstant(grant.validUntil)) }
-        return answer
+        let now = self.engine.now
+        let started = now.advanced(by: .zero - waited)
+        let request = self.storeRequest(for: request, contention: deadline > now ? .queue : .fail)
+        try self.engine.capabilities.check(request)
+        var wait = StoreWait(for: request, of: .client, until: deadline, in: self.engine)
+        defer { wait.end() }
+        let reply: StoreWait.Reply
+        do {
+            let first = await wait.ask()
+            reply = try await wait.finalReply(after: first)
+        } catch let error as LockError where error.code == .deadlock {
+            self.observeFailure(of: request, outcome: .deadlock, since: started)
+            throw error
+        }
+        switch reply.content {
+        case .granted(let token):
+            let grant = try await self.accept(token, for: request, sentAt: reply.sentAt)
+            let waited = started.duration(to: self.engine.now)
+            self.engine.observe(.acquired(.init(grant: grant, path: wait.path, waited: waited)))
+            return .held(grant)
+        case .waiting(let waiting): return .waiting(waiting)
+        case .busy(let blockers):
+            self.observeFailure(of: request, outcome: .busy, since: started)
+            return .busy(blockers: blockers)
+        case .finished: return .ended
+        }
+    }
+
+    /// Returns a client's request as it is sent to the store.
+    ///
+    /// Each check restarts the wait limit, so the request leaves the queue soon after its client does.
+    private func storeRequest(for request: LockRequest, contention: LockRequest.Contention) -> LockRequest {
+        LockRequest(
+            id: request.id,
+            resource: request.resource,
+            mode: request.mode,
+            owner: request.owner,
+            lease: self.engine.effectiveLease(request.lease),
+            contention: contention,
+            waitLimit: Self.placeTimeout,
+            claimTimeout: Self.claimTimeout,
+            lockDelay: request.lockDelay,
+            priority: request.priority,
+            fairness: request.fairness,
+            holding: request.holding
+        )
+    }
+
+    /// Makes a granted lock independent of this process, and describes it.
+    private func accept(_ token: FencingToken, for request: LockRequest, sentAt: Engine.Instant) async throws -> Grant {
+        try await self.engine.detach(request.key)
+        let validUntil = self.engine.timeline(request.lease, from: sentAt).validUntil
+        self.promise(until: LeaseInstant(validUntil))
+        return Grant(
+            id: request.id,
+            resource: request.resource,
+            mode: request.mode,
+            owner: request.owner,
+            fencingToken: token,
+            lease: request.lease,
+            validUntil: validUntil
+        )
+    }
+
+    private func observeFailure(
+        of request: LockRequest,
+        outcome: LockEvent.Failure.Outcome,
+        since started: Engine.Instant
+    ) {
+        let waited = started.duration(to: self.engine.now)
+        self.engine.observe(
+            .notAcquired(
+                .init(resource: request.resource, mode: request.mode, outcome: outcome, waited: waited, error: nil)
+            )
+        )
     }
 
     /// Withdraws a request whose client has gone and does not know its id, whether it waits or holds the lock.

@@ -85,8 +85,8 @@ extension Engine {
     ) async throws -> AcquireResult {
         LockWait.observer?.notify(.resource(request.resource, engine: ObjectIdentifier(self)))
         do {
-            var wait = StoreWait(for: request, until: deadline, in: self)
-            let result = try await wait.run(after: answer)
+            var wait = StoreWait(for: request, of: .task, until: deadline, in: self)
+            let result = try await wait.lease(after: answer)
             if result.lease == nil { self.leaveLocalQueue(request.key) }
             return result
         } catch {

@@ -97,7 +97,7 @@ extension Engine {
             case .lost: throw self.end(core)
             case .busy:
                 throw LockError(.storeCorrupted, "the \(self.capabilities.name) store refused to wait for an upgrade")
-            case .waiting(let place):
+            case .waiting(let waiting):
                 if let end { throw end }
                 if event == nil {
                     let new = self.beginWaiting(core.key.id, until: deadline)
@@ -105,7 +105,7 @@ extension Engine {
                     event = new
                 }
                 guard let event else { continue }
-                end = try await self.waitForReaders(of: core, at: place, event: event, watch: &watch, until: deadline)
+                end = try await self.waitForReaders(of: core, after: waiting, event: event, watch: &watch, until: deadline)
             }
         }
     }
@@ -113,13 +113,13 @@ extension Engine {
     /// - Returns: The reason to give up unless the store reports that the upgrade is complete, or `nil` to continue.
     private func waitForReaders(
         of core: LeaseCore,
-        at place: AcquireReply.Waiting,
+        after waiting: AcquireReply.Waiting,
         event: OneShotEvent,
         watch: inout DeadlockWatch,
         until deadline: Instant?
     ) async throws -> LockError? {
         let key = core.key
-        let check = self.now.advanced(by: self.checkDelay(at: place))
+        let check = self.now.advanced(by: self.checkDelay(after: waiting))
         while true {
             self.setTimer(.wait(key.id), atFirstOf: [check, deadline, watch.next])
             let reasons = await event.wait()
@@ -131,7 +131,7 @@ extension Engine {
                 return LockError(
                     .timeout,
                     "the readers of \(key.resource) did not leave within the wait limit; it is held as update",
-                    blockers: place.blockers
+                    blockers: waiting.blockers
                 )
             }
             guard now < check, watch.isDue(at: now) else { return nil }

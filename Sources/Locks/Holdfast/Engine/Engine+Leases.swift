@@ -76,7 +76,7 @@ extension Engine {
         guard core.isHeldOnce, !hold.hasEnded else {
             throw LockError(.invalidArgument, "\(core.key.resource) is also used by an outer scope, which releases it")
         }
-        if let store = self.store as? any DetachableStore { try await store.detach(core.key) }
+        try await self.detach(core.key)
         let grant = core.grant
         guard hold.end(), core.leave() else {
             throw LockError(.invalidArgument, "\(core.key.resource) was released or re-entered at the same time")

@@ -57,10 +57,10 @@ extension Engine {
     /// This is the time that the store suggests, but at most one claim timeout for each place in the queue. If a signal
     /// is lost, the next waiter is therefore delayed by one claim timeout instead of a lease. Several dead waiters in a
     /// row are skipped after their claim timeouts. Each request asks three times within ``placeTimeout``.
-    func checkDelay(at place: AcquireReply.Waiting) -> Duration {
-        let places = min(max(place.position, 0), Limits.maximumWaiters) + 1
-        let own = min(self.configuration.claimTimeout * places, Self.placeTimeout / 3)
-        let delay = max(min(place.checkAfter, own), Self.shortestCheck)
+    func checkDelay(after waiting: AcquireReply.Waiting) -> Duration {
+        let claims = min(max(waiting.position, 0), Limits.maximumWaiters) + 1
+        let own = min(self.configuration.claimTimeout * claims, Self.placeTimeout / 3)
+        let delay = max(min(waiting.checkAfter, own), Self.shortestCheck)
         return delay + self.identifiers.jitter(upTo: delay / 16)
     }
 
@@ -70,6 +70,11 @@ extension Engine {
     private static let shortestCheck: Duration = .milliseconds(1)
     /// How long a request keeps its place in the queue without asking, so that those of dead processes disappear.
     static let placeTimeout: Duration = .seconds(30)
+
+    /// Makes a request independent of this process, if the store ends requests with their process.
+    func detach(_ request: GrantKey) async throws {
+        if let store = self.store as? any DetachableStore { try await store.detach(request) }
+    }
 
     // MARK: - Giving up
 

@@ -2,21 +2,38 @@
 
 import HoldfastCore
 
-/// The part of an acquire that follows when the store did not grant the lock with its first reply.
+/// The wait of a request for a lock, on behalf of a task of this process or of a client outside it.
 ///
-/// It waits for a signal and sends the request again, until the lock is held or the request gives up. One deadline
-/// covers all steps. If a signal arrives at the same time as the deadline, the signal takes precedence, because the
-/// lock was handed over in time.
+/// It waits for a signal and sends the request again, until the request no longer waits. One deadline covers all steps.
+/// If a signal arrives at the same time as the deadline, the signal takes precedence, because the lock was handed over
+/// in time.
+///
+/// A task's request ends with its wait. A client's request outlives it, because the client can resume it:
+///
+/// | | task | client |
+/// |---|---|---|
+/// | the deadline passes | withdraws, and throws | asks a last time, and stays queued |
+/// | cancelled, or the service stops | withdraws, and throws | throws, and stays queued |
+/// | the store is unavailable | repeats for the outage timeout | throws; the client repeats |
+/// | the store has ended the request | starts again with a new id | reports it |
+/// | deadlock | withdraws, and throws | the same |
 struct StoreWait {
     typealias Instant = Engine.Instant
 
+    /// Whom the request belongs to.
+    enum Caller {
+        case task
+        case client
+    }
+
     /// A reply of the store, and the time at which its request was sent.
-    private struct Reply {
+    struct Reply {
         let content: AcquireReply
         let sentAt: Instant
     }
 
     private let engine: Engine
+    private let caller: Caller
     private let deadline: Instant?
     /// The id of the request in the local wait queue.
     ///
@@ -28,7 +45,8 @@ struct StoreWait {
     /// Whether the store may know the request, so that it has to be withdrawn.
     private var mayBeKnown = false
     private var restarts = 0
-    private var path = LockEvent.Acquisition.Path.free
+    /// Whether the request had to wait.
+    private(set) var path = LockEvent.Acquisition.Path.free
     private var blockers: [Holder] = []
     private var deadlocks: DeadlockWatch
 
@@ -37,53 +55,114 @@ struct StoreWait {
     /// The first restart has no pause.
     private static let restartPause: Duration = .milliseconds(50)
 
-    init(for request: LockRequest, until deadline: Instant?, in engine: Engine) {
+    init(for request: LockRequest, of caller: Caller, until deadline: Instant?, in engine: Engine) {
         self.engine = engine
+        self.caller = caller
         self.deadline = deadline
         self.localID = request.id
         self.request = request
         self.deadlocks = DeadlockWatch(holding: request.holding, in: engine)
     }
 
-    /// Waits for the lock.
+    // MARK: - The loop
+
+    /// Waits while the request is queued; call ``end()`` afterwards.
     ///
-    /// - Parameter first: The first reply to the request.
-    /// - Returns: The lease, or no lease when the lock is not free and the request does not wait.
-    /// - Throws: The error that ended the wait. No lock is held then.
-    mutating func run(after first: StoreAnswer) async throws -> AcquireResult {
-        defer {
-            if self.event != nil { self.engine.stopWaiting(self.request.id) }
-            self.deadlocks.end()
-        }
+    /// - Parameter first: The first answer to the request.
+    /// - Returns: The first reply that is not `waiting`, or the last reply of a client whose deadline has passed.
+    /// - Throws: The error that ended the wait.
+    mutating func finalReply(after first: StoreAnswer) async throws -> Reply {
         var answer = first
         while true {
             let reply = try await self.reply(from: answer)
-            var handedOver: StoreAnswer?
-            switch reply.content {
-            case .granted(let token):
-                if let lease = try await self.accept(token, sentAt: reply.sentAt) {
-                    return AcquireResult(lease: lease, path: self.path)
-                }
-                guard self.request.contention == .queue else { return AcquireResult(lease: nil, path: self.path) }
-                try await self.restart()
-            case .waiting(let place): handedOver = try await self.sleep(at: place)
-            case .busy: return AcquireResult(lease: nil, path: self.path)
-            case .finished: try await self.restart()
-            }
-            let now = self.engine.now
-            self.request.limitWait(to: self.deadline, from: now)
-            if let handedOver {
-                answer = handedOver
+            guard case .waiting(let waiting) = reply.content else { return reply }
+            if self.caller == .client, let deadline = self.deadline, self.engine.now >= deadline { return reply }
+            if let handOver = try await self.sleep(after: waiting) {
+                answer = handOver
             } else {
-                answer = await self.engine.ask(self.request, at: now, until: self.deadline)
+                answer = await self.ask()
             }
         }
     }
 
+    /// Sends the request to the store, which restarts its wait limit.
+    mutating func ask() async -> StoreAnswer {
+        let now = self.engine.now
+        guard self.caller == .task else { return await self.engine.ask(self.request, at: now, until: nil) }
+        self.request.limitWait(to: self.deadline, from: now)
+        return await self.engine.ask(self.request, at: now, until: self.deadline)
+    }
+
+    /// Stops the signals, the timer and the deadlock checks of the request.
+    mutating func end() {
+        if self.event != nil { self.engine.stopWaiting(self.request.id) }
+        self.deadlocks.end()
+    }
+
+    /// Waits in the store's queue until the request has to be sent again.
+    ///
+    /// - Returns: The lock that the store handed over, in the form of a reply; otherwise `nil`.
+    /// - Throws: The reason why the wait ended: the deadline, a deadlock, or the end of the task or the service.
+    private mutating func sleep(after waiting: AcquireReply.Waiting) async throws -> StoreAnswer? {
+        let isFirst = self.event == nil
+        (self.path, self.blockers) = (.waited, waiting.blockers)
+        let event = self.beginSleeping()
+        var delay = self.engine.checkDelay(after: waiting)
+        if self.caller == .client {
+            // The request has to stay in the queue, also if this process ends.
+            if isFirst { try await self.engine.detach(self.request.key) }
+            delay = min(delay, ClientLocks.placeTimeout / 2)
+        }
+        let asked = self.engine.now
+        let check = asked.advanced(by: delay)
+        while true {
+            self.engine.setTimer(.wait(self.request.id), atFirstOf: [check, self.deadline, self.deadlocks.next])
+            let reasons = await event.wait()
+            try await self.checkEnd(reasons)
+            if reasons.contains(.signal) { return self.engine.takeHandOver(of: self.request.id) }
+            let now = self.engine.now
+            if let deadline = self.deadline, now >= deadline {
+                guard self.caller == .task else { return nil }
+                await self.engine.giveUp(self.request, until: deadline)
+                let blockers = waiting.blockers.map { $0.aged(by: asked.duration(to: now)) }
+                throw self.engine.timeout(of: self.request, blockers: blockers)
+            }
+            guard now < check else { return nil }
+            guard self.deadlocks.isDue(at: now) else {
+                // The store has suggested an earlier check. A client keeps to its regular ones.
+                if self.caller == .client { continue }
+                return nil
+            }
+            guard let deadlock = await self.engine.findDeadlock(of: Suspect(self.request), watch: &self.deadlocks)
+            else { continue }
+            // If the lock was handed over at this moment, the deadlock is resolved, and the request has ended.
+            if await self.engine.giveUp(self.request) == .released { return nil }
+            throw self.engine.error(for: deadlock, waitingFor: self.request.resource)
+        }
+    }
+
+    /// Ends the wait if its task was cancelled or the service has stopped.
+    private func checkEnd(_ reasons: OneShotEvent.Reasons) async throws {
+        guard !reasons.isDisjoint(with: [.cancelled, .stopped]) else { return }
+        if self.caller == .task { await self.engine.giveUp(self.request) }
+        if reasons.contains(.cancelled) { throw CancellationError() }
+        throw self.engine.stoppedError
+    }
+
+    private mutating func beginSleeping() -> OneShotEvent {
+        if let event = self.event { return event }
+        let event = self.engine.beginWaiting(self.request.id, until: self.deadline)
+        self.event = event
+        return event
+    }
+
+    // MARK: - Outages
+
     /// Returns the store's reply.
     ///
-    /// If the store is unavailable, the request is repeated for the outage timeout.
+    /// If the store is unavailable, a task's request is repeated for the outage timeout.
     private mutating func reply(from first: StoreAnswer) async throws -> Reply {
+        guard self.caller == .task else { return Reply(content: try first.reply.get(), sentAt: first.sentAt) }
         var answer = first
         var schedule = RetrySchedule(base: .milliseconds(20), cap: .milliseconds(500))
         while true {
@@ -131,6 +210,31 @@ struct StoreWait {
         try await self.checkEnd(await event.wait())
     }
 
+    // MARK: - The lease of a task
+
+    /// Waits for the lock on behalf of a task.
+    ///
+    /// - Parameter first: The first answer to the request.
+    /// - Returns: The lease, or no lease when the lock is not free and the request does not wait.
+    /// - Throws: The error that ended the wait. No lock is held then.
+    mutating func lease(after first: StoreAnswer) async throws -> AcquireResult {
+        defer { self.end() }
+        var answer = first
+        while true {
+            let reply = try await self.finalReply(after: answer)
+            if case .busy = reply.content { return AcquireResult(lease: nil, path: self.path) }
+            if case .granted(let token) = reply.content {
+                let lease = try await self.accept(token, sentAt: reply.sentAt)
+                if lease != nil || self.request.contention != .queue {
+                    return AcquireResult(lease: lease, path: self.path)
+                }
+            }
+            // The store has ended the request, or the grant arrived too late.
+            try await self.restart()
+            answer = await self.ask()
+        }
+    }
+
     /// Creates the lease of a grant.
     ///
     /// If the caller can no longer use the grant, the grant is released.
@@ -176,50 +280,6 @@ struct StoreWait {
         }
         self.restarts += 1
         if self.restarts > 1 { try await self.pause(for: Self.restartPause) }
-    }
-
-    /// Waits in the store's queue until the request has to be sent again.
-    ///
-    /// - Returns: The lock that the store handed over, in the form of a reply; otherwise `nil`.
-    /// - Throws: The reason why the wait ended: the deadline, a deadlock, or the end of the task or the service.
-    private mutating func sleep(at place: AcquireReply.Waiting) async throws -> StoreAnswer? {
-        (self.path, self.blockers) = (.waited, place.blockers)
-        let event = self.beginSleeping()
-        let asked = self.engine.now
-        let check = asked.advanced(by: self.engine.checkDelay(at: place))
-        while true {
-            self.engine.setTimer(.wait(self.request.id), atFirstOf: [check, self.deadline, self.deadlocks.next])
-            let reasons = await event.wait()
-            try await self.checkEnd(reasons)
-            if reasons.contains(.signal) { return self.engine.takeHandOver(of: self.request.id) }
-            let now = self.engine.now
-            if let deadline = self.deadline, now >= deadline {
-                await self.engine.giveUp(self.request, until: deadline)
-                let blockers = place.blockers.map { $0.aged(by: asked.duration(to: now)) }
-                throw self.engine.timeout(of: self.request, blockers: blockers)
-            }
-            guard now < check, self.deadlocks.isDue(at: now) else { return nil }
-            guard let deadlock = await self.engine.findDeadlock(of: Suspect(self.request), watch: &self.deadlocks)
-            else { continue }
-            // If the lock was handed over at this moment, the deadlock is resolved, and the request starts again.
-            if await self.engine.giveUp(self.request) == .released { return nil }
-            throw self.engine.error(for: deadlock, waitingFor: self.request.resource)
-        }
-    }
-
-    /// Withdraws the request if its task was cancelled or the service has stopped.
-    private func checkEnd(_ reasons: OneShotEvent.Reasons) async throws {
-        guard !reasons.isDisjoint(with: [.cancelled, .stopped]) else { return }
-        await self.engine.giveUp(self.request)
-        if reasons.contains(.cancelled) { throw CancellationError() }
-        throw self.engine.stoppedError
-    }
-
-    private mutating func beginSleeping() -> OneShotEvent {
-        if let event = self.event { return event }
-        let event = self.engine.beginWaiting(self.request.id, until: self.deadline)
-        self.event = event
-        return event
     }
 }
 
