@@ -115,7 +115,7 @@ public final class ZooKeeperLockStore: LockStore {
             delaysAfterLoss: false,
             prioritizes: false,
             barges: false,
-            sessionLease: LeaderContact.belief(
+            sessionLease: LeaderContact.sessionLease(
                 session: configuration.sessionTimeout,
                 tick: configuration.slowestTick
             )
@@ -187,7 +187,7 @@ public final class ZooKeeperLockStore: LockStore {
     // MARK: - Names
 
     /// The servers, for error messages.
-    var place: String { self.configuration.servers.joined(separator: ",") }
+    var address: String { self.configuration.servers.joined(separator: ",") }
 
     /// The node below which the store keeps its locks.
     var rootNode: String { self.configuration.root.isEmpty ? "/" : self.configuration.root }

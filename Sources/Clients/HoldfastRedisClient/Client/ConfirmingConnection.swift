@@ -125,8 +125,8 @@ final class ConfirmingConnection: Sendable {
 
     private func expire(_ number: Int) {
         let request = self.state.withLock { state -> QueuedRequest? in
-            guard let place = state.queue.firstIndex(where: { $0.number == number }) else { return nil }
-            return state.queue.remove(at: place)
+            guard let index = state.queue.firstIndex(where: { $0.number == number }) else { return nil }
+            return state.queue.remove(at: index)
         }
         request?.continuation.resume(returning: false)
     }

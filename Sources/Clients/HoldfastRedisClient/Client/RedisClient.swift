@@ -38,7 +38,7 @@ package final class RedisClient: Sendable {
         /// A certain master.
         case master(RedisMaster)
 
-        /// The slot of the keys, if the place depends on keys.
+        /// The slot of the keys, if the node depends on keys.
         fileprivate var slot: RedisSlot? {
             switch self {
             case .any, .master: nil
@@ -126,7 +126,7 @@ package final class RedisClient: Sendable {
         try await connection.awaitOpening(by: .now() + .nanoseconds(limit.nanoseconds))
     }
 
-    /// Runs a command whose parts are texts.
+    /// Runs a command whose parts are strings.
     package func run(_ command: [String], on place: Place = .any) async throws(LockError) -> RedisReply {
         try await self.send(to: place) { encoder, _ in encoder.command(command) }.reply
     }

@@ -38,7 +38,7 @@ package final class RedisCluster: Sendable {
     /// The minimum time between two refreshes.
     private static let shortestPause: Duration = .milliseconds(100)
     /// The pause before another attempt to subscribe if no node serves slots.
-    private static let secondLook: TimeAmount = .milliseconds(500)
+    private static let secondRefresh: TimeAmount = .milliseconds(500)
     /// The number of consecutive older maps after which one is accepted, because the cluster was created again.
     private static let olderMapsBelieved = 3
     /// How many nodes of each kind to ask at the same time: masters, replicas, and nodes of the URL.
@@ -198,7 +198,7 @@ package final class RedisCluster: Sendable {
         self.state.withLock { $0.map?.move(redirect.slot, to: redirect.address) }
     }
 
-    // MARK: - Looking
+    // MARK: - Reading the slot map
 
     /// Reads the slot map again, unless it was read recently.
     ///
@@ -365,7 +365,7 @@ package final class RedisCluster: Sendable {
             return state.listensLater || state.isClosed
         }
         if isPlanned { return }
-        self.connector.loop.scheduleTask(in: Self.secondLook) { [weak self] in
+        self.connector.loop.scheduleTask(in: Self.secondRefresh) { [weak self] in
             guard let self else { return }
             self.state.withLock { $0.listensLater = false }
             self.listen()

@@ -171,8 +171,8 @@ package final class CommandConnection: RedisConnectionDelegate {
     ) {
         if let outage = self.outage { return done(commands.map { _ in .failure(outage) }) }
         let answers = Answers(count: commands.count, done: done)
-        let queued = commands.indices.map { place in
-            CommandInbox.QueuedCommand(commands[place], for: ReplyPromise { answers.put($0, at: place) }, by: deadline)
+        let queued = commands.indices.map { index in
+            CommandInbox.QueuedCommand(commands[index], for: ReplyPromise { answers.put($0, at: index) }, by: deadline)
         }
         // Add all commands or none, because the first one can change the meaning of the others.
         self.settle(queued, as: self.inbox.withLock { $0.put(queued) }, mayPoll: mayPoll)
@@ -193,9 +193,9 @@ package final class CommandConnection: RedisConnectionDelegate {
             self.done = done
         }
 
-        func put(_ outcome: Outcome, at place: Int) {
+        func put(_ outcome: Outcome, at index: Int) {
             let all = self.state.withLock { state -> [Outcome]? in
-                state.outcomes[place] = outcome
+                state.outcomes[index] = outcome
                 state.missing -= 1
                 return state.missing == 0 ? state.outcomes : nil
             }
@@ -429,13 +429,13 @@ package final class CommandConnection: RedisConnectionDelegate {
     private struct Keyspace {
         var finding = KeyspaceProbe.Finding.unknown
         /// When to probe again after the server could not answer.
-        var looksAgain = NIODeadline.distantPast
+        var nextProbe = NIODeadline.distantPast
         /// Callers that wait for the answer; `nil` while no probe is running.
         var waiting: [@Sendable (Bool) -> Void]?
     }
 
     /// The pause before another probe.
-    private static let nextLook: TimeAmount = .seconds(1)
+    private static let probeInterval: TimeAmount = .seconds(1)
 
     /// Returns whether a single server has all keys, so that one script call can be about several locks.
     ///
@@ -454,7 +454,7 @@ package final class CommandConnection: RedisConnectionDelegate {
     package func findKeys(by deadline: NIODeadline, done: @escaping @Sendable (Bool) -> Void) {
         enum Step {
             case answer(Bool)
-            case look, join
+            case probe, join
         }
         let step = self.keyspace.withLock { keyspace -> Step in
             switch keyspace.finding {
@@ -466,14 +466,14 @@ package final class CommandConnection: RedisConnectionDelegate {
                 keyspace.waiting?.append(done)
                 return .join
             }
-            guard keyspace.looksAgain <= .now() else { return .answer(false) }
+            guard keyspace.nextProbe <= .now() else { return .answer(false) }
             keyspace.waiting = [done]
-            return .look
+            return .probe
         }
         switch step {
         case .answer(let answer): done(answer)
         case .join: break
-        case .look:
+        case .probe:
             let probe = KeyspaceProbe(prefix: self.configuration.prefix)
             self.submit(all: probe.commands, by: deadline) { outcomes in
                 self.connection.loop.execute { self.found(probe.finding(outcomes)) }
@@ -488,7 +488,7 @@ package final class CommandConnection: RedisConnectionDelegate {
             // A server that does not describe itself may be a proxy that distributes keys by rules that no probe finds.
             let finding = isReady ? finding == .together && !self.connection.isStandalone ? .apart : finding : .unknown
             keyspace.finding = finding
-            keyspace.looksAgain = .now() + Self.nextLook
+            keyspace.nextProbe = .now() + Self.probeInterval
             self.pending.withLock { $0.joinsCalls = finding == .together }
             defer { keyspace.waiting = nil }
             return (keyspace.waiting ?? [], finding == .together)
@@ -531,7 +531,7 @@ package final class CommandConnection: RedisConnectionDelegate {
         self.poller?.cancel()
         self.hasAnswered.store(false, ordering: .relaxed)
         // The next connection may lead to another server.
-        self.keyspace.withLock { ($0.finding, $0.looksAgain) = (.unknown, .distantPast) }
+        self.keyspace.withLock { ($0.finding, $0.nextProbe) = (.unknown, .distantPast) }
         let promises = self.pending.withLock { pending in
             pending.joinsCalls = false
             return isRefusal || self.failsFast ? pending.failAll() : pending.connectionLost()

@@ -56,10 +56,10 @@ package struct CommandEncoder: Sendable {
         }
     }
 
-    /// Writes a part that a closure composes of texts and numbers, without a string in between.
+    /// Writes a part that a closure composes of strings and numbers, without a string in between.
     ///
     /// - Parameters:
-    ///   - textBytes: The total length of the texts.
+    ///   - textBytes: The total length of the strings.
     ///   - numbers: How many numbers and single characters there are at most.
     ///   - compose: Writes the content.
     package mutating func part(textBytes: Int, numbers: Int, compose: (inout Cursor) -> Void) {
@@ -142,7 +142,7 @@ extension CommandEncoder {
         /// Writes an ASCII character.
         package mutating func character(_ character: Unicode.Scalar) { self.byte(UInt8(ascii: character)) }
 
-        /// Writes a text.
+        /// Writes a string.
         package mutating func text(_ text: String) {
             var text = text
             guard !text.isEmpty else { return }

@@ -48,28 +48,28 @@ package enum ConnectionFailure: Sendable {
 
     /// Returns the error for callers whose commands were pending on the connection.
     func error(for configuration: RedisConfiguration) -> LockError {
-        let place = configuration.place
+        let address = configuration.place
         switch self {
         case .unreachable(let reason):
-            return LockError(.storeUnavailable, "cannot connect to Redis at \(place); check that it runs (\(reason))")
+            return LockError(.storeUnavailable, "cannot connect to Redis at \(address); check that it runs (\(reason))")
         case .silent:
             return LockError(
                 .storeUnavailable,
-                "Redis at \(place) did not answer within \(configuration.timeout); the outcome is unknown"
+                "Redis at \(address) did not answer within \(configuration.timeout); the outcome is unknown"
             )
         case .closedByServer:
-            return LockError(.storeUnavailable, "Redis at \(place) closed the connection; the outcome is unknown")
-        case .insecure(let reason): return LockError(.storeRefused, "no TLS with Redis at \(place): \(reason)")
+            return LockError(.storeUnavailable, "Redis at \(address) closed the connection; the outcome is unknown")
+        case .insecure(let reason): return LockError(.storeRefused, "no TLS with Redis at \(address): \(reason)")
         case .failed(let reason):
-            return LockError(.storeUnavailable, "the connection to Redis at \(place) failed (\(reason))")
+            return LockError(.storeUnavailable, "the connection to Redis at \(address) failed (\(reason))")
         case .unreadable(.notRedis):
-            return LockError(.storeUnavailable, "the server at \(place) is not a Redis server; check the port")
+            return LockError(.storeUnavailable, "the server at \(address) is not a Redis server; check the port")
         case .unreadable(.tooLarge):
-            return LockError(.storeUnavailable, "a reply of Redis at \(place) is larger than Holdfast accepts")
+            return LockError(.storeUnavailable, "a reply of Redis at \(address) is larger than Holdfast accepts")
         case .unreadable(.outOfMemory):
-            return LockError(.storeUnavailable, "no memory for a reply of Redis at \(place)")
+            return LockError(.storeUnavailable, "no memory for a reply of Redis at \(address)")
         case .unasked:
-            return LockError(.storeUnavailable, "Redis at \(place) sent more replies than it received commands")
+            return LockError(.storeUnavailable, "Redis at \(address) sent more replies than it received commands")
         case .refused(let error), .unfit(let error): return error
         }
     }

@@ -100,14 +100,12 @@ package struct Connector: Sendable {
     ///
     /// The default of the kernel is two hours.
     private static var keepAlive: [(NIOBSDSocket.Option, Int)] {
-        #if canImport(Glibc)
-        [
-            (NIOBSDSocket.Option(rawValue: TCP_KEEPIDLE), 30), (NIOBSDSocket.Option(rawValue: TCP_KEEPINTVL), 10),
-            (NIOBSDSocket.Option(rawValue: TCP_KEEPCNT), 3),
-        ]
+        #if canImport(Darwin)
+        let idle = TCP_KEEPALIVE
         #else
-        []
+        let idle = TCP_KEEPIDLE
         #endif
+        return [(idle, 30), (TCP_KEEPINTVL, 10), (TCP_KEEPCNT, 3)].map { (NIOBSDSocket.Option(rawValue: $0), $1) }
     }
 
     private func bootstrap(

@@ -23,7 +23,7 @@ package struct KeyspaceProbe: Sendable {
 
     private static let count = 16
     /// The time to live of the keys if they cannot be deleted, in milliseconds.
-    private static let life = "10000"
+    private static let ttl = "10000"
     private static let script = "for i = 1, #KEYS do redis.call('SET', KEYS[i], ARGV[1], 'PX', ARGV[2]) end"
 
     private let keys: [String]
@@ -40,7 +40,7 @@ package struct KeyspaceProbe: Sendable {
 
     /// The commands, which must be sent with no others in between.
     package var commands: [CommandRequest] {
-        let write = ["EVAL", Self.script, String(self.keys.count)] + self.keys + [self.value, Self.life]
+        let write = ["EVAL", Self.script, String(self.keys.count)] + self.keys + [self.value, Self.ttl]
         return [.texts(write)] + self.keys.map { .texts(["GET", $0]) } + [.texts(["DEL"] + self.keys)]
     }
 

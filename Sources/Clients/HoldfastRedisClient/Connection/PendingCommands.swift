@@ -12,7 +12,7 @@ package enum CommandRequest: Sendable {
     /// The flag tells whether the server is expected to know the script.
     case call(ScriptCall, isKnown: Bool)
 
-    /// Returns a command whose parts are texts.
+    /// Returns a command whose parts are strings.
     package static func texts(_ parts: [String]) -> Self { .command { $0.command(parts) } }
 }
 

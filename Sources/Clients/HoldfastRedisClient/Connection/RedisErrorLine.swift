@@ -72,20 +72,20 @@ package struct RedisErrorLine: Error, Hashable {
         }
         var said = line[start...]
         while said.hasPrefix("@user_script:") {
-            let place = said.dropFirst("@user_script:".count).drop { $0 == " " }.drop { $0.isNumber }
-            guard place.hasPrefix(": ") else { break }
-            said = place.dropFirst(2)
+            let rest = said.dropFirst("@user_script:".count).drop { $0 == " " }.drop { $0.isNumber }
+            guard rest.hasPrefix(": ") else { break }
+            said = rest.dropFirst(2)
         }
         if said.hasPrefix("-") { said = said.dropFirst() }
         return Self.table[String(said.prefix { $0 != " " })] == nil ? line : String(said)
     }
 
-    /// The texts that replace `NOPERM` for a command in a script: before Redis 7.2, and since.
+    /// The messages that replace `NOPERM` for a command in a script: before Redis 7.2, and since.
     private static let inScript = ["The user executing the script can't", "ACL failure in script: "]
 
     /// The text for each missing permission, before Redis 7.2 and since.
     ///
-    /// Names of users contain no spaces, so a name cannot be mistaken for one of these texts.
+    /// Names of users contain no spaces, so a name cannot be mistaken for one of these messages.
     private static let missingPermissions: [(String, MissingPermission)] = [
         ("can't run this command", .scriptCommand),
         ("access one of the keys", .key), ("access at least one of the keys", .key), ("to access a key", .key),

@@ -107,7 +107,7 @@ package final class ReplyPoller: Sendable {
         }
     }
 
-    /// Ends the loan, and lets the event loop continue with the commands that are under way.
+    /// Ends the loan, and lets the event loop continue with the commands that are in flight.
     func takeBack() {
         guard self.isLent.load(ordering: .relaxed) else { return }
         self.end()?.giveBack()
@@ -131,7 +131,7 @@ package final class ReplyPoller: Sendable {
 
     /// Sends the commands in the inbox of a connection, and passes the replies to their callers.
     ///
-    /// - Returns: Whether that is done or under way. If not, the caller must have the event loop send the commands.
+    /// - Returns: Whether that is done or in progress. If not, the caller must have the event loop send the commands.
     func exchange(on connection: CommandConnection) -> Bool {
         guard self.isLent.load(ordering: .relaxed) else { return false }
         if self.changeActivity(from: .polling, to: .mustWrite) { return true }

@@ -119,10 +119,10 @@ final class DuplicateSocket: Sendable {
     ///
     /// - Returns: Whether any were appended.
     func read(into buffer: inout ByteBuffer, upTo limit: Int) -> Bool {
-        let room = limit - buffer.readableBytes
-        guard room > 0 else { return false }
-        let count = unsafe buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: room) { bytes in
-            max(0, unsafe recv(self.descriptor, bytes.baseAddress, room, 0))
+        let capacity = limit - buffer.readableBytes
+        guard capacity > 0 else { return false }
+        let count = unsafe buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: capacity) { bytes in
+            max(0, unsafe recv(self.descriptor, bytes.baseAddress, capacity, 0))
         }
         return count > 0
     }

@@ -18,7 +18,7 @@ package struct SentCommand: Sendable, Hashable {
     ///
     /// - Parameters:
     ///   - buffer: The buffer.
-    ///   - index: The place where the command begins.
+    ///   - index: The offset at which the command begins.
     ///   - length: The number of its bytes.
     ///   - time: When it was sent.
     init(in buffer: ByteBuffer, at index: Int, length: Int, sentAt time: NIODeadline) {

@@ -13,7 +13,7 @@ package struct ClientLocks: Sendable {
     package enum Answer: Sendable {
         /// The client holds the lock.
         case held(Grant)
-        /// The request waits in the queue, and keeps its place for ``placeTimeout``.
+        /// The request waits in the queue, and stays there for ``placeTimeout``.
         case waiting(AcquireReply.Waiting)
         /// The lock is not free, and the request does not wait.
         case busy(blockers: [Holder])
@@ -21,7 +21,7 @@ package struct ClientLocks: Sendable {
         case ended
     }
 
-    /// How long a request keeps its place in the queue after its client was last connected.
+    /// How long a request stays in the queue after its client was last connected.
     package static let placeTimeout: Duration = .seconds(20)
     /// How long a client that is not connected has to ask for a lock that was handed over to it.
     package static let claimTimeout: Duration = .seconds(10)
@@ -32,7 +32,7 @@ package struct ClientLocks: Sendable {
 
     /// Requests a lock, or waits on with a request that was made before.
     ///
-    /// If the task is cancelled, the request keeps its place for a while, because the client may have sent the request
+    /// If the task is cancelled, the request stays queued for a while, because the client may have sent the request
     /// again over another connection. Use ``abandon(_:)`` if it cannot.
     ///
     /// - Parameters:

@@ -19,7 +19,7 @@ package struct DeadlineWheel<Key: Hashable & Sendable>: Sendable {
     /// A key that was cleared or moved stays in its old slot until the slot is due or there are many such keys. Most
     /// deadlines are cleared long before they are due, so clearing must be fast.
     private var slots: [Int64: [Key]] = [:]
-    private var places: [Key: Int64] = [:]
+    private var slotOfKey: [Key: Int64] = [:]
     /// The key that was set last, which enters the dictionaries only when another one follows or it may be due.
     ///
     /// The deadline of a short lock or call is often cleared before that.
@@ -36,8 +36,8 @@ package struct DeadlineWheel<Key: Hashable & Sendable>: Sendable {
 
     package init(origin: Instant) { self.origin = origin }
 
-    package var isEmpty: Bool { self.places.isEmpty && self.newest == nil }
-    package var count: Int { self.places.count + (self.newest == nil ? 0 : 1) }
+    package var isEmpty: Bool { self.slotOfKey.isEmpty && self.newest == nil }
+    package var count: Int { self.slotOfKey.count + (self.newest == nil ? 0 : 1) }
     /// The number of keys in all slots, including cleared ones.
     package var noted: Int { self.slots.values.reduce(0) { $0 + $1.count } }
 
@@ -53,14 +53,14 @@ package struct DeadlineWheel<Key: Hashable & Sendable>: Sendable {
     /// Moves the newest key into the dictionaries.
     private mutating func fileNewest() {
         guard let (key, slot) = self.newest.take() else { return }
-        self.places[key] = slot
+        self.slotOfKey[key] = slot
         self.slots[slot, default: []].append(key)
     }
 
     /// Sets the deadline of a key unless it already has an earlier one.
     package mutating func pull(_ key: Key, to instant: Instant) {
         self.fileNewest()
-        if let old = self.places[key], old <= self.slot(of: instant) { return }
+        if let old = self.slotOfKey[key], old <= self.slot(of: instant) { return }
         self.set(key, at: instant)
     }
 
@@ -68,7 +68,7 @@ package struct DeadlineWheel<Key: Hashable & Sendable>: Sendable {
     package mutating func clear(_ key: Key) {
         if self.newest?.key == key {
             self.newest = nil
-        } else if !self.places.isEmpty, self.places.removeValue(forKey: key) != nil {
+        } else if !self.slotOfKey.isEmpty, self.slotOfKey.removeValue(forKey: key) != nil {
             self.stray()
         }
     }
@@ -82,8 +82,8 @@ package struct DeadlineWheel<Key: Hashable & Sendable>: Sendable {
         for slot in self.slots.keys.filter({ $0 <= current }).sorted() {
             for key in self.slots.removeValue(forKey: slot) ?? [] {
                 // A key that was cleared and set again can be in the slot twice. Only the first one counts.
-                if self.places[key] == slot {
-                    self.places[key] = nil
+                if self.slotOfKey[key] == slot {
+                    self.slotOfKey[key] = nil
                     due.append(key)
                 } else {
                     self.strays -= 1
@@ -102,10 +102,10 @@ package struct DeadlineWheel<Key: Hashable & Sendable>: Sendable {
     /// Counts a key that was cleared or moved, and rebuilds the slots when most of their keys are outdated.
     private mutating func stray() {
         self.strays += 1
-        guard self.strays >= Self.mostStrays, self.strays > self.places.count else { return }
+        guard self.strays >= Self.mostStrays, self.strays > self.slotOfKey.count else { return }
         self.strays = 0
         self.slots = [:]
-        for (key, slot) in self.places { self.slots[slot, default: []].append(key) }
+        for (key, slot) in self.slotOfKey { self.slots[slot, default: []].append(key) }
     }
 
     private func slot(of instant: Instant) -> Int64 {

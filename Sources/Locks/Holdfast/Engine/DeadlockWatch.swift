@@ -11,7 +11,7 @@ struct DeadlockWatch {
     /// The deadlock that was reported last, so that each is reported once.
     private(set) var reported: Deadlock?
     /// The cycle that the last check found, and the number of successive checks that found it.
-    private var sight: (cycle: Deadlock, count: Int)?
+    private var lastCycle: (cycle: Deadlock, count: Int)?
     private var pause: Duration
     private var ticket: WaitRegistry.Ticket?
 
@@ -41,7 +41,7 @@ struct DeadlockWatch {
     ///
     /// Normally the youngest request gives up. It makes its first check before any other request finds the cycle for
     /// the second time. The third check allows for a slow process.
-    private static let looksBeforeIgnoringAges = 3
+    private static let checksBeforeIgnoringAges = 3
 
     /// Records the cycle that a check found without regard to ages.
     ///
@@ -49,12 +49,12 @@ struct DeadlockWatch {
     ///   happens when two stores, or two readings of one store, disagree about which request is the youngest.
     mutating func sees(_ cycle: Deadlock?) -> Bool {
         guard let cycle else {
-            self.sight = nil
+            self.lastCycle = nil
             return false
         }
-        let isSame = cycle.isConfirmed(by: self.sight?.cycle)
-        self.sight = (cycle, isSame ? (self.sight?.count ?? 0) + 1 : 1)
-        return self.sight.map { $0.count >= Self.looksBeforeIgnoringAges } ?? false
+        let isSame = cycle.isConfirmed(by: self.lastCycle?.cycle)
+        self.lastCycle = (cycle, isSame ? (self.lastCycle?.count ?? 0) + 1 : 1)
+        return self.lastCycle.map { $0.count >= Self.checksBeforeIgnoringAges } ?? false
     }
 
     /// Selects the request as the one that gives up, unless another request of the cycle was selected before.

@@ -97,7 +97,7 @@ extension Engine {
 
     // MARK: - Events
 
-    /// Not inlined: an asynchronous function allocates room for each event at its start, also without an observer.
+    /// Not inlined: an asynchronous function allocates memory for each event at its start, also without an observer.
     @inline(never)
     private func report(_ result: AcquireResult, of call: AcquireCall, since started: Instant) {
         guard let lease = result.lease else {
@@ -146,7 +146,7 @@ extension Engine {
             owner: owner ?? OwnerID(process: self.identity, serial: serial, label: call.options.label),
             lease: self.effectiveLease(call.options.lease(orElse: self.configuration.lease)),
             contention: call.contention,
-            waitLimit: min(call.options.waitLimit ?? Self.placeTimeout, Self.placeTimeout),
+            waitLimit: min(call.options.waitLimit ?? Self.queueTimeout, Self.queueTimeout),
             claimTimeout: self.configuration.claimTimeout,
             lockDelay: call.options.lockDelay,
             priority: call.options.priority,
@@ -206,7 +206,7 @@ extension LockRequest {
     /// Shortens the wait limit to the time that is left until a deadline, if there is one.
     @inline(never)
     mutating func limitWait(to deadline: Engine.Instant?, from now: Engine.Instant) {
-        if let deadline { self.waitLimit = min(max(.zero, now.duration(to: deadline)), Engine.placeTimeout) }
+        if let deadline { self.waitLimit = min(max(.zero, now.duration(to: deadline)), Engine.queueTimeout) }
     }
 }
 

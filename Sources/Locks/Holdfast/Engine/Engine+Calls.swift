@@ -149,7 +149,7 @@ extension Engine {
     }
 }
 
-/// The place where a call stores its reply, unless the caller has stopped waiting.
+/// Stores the reply of a call, unless the caller has stopped waiting.
 private final class CallReply<Reply: Sendable>: Sendable {
     private enum State {
         case pending

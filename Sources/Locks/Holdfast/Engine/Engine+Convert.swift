@@ -105,7 +105,13 @@ extension Engine {
                     event = new
                 }
                 guard let event else { continue }
-                end = try await self.waitForReaders(of: core, after: waiting, event: event, watch: &watch, until: deadline)
+                end = try await self.waitForReaders(
+                    of: core,
+                    after: waiting,
+                    event: event,
+                    watch: &watch,
+                    until: deadline
+                )
             }
         }
     }

@@ -147,14 +147,14 @@ extension Engine {
     ///
     /// - Returns: Whether the service is running. After its end, leases are no longer renewed.
     func adopt(_ lease: LeaseCore) -> Bool {
-        let look = lease.nextLook(gridFrom: self.origin)
+        let check = lease.nextLook(gridFrom: self.origin)
         var mustWake = false
         var loss: LossReason?
         let isRunning = self.state.withLock { state in
             guard state.phase == .running else { return false }
             state.leases[lease.key.id] = lease
             loss = state.earlyLosses.take(lease.key.id)
-            mustWake = Self.setTimer(.lease(lease.key.id), at: look, in: &state)
+            mustWake = Self.setTimer(.lease(lease.key.id), at: check, in: &state)
             return true
         }
         if mustWake { self.timerEvent.wake(.timer) }
@@ -203,10 +203,10 @@ extension Engine {
 
     /// Schedules the next renewal if the lease is still held.
     private func schedule(_ core: LeaseCore) {
-        let look = core.nextLook(gridFrom: self.origin)
+        let check = core.nextLook(gridFrom: self.origin)
         let mustWake = self.state.withLock { state -> Bool in
             guard state.leases[core.key.id] != nil else { return false }
-            return Self.setTimer(.lease(core.key.id), at: look, in: &state)
+            return Self.setTimer(.lease(core.key.id), at: check, in: &state)
         }
         if mustWake { self.timerEvent.wake(.timer) }
     }

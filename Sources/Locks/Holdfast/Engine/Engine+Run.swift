@@ -208,19 +208,19 @@ extension Engine {
             return leases
         }
         for core in limited { self.enforceLimit(of: core, at: now) }
-        var looks: [(RequestID, Instant)] = []
+        var checks: [(RequestID, Instant)] = []
         for core in leases {
             switch core.action(at: now) {
             case .renew:
                 work.renewals.append(core)
                 // The safety margin is monitored while the renewal is in progress.
-                looks.append((core.key.id, core.stopAt))
+                checks.append((core.key.id, core.stopAt))
             case .stop: work.losses.append(core)
-            case .wait: looks.append((core.key.id, core.nextLook(gridFrom: self.origin)))
+            case .wait: checks.append((core.key.id, core.nextLook(gridFrom: self.origin)))
             }
         }
         let next = self.state.withLock { state -> Instant? in
-            for (id, instant) in looks where state.leases[id] != nil { state.wheel.set(.lease(id), at: instant) }
+            for (id, instant) in checks where state.leases[id] != nil { state.wheel.set(.lease(id), at: instant) }
             state.armed = state.wheel.next
             return state.armed
         }

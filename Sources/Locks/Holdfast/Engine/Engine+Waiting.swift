@@ -54,12 +54,12 @@ extension Engine {
 
     /// Returns after which time to send the request again if no signal arrives.
     ///
-    /// This is the time that the store suggests, but at most one claim timeout for each place in the queue. If a signal
+    /// This is the time that the store suggests, but at most one claim timeout for each position in the queue. If a signal
     /// is lost, the next waiter is therefore delayed by one claim timeout instead of a lease. Several dead waiters in a
-    /// row are skipped after their claim timeouts. Each request asks three times within ``placeTimeout``.
+    /// row are skipped after their claim timeouts. Each request asks three times within ``queueTimeout``.
     func checkDelay(after waiting: AcquireReply.Waiting) -> Duration {
         let claims = min(max(waiting.position, 0), Limits.maximumWaiters) + 1
-        let own = min(self.configuration.claimTimeout * claims, Self.placeTimeout / 3)
+        let own = min(self.configuration.claimTimeout * claims, Self.queueTimeout / 3)
         let delay = max(min(waiting.checkAfter, own), Self.shortestCheck)
         return delay + self.identifiers.jitter(upTo: delay / 16)
     }
@@ -68,8 +68,8 @@ extension Engine {
     ///
     /// It prevents a busy loop if the store suggests to ask again at once.
     private static let shortestCheck: Duration = .milliseconds(1)
-    /// How long a request keeps its place in the queue without asking, so that those of dead processes disappear.
-    static let placeTimeout: Duration = .seconds(30)
+    /// How long a request stays in the queue without asking, so that those of dead processes disappear.
+    static let queueTimeout: Duration = .seconds(30)
 
     /// Makes a request independent of this process, if the store ends requests with their process.
     func detach(_ request: GrantKey) async throws {
@@ -103,7 +103,7 @@ extension Engine {
             return try await self.store.withdraw(request.key)
         } catch {
             self.observe(.cleanUpFailed(request.resource, error))
-            // The request can keep its place until its wait limit, or a grant until its lease has expired.
+            // The request can stay queued until its wait limit, or a grant until its lease has expired.
             self.cleanUpLater(request.key, until: self.now.advanced(by: request.lease))
             return nil
         }

@@ -6,7 +6,7 @@ package import HoldfastCore
 /// The wait queue of one process, which admits requests to the store one after the other.
 ///
 /// The type is a pure value without side effects. Requests of the same process exclude each other here, before anything
-/// is sent, by the same mode rules as in the store. A process therefore has one place in the store's queue for each
+/// is sent, by the same mode rules as in the store. A process therefore has one entry in the store's queue for each
 /// resource, however many of its tasks wait.
 package struct LocalWaitQueue: Sendable {
     private struct Admitted {

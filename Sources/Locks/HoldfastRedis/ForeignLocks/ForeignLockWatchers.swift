@@ -7,33 +7,33 @@ import HoldfastCore
 /// The type is a pure value without side effects.
 struct ForeignLockWatchers: Sendable {
     /// A request that has to ask again, and the pause before it does.
-    typealias Look = (id: RequestID, pause: Duration)
+    typealias Check = (id: RequestID, pause: Duration)
 
-    /// The additional pause for each place in the queue.
+    /// The additional pause for each position in the queue.
     ///
     /// If the first request is alive, the others need not ask.
-    private static let pausePerPlace: Duration = .milliseconds(2)
+    private static let pausePerPosition: Duration = .milliseconds(2)
     /// The maximum additional pause.
     static let longestPause: Duration = .milliseconds(100)
     /// The interval for checking a tracked key that never expires.
     private static let endlessCheck: Duration = .seconds(60)
 
-    /// The places in the queue, by key and request.
+    /// The positions in the queue, by key and request.
     private var waiting: [String: [RequestID: Int]] = [:]
 
     /// Returns when to check the key of a holder that is also tracked.
     static func check(on holder: Holder) -> Duration { (holder.remaining ?? Self.endlessCheck) + Limits.checkSpread }
 
     /// Returns the foreign holder that a request waits for, if there is one.
-    static func holder(in place: AcquireReply.Waiting) -> Holder? {
-        place.blockers.first.flatMap { $0.reference == nil && $0.mode == .exclusive ? $0 : nil }
+    static func holder(in waiting: AcquireReply.Waiting) -> Holder? {
+        waiting.blockers.first.flatMap { $0.reference == nil && $0.mode == .exclusive ? $0 : nil }
     }
 
     /// Adds a request.
     ///
     /// - Returns: Whether the key is tracked already.
-    mutating func enter(_ id: RequestID, at place: Int, for key: String) -> Bool {
-        defer { self.waiting[key, default: [:]][id] = place }
+    mutating func enter(_ id: RequestID, at position: Int, for key: String) -> Bool {
+        defer { self.waiting[key, default: [:]][id] = position }
         return self.waiting[key] != nil
     }
 
@@ -56,7 +56,7 @@ struct ForeignLockWatchers: Sendable {
     }
 
     /// Removes and returns the requests for changed keys; `nil` for all keys.
-    mutating func take(_ keys: [String]?) -> [Look] {
+    mutating func take(_ keys: [String]?) -> [Check] {
         let found: [[RequestID: Int]]
         if let keys {
             found = keys.compactMap { self.waiting.removeValue(forKey: $0) }
@@ -64,6 +64,6 @@ struct ForeignLockWatchers: Sendable {
             found = Array(self.waiting.values)
             self.waiting = [:]
         }
-        return found.flatMap(\.self).map { ($0.key, min(Self.pausePerPlace * $0.value, Self.longestPause)) }
+        return found.flatMap(\.self).map { ($0.key, min(Self.pausePerPosition * $0.value, Self.longestPause)) }
     }
 }

@@ -59,9 +59,9 @@ package struct ObservedTokens: Sendable {
         case .granted(let token):
             self.observe(token)
             self.forget(id)
-        case .waiting(let place):
-            self.observe(place.blockers)
-            let seen = place.blockers.compactMap { $0.fencingToken.flatMap(Self.number) }.max() ?? 0
+        case .waiting(let waiting):
+            self.observe(waiting.blockers)
+            let seen = waiting.blockers.compactMap { $0.fencingToken.flatMap(Self.number) }.max() ?? 0
             // A forgotten request counts as having seen all tokens.
             if self.waiting.count >= Limits.rememberedRequests { self.waiting = [:] }
             self.waiting[id] = max(minimum.accepted - 1, seen)

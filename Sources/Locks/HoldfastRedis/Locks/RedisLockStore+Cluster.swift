@@ -48,7 +48,7 @@ extension RedisLockStore {
     }
 
     /// The interval for looking for another master while there is no subscription.
-    private static let nextLook: TimeAmount = .milliseconds(100)
+    private static let refreshInterval: TimeAmount = .milliseconds(100)
 
     /// Waits for the subscription to the master that has a lock, within the timeout of a call.
     ///
@@ -67,7 +67,7 @@ extension RedisLockStore {
             return (master, await master.subscription.status(by: deadline))
         }
         while true {
-            let next = min(deadline, .now() + Self.nextLook)
+            let next = min(deadline, .now() + Self.refreshInterval)
             do {
                 let master = try await self.master(of: resource)
                 let status = await master.subscription.status(by: next)

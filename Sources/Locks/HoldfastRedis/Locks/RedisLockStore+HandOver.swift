@@ -37,8 +37,8 @@ extension RedisLockStore {
 
     /// Makes all requests that wait for a lock ask again, because one of them may hold it without knowing.
     private func askAgain(allFor resource: Resource) {
-        for (place, id) in self.localWaiters.withLock({ $0.waiters(for: resource) }).enumerated() {
-            self.handlers.emit(.check(id, after: min(Limits.checkSpread * place, Limits.maximumCheckSpread)))
+        for (index, id) in self.localWaiters.withLock({ $0.waiters(for: resource) }).enumerated() {
+            self.handlers.emit(.check(id, after: min(Limits.checkSpread * index, Limits.maximumCheckSpread)))
         }
     }
 

@@ -101,8 +101,8 @@ package enum ScriptReplies {
             guard number == -1 else { throw Self.unreadable }
             throw LockError(.limitReached, "\(Limits.maximumWaiters) requests wait for \(resource) already")
         }
-        let (isWaiting, place) = try Self.place(reply)
-        return isWaiting ? .waiting(place) : .busy(blockers: place.blockers)
+        let (isWaiting, waiting) = try Self.waiting(reply)
+        return isWaiting ? .waiting(waiting) : .busy(blockers: waiting.blockers)
     }
 
     /// Parses the reply to a conversion.
@@ -110,8 +110,8 @@ package enum ScriptReplies {
         if case .integer(let number) = reply {
             return number > 0 ? .converted(try Self.token(number)) : .lost
         }
-        let (isWaiting, place) = try Self.place(reply)
-        return isWaiting ? .waiting(place) : .busy(blockers: place.blockers)
+        let (isWaiting, waiting) = try Self.waiting(reply)
+        return isWaiting ? .waiting(waiting) : .busy(blockers: waiting.blockers)
     }
 
     /// Returns the meaning of the number in the reply to a release.
@@ -161,13 +161,13 @@ package enum ScriptReplies {
     }
 
     /// Parses `{1 waiting | 2 busy, position, check after, holder…}`, and returns whether the request waits.
-    private static func place(_ reply: RedisReply) throws(LockError) -> (Bool, AcquireReply.Waiting) {
+    private static func waiting(_ reply: RedisReply) throws(LockError) -> (Bool, AcquireReply.Waiting) {
         let parts = try Self.elements(reply, atLeast: 3)
         let position = Int(truncatingIfNeeded: max(0, try Self.number(parts[1])))
-        let place = min(position, Limits.maximumWaiters)
-        let spread = min(Limits.checkSpread * (place + 1), Limits.maximumCheckSpread)
+        let capped = min(position, Limits.maximumWaiters)
+        let spread = min(Limits.checkSpread * (capped + 1), Limits.maximumCheckSpread)
         let waiting = AcquireReply.Waiting(
-            position: place,
+            position: capped,
             checkAfter: .milliseconds(max(0, try Self.number(parts[2]))) + spread,
             blockers: try Self.holders(parts[3...])
         )
@@ -177,12 +177,12 @@ package enum ScriptReplies {
     /// Parses the description of a resource.
     package static func status(_ reply: RedisReply, of resource: Resource) throws(LockError) -> ResourceStatus {
         let parts = try Self.elements(reply, atLeast: 3)
-        let resting = try Self.number(parts[0])
+        let lockDelay = try Self.number(parts[0])
         return ResourceStatus(
             resource: resource,
             holders: try Self.holders(try Self.elements(parts[1])[...]),
             waiters: try Self.waiters(try Self.elements(parts[2])),
-            restingFor: resting > 0 ? .milliseconds(resting) : nil
+            restingFor: lockDelay > 0 ? .milliseconds(lockDelay) : nil
         )
     }
 

@@ -78,7 +78,7 @@ package struct AcquireVoteCount: Sendable {
     }
 
     private static func refusal(_ votes: [Vote?], needed: Int) -> Outcome? {
-        var places: [AcquireReply.Waiting] = []
+        var blocked: [AcquireReply.Waiting] = []
         var grants = 0
         var young = 0
         var undoing = 0
@@ -89,7 +89,7 @@ package struct AcquireVoteCount: Sendable {
             switch vote {
             case nil: missing += 1
             case .granted(_, let counts): if counts { grants += 1 } else { young += 1 }
-            case .blocked(let place): places.append(place)
+            case .blocked(let waiting): blocked.append(waiting)
             case .undoing: undoing += 1
             case .finished: finished += 1
             case .discounted(let error): objection = objection ?? error
@@ -97,7 +97,7 @@ package struct AcquireVoteCount: Sendable {
             }
         }
         if finished >= needed { return .finished }
-        let speaking = places.count + grants + young + undoing + finished
+        let speaking = blocked.count + grants + young + undoing + finished
         guard speaking >= needed else {
             // The missing votes can still make a majority that answers.
             guard speaking + missing < needed else { return nil }
@@ -112,14 +112,14 @@ package struct AcquireVoteCount: Sendable {
             )
         }
         if finished > 0 { return .finished }
-        if places.isEmpty, undoing > 0 {
+        if blocked.isEmpty, undoing > 0 {
             return .blocked(AcquireReply.Waiting(position: 0, checkAfter: .zero, blockers: []), isSplit: true)
         }
-        guard !places.isEmpty else {
+        guard !blocked.isEmpty else {
             guard missing == 0 else { return nil }
             return .failed(Self.tooYoung(votes.count, young: young))
         }
-        return Self.place(places, needed: needed, free: grants + young)
+        return Self.merge(blocked, needed: needed, free: grants + young)
     }
 
     private static func unreachable(
@@ -145,31 +145,31 @@ package struct AcquireVoteCount: Sendable {
         )
     }
 
-    /// Combines the places in the queues of several servers.
-    private static func place(_ places: [AcquireReply.Waiting], needed: Int, free: Int) -> Outcome {
+    /// Combines the positions in the queues of several servers.
+    private static func merge(_ blocked: [AcquireReply.Waiting], needed: Int, free: Int) -> Outcome {
         var counts: [String: Int] = [:]
         var blockers: [String: Holder] = [:]
-        for place in places {
-            for holder in place.blockers {
+        for waiting in blocked {
+            for holder in waiting.blockers {
                 let name = holder.reference ?? "foreign"
                 counts[name, default: 0] += 1
                 blockers[name] = blockers[name] ?? holder
             }
         }
         let real = blockers.filter { counts[$0.key, default: 0] >= needed }
-        let isResting = places.contains { $0.blockers.isEmpty }
-        let isLong = places.contains { $0.blockers.count >= Limits.maximumBlockers }
+        let isLockDelayed = blocked.contains { $0.blockers.isEmpty }
+        let isLong = blocked.contains { $0.blockers.count >= Limits.maximumBlockers }
         // As many servers must become free as are missing from a majority.
-        let waits = places.map(\.checkAfter).sorted()
+        let waits = blocked.map(\.checkAfter).sorted()
         let wait = waits[min(max(needed - free, 1), waits.count) - 1]
         let shown = (real.isEmpty ? blockers : real).values.sorted { $0.heldFor ?? .zero > $1.heldFor ?? .zero }
         return .blocked(
             AcquireReply.Waiting(
-                position: places.map(\.position).min() ?? 0,
+                position: blocked.map(\.position).min() ?? 0,
                 checkAfter: wait,
                 blockers: shown
             ),
-            isSplit: real.isEmpty && !isResting && !isLong
+            isSplit: real.isEmpty && !isLockDelayed && !isLong
         )
     }
 }

@@ -44,11 +44,11 @@ public struct RedisQuorumConfiguration: Sendable, Hashable {
     public init(url: String) throws(LockError) {
         var (hosts, before, after) = try RedisConfiguration.split(url)
         var guardText: String?
-        if let mark = after.firstIndex(of: "?") {
-            let settings = after[after.index(after: mark)...].split(separator: "&")
+        if let question = after.firstIndex(of: "?") {
+            let settings = after[after.index(after: question)...].split(separator: "&")
             let kept = settings.filter { !$0.hasPrefix("guard=") }
             if let last = settings.last(where: { $0.hasPrefix("guard=") }) { guardText = String(last.dropFirst(6)) }
-            after = after[..<mark] + (kept.isEmpty ? "" : "?\(kept.joined(separator: "&"))")
+            after = after[..<question] + (kept.isEmpty ? "" : "?\(kept.joined(separator: "&"))")
         }
         if hosts.last?.isEmpty == true { hosts.removeLast() }
         var servers: [RedisConfiguration] = []
@@ -86,8 +86,8 @@ public struct RedisQuorumConfiguration: Sendable, Hashable {
                 "executor=loop is for one server: a majority answers on several connections"
             )
         }
-        let places = self.servers.map(\.place)
-        guard Set(places).count == places.count else {
+        let addresses = self.servers.map(\.place)
+        guard Set(addresses).count == addresses.count else {
             throw RedisConfiguration.invalid("a server is named twice, and would vote twice")
         }
         guard Set(self.servers.map(\.prefix)).count == 1 else {

@@ -13,7 +13,7 @@ extension RedisQuorumLockStore {
     /// Sends the request to all servers at the same time. This usually takes one round trip, and a second one if their
     /// tokens differ. The call returns when a majority has decided, and handles the remaining replies in the
     /// background. An attempt that wins no majority is undone on all servers, including those that did not reply, and
-    /// keeps its places in the queues. If the votes are split among several requests, one that does not wait is repeated
+    /// keeps its positions in the queues. If the votes are split among several requests, one that does not wait is repeated
     /// until it has the lock or another one has.
     ///
     /// - Parameter request: The request. Its fairness is always ``LockRequest/Fairness/barging``.
@@ -27,20 +27,20 @@ extension RedisQuorumLockStore {
         let sent = ContinuousClock.now
         switch try await self.attempt(request) {
         case .decided(let reply): return reply
-        case .split(let place):
+        case .split(let waiting):
             let splits = self.requests.withLock { $0.split(request.id) }
             guard request.contention == .queue, request.waitLimit != .zero else {
-                return try await self.settleSplit(of: request, at: place, sent: sent)
+                return try await self.settleSplit(of: request, at: waiting, sent: sent)
             }
             // A random pause lets one of the requests win.
-            var place = place
-            place.checkAfter = .microseconds(Int64.random(in: 500...(2000 << min(splits, Self.longestBackoff))))
+            var waiting = waiting
+            waiting.checkAfter = .microseconds(Int64.random(in: 500...(2000 << min(splits, Self.longestBackoff))))
             if let limit = request.waitLimit, limit - sent.duration(to: .now) < Self.lastCall {
                 // Only a signal makes the caller ask again after its wait limit. It then asks with a limit of zero.
-                await self.pause(for: min(place.checkAfter, .milliseconds(10)))
+                await self.pause(for: min(waiting.checkAfter, .milliseconds(10)))
                 self.handlers.emit(.granted(request.id))
             }
-            return .waiting(place)
+            return .waiting(waiting)
         }
     }
 
@@ -72,9 +72,9 @@ extension RedisQuorumLockStore {
             self.requests.withLock { $0.forget(request.id) }
             return .decided(.finished)
         case .failed(let error): throw error
-        case .blocked(let place, let isSplit):
-            if isSplit, known == nil || request.contention == .queue { return .split(place) }
-            return .decided(request.contention == .queue ? .waiting(place) : .busy(blockers: place.blockers))
+        case .blocked(let waiting, let isSplit):
+            if isSplit, known == nil || request.contention == .queue { return .split(waiting) }
+            return .decided(request.contention == .queue ? .waiting(waiting) : .busy(blockers: waiting.blockers))
         }
     }
 
@@ -83,12 +83,12 @@ extension RedisQuorumLockStore {
     /// Repeats a request that does not wait until it has the lock, or another request has.
     private func settleSplit(
         of request: LockRequest,
-        at place: AcquireReply.Waiting,
+        at waiting: AcquireReply.Waiting,
         sent: ContinuousClock.Instant
     ) async throws -> AcquireReply {
         let reply: AcquireReply
         do {
-            reply = try await self.repeatSplit(of: request.queuedBriefly, at: place, sent: sent)
+            reply = try await self.repeatSplit(of: request.queuedBriefly, at: waiting, sent: sent)
         } catch {
             if request.contention == .fail { _ = try? await self.withdraw(request.key) }
             throw error
@@ -100,17 +100,17 @@ extension RedisQuorumLockStore {
 
     private func repeatSplit(
         of request: LockRequest,
-        at place: AcquireReply.Waiting,
+        at waiting: AcquireReply.Waiting,
         sent: ContinuousClock.Instant
     ) async throws -> AcquireReply {
         let timeout = self.configuration.servers.map(\.timeout).max() ?? RedisConfiguration.defaultTimeout
         var split = SplitVote(reference: request.id.reference, timeout: timeout)
-        var (place, sent) = (place, sent)
+        var (waiting, sent) = (waiting, sent)
         while true {
-            switch split.next(against: place.blockers, roundTrip: sent.duration(to: .now)) {
+            switch split.next(against: waiting.blockers, roundTrip: sent.duration(to: .now)) {
             case .retry(let range):
                 await self.pause(for: range.lowerBound + (range.upperBound - range.lowerBound) * .random(in: 0.0...1))
-            case .held: return .waiting(place)
+            case .held: return .waiting(waiting)
             case .undecided:
                 throw LockError(
                     .storeUnavailable,
@@ -120,7 +120,7 @@ extension RedisQuorumLockStore {
             sent = .now
             switch try await self.attempt(request) {
             case .decided(let reply): return reply
-            case .split(let next): place = next
+            case .split(let next): waiting = next
             }
         }
     }
@@ -304,7 +304,7 @@ extension AcquireVoteCount.Vote {
     fileprivate init(_ outcome: Result<AcquireReply, LockError>) {
         switch outcome {
         case .success(.granted(let token)): self = .granted(token, counts: false)
-        case .success(.waiting(let place)): self = .blocked(place)
+        case .success(.waiting(let waiting)): self = .blocked(waiting)
         case .success(.busy(let blockers)):
             self = .blocked(AcquireReply.Waiting(position: 0, checkAfter: .zero, blockers: blockers))
         case .success(.finished): self = .finished

@@ -72,7 +72,8 @@ extension RedisQuorumLockStore: DiagnosableStore {
             value: young.isEmpty ? time.brief : "\(time.brief); \(young.count) servers do not count yet",
             severity: young.isEmpty ? .ok : self.nodes.count - young.count < self.needed ? .problem : .warning,
             advice: young.isEmpty
-                ? nil : "wait until they have been up for \(time.brief): \(young.map(\.place).joined(separator: ", "))"
+                ? nil
+                : "wait until they have been up for \(time.brief): \(young.map(\.address).joined(separator: ", "))"
         )
     }
 }

@@ -97,7 +97,7 @@ extension RedisQuorumLockStore {
     ///
     /// - Parameter request: The request.
     /// - Returns: Whether the request was withdrawn, released or not found.
-    /// - Throws: ``LockError`` if no majority answers. The places in the queues then end at the wait limit, and grants
+    /// - Throws: ``LockError`` if no majority answers. The request then leaves the queues at the wait limit, and grants
     ///   of a minority expire.
     public func withdraw(_ request: GrantKey) async throws -> WithdrawReply {
         let held = self.requests.withLock { $0.remove(request.id) } != nil

@@ -20,9 +20,9 @@ extension RedisQuorumLockStore {
             case .success(.outdated): self = .outdated
             case .success(.reply(.converted(let token))): self = .converted(token, counts: false)
             case .success(.reply(.busy(let blockers))):
-                let place = AcquireReply.Waiting(position: 0, checkAfter: .zero, blockers: blockers)
-                self = .blocked(place, waits: false)
-            case .success(.reply(.waiting(let place))): self = .blocked(place, waits: true)
+                let waiting = AcquireReply.Waiting(position: 0, checkAfter: .zero, blockers: blockers)
+                self = .blocked(waiting, waits: false)
+            case .success(.reply(.waiting(let waiting))): self = .blocked(waiting, waits: true)
             case .success(.reply(.lost)): self = .lost
             case .failure(let error): self = .silent(error)
             }
@@ -60,8 +60,8 @@ extension RedisQuorumLockStore {
             return .lost
         case .failed(let error): throw error
         case .outdated: throw ConversionCounter.conflict(conversion.key.resource)
-        case .blocked(let place, waits: true): return .waiting(place)
-        case .blocked(let place, waits: false): return .busy(blockers: place.blockers)
+        case .blocked(let waiting, waits: true): return .waiting(waiting)
+        case .blocked(let waiting, waits: false): return .busy(blockers: waiting.blockers)
         case .converted(let given):
             // A downgrade or a repeated conversion keeps the token that a majority knows. A server whose reply came too
             // late to count can have a higher one by now.
@@ -125,7 +125,7 @@ extension RedisQuorumLockStore {
 
     private static func outcome(of votes: [Vote?], needed: Int) -> Outcome? {
         var given: [Int: FencingToken] = [:]
-        var places: [(place: AcquireReply.Waiting, waits: Bool)] = []
+        var blocked: [(waiting: AcquireReply.Waiting, waits: Bool)] = []
         var (counting, lost, missing, outdated) = (0, 0, 0, 0)
         var silence: LockError?
         for (number, vote) in votes.enumerated() {
@@ -134,7 +134,7 @@ extension RedisQuorumLockStore {
             case .converted(let token, let counts):
                 given[number] = token
                 if counts { counting += 1 }
-            case .blocked(let place, let waits): places.append((place, waits))
+            case .blocked(let waiting, let waits): blocked.append((waiting, waits))
             case .lost: lost += 1
             case .outdated: outdated += 1
             case .silent(let error): silence = silence ?? error
@@ -144,25 +144,25 @@ extension RedisQuorumLockStore {
         if lost > votes.count - needed { return .lost }
         if outdated > votes.count - needed { return .outdated }
         // Decide early if the missing votes cannot make a majority for the conversion, and a majority has replied.
-        let isBlocked = counting + missing < needed && !places.isEmpty && given.count + places.count >= needed
+        let isBlocked = counting + missing < needed && !blocked.isEmpty && given.count + blocked.count >= needed
         guard missing == 0 || isBlocked else { return nil }
-        guard given.count + places.count >= needed, !places.isEmpty else {
+        guard given.count + blocked.count >= needed, !blocked.isEmpty else {
             return .failed(
                 LockError(
                     .storeUnavailable,
-                    "\(given.count + places.count + lost) of \(votes.count) Redis servers can say whether the mode may "
-                        + "change, and \(needed) are needed\(silence.map { "; \($0.message)" } ?? "")"
+                    "\(given.count + blocked.count + lost) of \(votes.count) Redis servers can say whether the mode "
+                        + "may change, and \(needed) are needed\(silence.map { "; \($0.message)" } ?? "")"
                 )
             )
         }
-        let holders = StatusMerge.holders(places.map(\.place.blockers), needed: 1)
+        let holders = StatusMerge.holders(blocked.map(\.waiting.blockers), needed: 1)
         return .blocked(
             AcquireReply.Waiting(
                 position: 0,
-                checkAfter: places.map(\.place.checkAfter).min() ?? .zero,
+                checkAfter: blocked.map(\.waiting.checkAfter).min() ?? .zero,
                 blockers: holders
             ),
-            waits: places.contains { $0.waits }
+            waits: blocked.contains { $0.waits }
         )
     }
 

@@ -153,7 +153,7 @@ public final class RedisQuorumLockStore: LockStore {
             return LockError(
                 .storeRefused,
                 """
-                \(self.nodes[number].place) and \(self.nodes[twin].place) are one server, which would vote twice; name each \
+                \(self.nodes[number].address) and \(self.nodes[twin].address) are one server, which would vote twice; name each \
                 server once
                 """
             )
@@ -166,7 +166,7 @@ public final class RedisQuorumLockStore: LockStore {
         return LockError(
             .storeUnavailable,
             """
-            the clock of \(self.nodes[number].place) is \(lead.brief) ahead of the others', more than the guard of \
+            the clock of \(self.nodes[number].address) is \(lead.brief) ahead of the others', more than the guard of \
             \(time.brief), so its votes do not count; correct the clock
             """
         )
@@ -233,7 +233,7 @@ public final class RedisQuorumLockStore: LockStore {
         guard let alarm = self.clocks.withLock({ $0.read(time, of: number, sent: sent, received: received) }) else {
             return
         }
-        let news = ClockAlarm(server: self.nodes[number].place, by: alarm.by, isJump: alarm.isJump)
+        let news = ClockAlarm(server: self.nodes[number].address, by: alarm.by, isJump: alarm.isJump)
         self.onAlarm.withLock { $0 }(news)
     }
 

@@ -24,7 +24,7 @@ package enum StatusMerge {
         let holders = Self.holders(statuses.map(\.holders), needed: needed)
         let held = Set(holders.compactMap(\.reference))
         var waiters: [String: Waiter] = [:]
-        // A holder is in both lists if it waits to become exclusive, and where its place in a queue was not removed.
+        // A holder is in both lists if it waits to become exclusive, and where its entry in a queue was not removed.
         for waiter in statuses.flatMap(\.waiters)
         where !held.contains(waiter.reference) || waiter.holding.contains(waiter.reference) {
             let known = waiters[waiter.reference]?.waitingFor ?? .zero
@@ -32,17 +32,17 @@ package enum StatusMerge {
                 waiters[waiter.reference] = waiter
             }
         }
-        let rests = statuses.map { $0.restingFor ?? .zero }.sorted(by: >)
+        let delays = statuses.map { $0.restingFor ?? .zero }.sorted(by: >)
         // While the lock delay lasts on so many servers, there is no majority for a grant.
         let blocking = count - needed
-        let resting = blocking < rests.count ? rests[blocking] : .zero
+        let delay = blocking < delays.count ? delays[blocking] : .zero
         return ResourceStatus(
             resource: resource,
             holders: holders,
             waiters: waiters.values.sorted {
                 ($0.waitingFor ?? .zero, $1.reference) > ($1.waitingFor ?? .zero, $0.reference)
             },
-            restingFor: resting > .zero ? resting : nil
+            restingFor: delay > .zero ? delay : nil
         )
     }
 

@@ -19,12 +19,12 @@ package struct MigratingKey: Sendable, Hashable {
     /// Its value.
     package let value: [UInt8]
     /// Its time to live in milliseconds; `nil` if it does not expire.
-    package let life: Int64?
+    package let ttl: Int64?
     /// Whether the key is the record.
     package let isRecord: Bool
 
     /// The time to live of a record whose token may not be in the high-water mark, in milliseconds.
-    private static let recordLife: Int64 = 172_800_000
+    private static let recordTTL: Int64 = 172_800_000
 
     /// Deletes the key if it still has the copied value, and returns its time to live, which may have been renewed.
     private static let removal = """
@@ -43,16 +43,16 @@ package struct MigratingKey: Sendable, Hashable {
         switch (replies[0], replies[2]) {
         case (.error, .string(let record)):
             guard Self.isWhole(record) else { return nil }
-            self.init(key: keys.record, value: record, life: Self.recordLife, isRecord: true)
+            self.init(key: keys.record, value: record, ttl: Self.recordTTL, isRecord: true)
         case (.string(let secret), .error):
-            guard let life = replies[1].number, life != 0 else { return nil }
-            self.init(key: keys.lock, value: secret, life: life < 0 ? nil : life, isRecord: false)
+            guard let ttl = replies[1].number, ttl != 0 else { return nil }
+            self.init(key: keys.lock, value: secret, ttl: ttl < 0 ? nil : ttl, isRecord: false)
         default: return nil
         }
     }
 
-    private init(key: String, value: [UInt8], life: Int64?, isRecord: Bool) {
-        (self.key, self.value, self.life, self.isRecord) = (key, value, life, isRecord)
+    private init(key: String, value: [UInt8], ttl: Int64?, isRecord: Bool) {
+        (self.key, self.value, self.ttl, self.isRecord) = (key, value, ttl, isRecord)
     }
 
     /// Returns whether a lock has no keys besides its own and this record, so neither several holders nor a queue.
@@ -93,10 +93,10 @@ package struct MigratingKey: Sendable, Hashable {
         case .success: break
         }
         let removed = await source.send(.command { self.run(Self.removal, encoder: &$0) }, by: deadline)
-        if !self.isRecord, case .success(.integer(let life)) = removed, life > 0 {
+        if !self.isRecord, case .success(.integer(let ttl)) = removed, ttl > 0 {
             let renew = CommandRequest.command { encoder in
                 self.run(Self.renewal, arguments: 1, encoder: &encoder)
-                encoder.part(life)
+                encoder.part(ttl)
             }
             _ = await target.send(all: [asking, renew], by: deadline)
         }
@@ -111,14 +111,14 @@ package struct MigratingKey: Sendable, Hashable {
     }
 
     private func copy(_ encoder: inout CommandEncoder) {
-        encoder.begin(self.life == nil ? 4 : 6)
+        encoder.begin(self.ttl == nil ? 4 : 6)
         encoder.part("SET")
         encoder.part(self.key)
         encoder.part(self.value)
         encoder.part("NX")
-        if let life = self.life {
+        if let ttl = self.ttl {
             encoder.part("PX")
-            encoder.part(life)
+            encoder.part(ttl)
         }
     }
 }

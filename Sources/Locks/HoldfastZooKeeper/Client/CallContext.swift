@@ -25,7 +25,7 @@ struct CallContext: Sendable {
     func send(_ calls: some Collection<ServerCall>, onReplies: @escaping @Sendable ([CallReply]) -> Void) {
         guard !calls.isEmpty else { return onReplies([]) }
         let collection = ReplyCollection(count: calls.count, onEnd: onReplies)
-        for (place, call) in calls.enumerated() { self.send(call) { collection.put($0, at: place) } }
+        for (index, call) in calls.enumerated() { self.send(call) { collection.put($0, at: index) } }
     }
 
     /// The maximum number of pending calls, which keeps a server busy without overloading it.
@@ -61,9 +61,9 @@ private final class ReplyCollection: Sendable {
         self.onEnd = onEnd
     }
 
-    func put(_ reply: CallReply, at place: Int) {
+    func put(_ reply: CallReply, at index: Int) {
         let all = self.state.withLock { state -> [CallReply]? in
-            state.replies[place] = reply
+            state.replies[index] = reply
             state.missing -= 1
             return state.missing == 0 ? state.replies.compactMap(\.self) : nil
         }

@@ -131,8 +131,8 @@ final class ClientLog: Sendable {
 
     /// Splits a line into its level and its text, and redacts numbers that can be credentials.
     static func read(_ line: String) -> (ZooKeeperLog.Level, String) {
-        guard let mark = line.firstRange(of: ":ZOO_") else { return (.warning, Self.blackened(line)) }
-        let rest = line[mark.upperBound...]
+        guard let marker = line.firstRange(of: ":ZOO_") else { return (.warning, Self.blackened(line)) }
+        let rest = line[marker.upperBound...]
         let level: ZooKeeperLog.Level =
             rest.hasPrefix("ERROR") ? .error : rest.hasPrefix("WARN") ? .warning : .info
         guard let text = rest.firstRange(of: ": ") else { return (level, Self.blackened(String(rest))) }
@@ -142,9 +142,9 @@ final class ClientLog: Sendable {
     private static func blackened(_ text: String) -> String {
         var result = ""
         var rest = Substring(text)
-        while let mark = rest.firstRange(of: "0x") {
-            result += rest[..<mark.lowerBound]
-            rest = rest[mark.upperBound...].drop { $0.isHexDigit }
+        while let marker = rest.firstRange(of: "0x") {
+            result += rest[..<marker.lowerBound]
+            rest = rest[marker.upperBound...].drop { $0.isHexDigit }
             result += "0x…"
         }
         return String((result + rest).unicodeScalars.map { $0.value < 0x20 ? " " : Character($0) })

@@ -19,14 +19,14 @@ struct LeaderContact: Sendable {
     private let pinged: Duration
     /// The maximum time between requests to the leader.
     let pause: Duration
-    /// The minimum time between two entries of ``marks``.
+    /// The minimum time between two entries of ``samples``.
     private let spacing: Duration
     /// When the last request that got a reply was sent.
     private(set) var latest: Instant?
     /// The lower bound: the leader restarted the timeout at this time or later.
     private(set) var since: Instant?
     /// Requests with a reply that are not yet known to have restarted the timeout.
-    private var marks: [(sent: Instant, answered: Instant)] = []
+    private var samples: [(sent: Instant, answered: Instant)] = []
 
     /// Creates the value for a new session.
     ///
@@ -43,7 +43,7 @@ struct LeaderContact: Sendable {
     ///
     /// A leader that is cut off from the other servers can answer for up to two ticks after they have elected a new
     /// one, which restarts the timeouts of all sessions. That time and a small reserve are subtracted.
-    static func belief(session: Duration, tick: Duration) -> Duration {
+    static func sessionLease(session: Duration, tick: Duration) -> Duration {
         min(session - tick / 2 - session * Self.reserve, session - tick * 2 - session * Self.slack)
     }
 
@@ -58,19 +58,19 @@ struct LeaderContact: Sendable {
     /// All requests that got a reply were sent before, so the time of the last one is a lower bound.
     mutating func moved() {
         if let latest { self.began(at: latest) }
-        self.marks = []
+        self.samples = []
     }
 
     /// Records the reply to a request that went to the leader.
     mutating func answered(sentAt sent: Instant, at now: Instant) {
         self.latest = max(self.latest ?? sent, sent)
-        let known = self.marks.prefix { $0.answered.advanced(by: self.pinged) <= sent }
+        let known = self.samples.prefix { $0.answered.advanced(by: self.pinged) <= sent }
         if let last = known.last {
             self.began(at: last.sent)
-            self.marks.removeFirst(known.count)
+            self.samples.removeFirst(known.count)
         }
-        // Marks that are close together would add no information.
-        if let last = self.marks.last, last.sent.advanced(by: self.spacing) > sent { return }
-        self.marks.append((sent, now))
+        // Samples that are close together would add no information.
+        if let last = self.samples.last, last.sent.advanced(by: self.spacing) > sent { return }
+        self.samples.append((sent, now))
     }
 }

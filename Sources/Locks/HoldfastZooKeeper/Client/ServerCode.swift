@@ -84,22 +84,22 @@ struct ServerCode: RawRepresentable, Sendable, Hashable {
     ///
     /// - Parameters:
     ///   - what: The attempted operation for the message, as in `create a node below /locks/x`.
-    ///   - place: The servers, without secrets.
+    ///   - address: The servers, without secrets.
     /// - Returns: An error that tells whether to try again.
-    func error(to what: String, at place: String) -> LockError {
+    func error(to what: String, at address: String) -> LockError {
         switch self {
         case .noPermission, .invalidACL:
             LockError(
                 .storeRefused,
-                "ZooKeeper at \(place) does not permit to \(what); give the store's URL a user that may, as in "
+                "ZooKeeper at \(address) does not permit to \(what); give the store's URL a user that may, as in "
                     + "zookeeper://user:password@host, or a path of its own"
             )
         case .authenticationFailed:
-            LockError(.storeRefused, "ZooKeeper at \(place) refused the user of the store's URL")
+            LockError(.storeRefused, "ZooKeeper at \(address) refused the user of the store's URL")
         default:
             self.isTransient
-                ? LockError(.storeUnavailable, "could not \(what) in ZooKeeper at \(place): \(self.name)")
-                : LockError(.storeRefused, "ZooKeeper at \(place) refused to \(what): \(self.name)")
+                ? LockError(.storeUnavailable, "could not \(what) in ZooKeeper at \(address): \(self.name)")
+                : LockError(.storeRefused, "ZooKeeper at \(address) refused to \(what): \(self.name)")
         }
     }
 }

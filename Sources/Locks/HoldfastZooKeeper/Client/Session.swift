@@ -263,7 +263,7 @@ final class Session: Sendable {
         let reason = problem.map { " (\($0))" } ?? ""
         return LockError(
             .storeUnavailable,
-            "no connection to ZooKeeper at \(self.settings.place); nothing was sent\(reason)"
+            "no connection to ZooKeeper at \(self.settings.address); nothing was sent\(reason)"
         )
     }
 
@@ -330,7 +330,7 @@ final class Session: Sendable {
             case ZOO_AUTH_FAILED_STATE:
                 self.fail(
                     epoch: epoch,
-                    with: ServerCode.authenticationFailed.error(to: "log in", at: self.settings.place)
+                    with: ServerCode.authenticationFailed.error(to: "log in", at: self.settings.address)
                 )
             default:
                 // The library handles states that this code does not know.
@@ -348,7 +348,7 @@ final class Session: Sendable {
             // The servers would end the session while holders still rely on their locks.
             let error = LockError(
                 .storeRefused,
-                "ZooKeeper at \(self.settings.place) ends sessions after \(negotiated.brief), before the "
+                "ZooKeeper at \(self.settings.address) ends sessions after \(negotiated.brief), before the "
                     + "\(self.settings.sessionTimeout.brief) that were requested; add ?session=\(session.timeout)ms to "
                     + "the store's URL, or raise the server's maxSessionTimeout"
             )

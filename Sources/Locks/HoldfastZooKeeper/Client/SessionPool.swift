@@ -31,7 +31,7 @@ struct SessionSettings: Sendable, Hashable {
     let group: UInt64
 
     /// The servers, for messages.
-    var place: String { self.servers.joined(separator: ",") }
+    var address: String { self.servers.joined(separator: ",") }
     /// The servers in the form that the library expects: without brackets, and with the port after the last colon.
     var addresses: String {
         self.servers.map { $0.filter { $0 != "[" && $0 != "]" } }.joined(separator: ",")
@@ -51,7 +51,7 @@ struct SessionSettings: Sendable, Hashable {
 /// Servers limit the number of connections from one address, by default to 60.
 enum SessionPool {
     private struct Reference: Sendable {
-        weak let session: Session?
+        weak var session: Session?
     }
 
     private static let sessions = Mutex<[SessionSettings: Reference]>([:])

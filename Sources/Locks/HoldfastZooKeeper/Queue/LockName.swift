@@ -198,7 +198,7 @@ extension LockName {
     private static let exclusiveWord = Array("-exclusive".utf8)
     private static let permitWord = Array("-permit".utf8)
 
-    /// Returns whether a text is only a GUID with dashes, judged by its length and its end.
+    /// Returns whether a string is only a GUID with dashes, judged by its length and its end.
     private static func isGUID(_ text: ArraySlice<UInt8>) -> Bool {
         guard text.count == 36, text[text.endIndex - 13] == UInt8(ascii: "-") else { return false }
         return text.suffix(12).allSatisfy { (0x30...0x39).contains($0) || (0x61...0x66).contains($0) }

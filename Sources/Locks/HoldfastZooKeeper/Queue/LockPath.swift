@@ -54,7 +54,7 @@ package enum LockPath {
         return path
     }
 
-    /// Splits a text at its slashes.
+    /// Splits a string at its slashes.
     ///
     /// A slash also separates if a combining mark follows it, with which it would form one `Character`.
     static func parts<Text: StringProtocol>(of text: Text) -> [Text.SubSequence] {

@@ -8,7 +8,7 @@ import HoldfastCore
 /// nodes can be listed at once, because locks that were found early wait until all nodes before them are listed.
 struct NodeWalk {
     /// A node that is not listed yet.
-    struct Place {
+    struct Node {
         let path: String
         /// The names that lead from this node to the last lock of the previous page.
         ///
@@ -31,7 +31,7 @@ struct NodeWalk {
     }
 
     private enum Item {
-        case unlisted(Place)
+        case unlisted(Node)
         case found(Lock)
     }
 
@@ -53,13 +53,13 @@ struct NodeWalk {
         self.root = root
         self.layout = layout
         let below = cursor.map { LockPath.parts(of: $0).map(String.init).dropFirst(LockPath.parts(of: root).count) }
-        self.items = [.unlisted(Place(path: root.isEmpty ? "/" : root, cursor: below))]
+        self.items = [.unlisted(Node(path: root.isEmpty ? "/" : root, cursor: below))]
     }
 
     /// Returns the nodes to list now, or `nil` if the walk is complete.
-    func next() -> [Place]? {
-        let places = self.items.reversed().lazy.compactMap { if case .unlisted(let place) = $0 { place } else { nil } }
-        let next = Array(places.prefix(Self.width))
+    func next() -> [Node]? {
+        let unlisted = self.items.reversed().lazy.compactMap { if case .unlisted(let node) = $0 { node } else { nil } }
+        let next = Array(unlisted.prefix(Self.width))
         return next.isEmpty ? nil : next
     }
 
@@ -68,12 +68,12 @@ struct NodeWalk {
         var listed: [Item] = []
         var contents = contents[...]
         while !contents.isEmpty, let item = self.items.popLast() {
-            guard case .unlisted(let place) = item, let content = contents.popFirst() else {
+            guard case .unlisted(let node) = item, let content = contents.popFirst() else {
                 listed.append(item)
                 continue
             }
-            if place.cursor == nil, let lock = content.lock { listed.append(.found(lock)) }
-            listed += self.places(of: content.children, in: place).map { .unlisted($0) }
+            if node.cursor == nil, let lock = content.lock { listed.append(.found(lock)) }
+            listed += self.nodes(of: content.children, in: node).map { .unlisted($0) }
         }
         self.items += listed.reversed()
     }
@@ -89,17 +89,17 @@ struct NodeWalk {
     }
 
     /// Returns the children that can have locks after the cursor, in order.
-    private func places(of children: [String], in place: Place) -> [Place] {
-        let base = place.path == "/" ? "" : place.path
+    private func nodes(of children: [String], in node: Node) -> [Node] {
+        let base = node.path == "/" ? "" : node.path
         let names = children.filter { child in
             if base == self.root, LockPath.isOwnNode(child) || (base.isEmpty && child == "zookeeper") { return false }
             return LockName.read(child, as: self.layout) == .junk
         }
-        let cursor = place.cursor?.first
+        let cursor = node.cursor?.first
         return names.sorted { Self.isName($0, before: $1) }.compactMap { name in
             let path = LockPath.child(name, of: base)
-            guard let cursor, !Self.isName(cursor, before: name) else { return Place(path: path, cursor: nil) }
-            return Self.isName(name, before: cursor) ? nil : Place(path: path, cursor: place.cursor?.dropFirst())
+            guard let cursor, !Self.isName(cursor, before: name) else { return Node(path: path, cursor: nil) }
+            return Self.isName(name, before: cursor) ? nil : Node(path: path, cursor: node.cursor?.dropFirst())
         }
     }
 

@@ -68,7 +68,7 @@ extension QueueMachine {
         var node: Node?
         /// The pending questions about the request.
         var questions: [Question]
-        /// The number of pending calls that determine the place in the queue; only the last reply counts.
+        /// The number of pending calls that determine the position in the queue; only the last reply counts.
         var calls = 0
         /// Whether the request had to wait, so that the store signals the grant.
         var hasWaited = false
@@ -122,7 +122,7 @@ extension QueueMachine {
                 if hold.isUnsettled { return hold.since }
                 if case .due = hold.waitNote { return hold.since }
                 guard hold.successor == nil else { return hold.expires }
-                if let upgrade = hold.upgrade, upgrade.blocker == nil, !upgrade.isLooking {
+                if let upgrade = hold.upgrade, upgrade.blocker == nil, !upgrade.isChecking {
                     return min(hold.expires, self.pause?.end ?? hold.since)
                 }
                 let watchStart = hold.since.advanced(by: QueueMachine.watchAfter)
@@ -134,7 +134,7 @@ extension QueueMachine {
         ///
         /// The upgrading holder waits for all earlier requests that are compatible with its old mode, because it cannot
         /// know which of them were granted. A request that was not granted before the upgrade must therefore give up
-        /// its place.
+        /// its position.
         func mustStepBack(behind name: LockName, created: Int64) -> Bool {
             guard name.standing == .upgrade, let node = self.node else { return false }
             return created > node.created && self.request.mode.isCompatible(with: [name.mode])
@@ -193,7 +193,7 @@ extension QueueMachine {
         var blocker: String?
         var watch: UInt?
         /// Whether a check for other holders is pending.
-        var isLooking = false
+        var isChecking = false
     }
 
     /// A pause after a failed call, which gets longer with each failure.

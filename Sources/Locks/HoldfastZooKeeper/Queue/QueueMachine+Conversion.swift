@@ -103,7 +103,7 @@ extension QueueMachine {
             self.unwatch(hold.upgrade?.watch)
             self.entries[id]?.hold?.upgrade?.watch = nil
             self.entries[id]?.hold?.upgrade?.blocker = nil
-            self.entries[id]?.hold?.upgrade?.isLooking = true
+            self.entries[id]?.hold?.upgrade?.isChecking = true
         }
         self.effects.append(.listHolders(entry.attempt))
     }
@@ -111,15 +111,15 @@ extension QueueMachine {
     mutating func listedHolders(_ reply: CallReply, beside attempt: Attempt, at now: Instant) {
         let id = attempt.request.id
         guard let entry = self.entries[id], entry.attempt === attempt else { return }
-        guard reply.code == .ok else { return self.stopLooking(attempt, with: reply.code, at: now) }
+        guard reply.code == .ok else { return self.failHolderCheck(attempt, with: reply.code, at: now) }
         let view = QueueView(reply.children, layout: self.layout)
-        guard let place = entry.node.flatMap({ view.index(of: $0.name.text) }) else {
+        guard let index = entry.node.flatMap({ view.index(of: $0.name.text) }) else {
             // Either the grant has another node by now, or its watch reports that the lock is lost.
             self.watchOwnNode(of: id)
-            return self.stopLooking(attempt, with: .late, at: now)
+            return self.failHolderCheck(attempt, with: .late, at: now)
         }
         // Requests behind the node hold the lock if they are older, so their nodes have to be read.
-        let candidates = view.olderCandidates(behind: place).map { view.contenders[$0].text }
+        let candidates = view.olderCandidates(behind: index).map { view.contenders[$0].text }
         guard !candidates.isEmpty else { return self.found(view, nodes: [], beside: attempt, at: now) }
         self.effects.append(.readHolders(candidates, view, for: attempt))
     }
@@ -133,15 +133,15 @@ extension QueueMachine {
     ) {
         let id = attempt.request.id
         guard let entry = self.entries[id], entry.attempt === attempt else { return }
-        guard let node = entry.node, let place = view.index(of: node.name.text) else {
-            return self.stopLooking(attempt, with: .late, at: now)
+        guard let node = entry.node, let index = view.index(of: node.name.text) else {
+            return self.failHolderCheck(attempt, with: .late, at: now)
         }
         var created = [node.name.text: node.created]
         for (name, reply) in nodes {
             // A node that was deleted in the meantime holds nothing.
             created[name] = reply.code == .noNode ? .max : reply.stat?.created
         }
-        let others = view.others(besides: place, created: created).map { view.contenders[$0] }
+        let others = view.others(besides: index, created: created).map { view.contenders[$0] }
         for asker in self.takeAskers(\.holders, of: id) { self.answer(.holders(asker, .success(others))) }
         guard entry.hold?.upgrade != nil else { return }
         if let first = others.first {
@@ -154,7 +154,7 @@ extension QueueMachine {
     /// Lets a grant wait until the node of another holder is deleted.
     private mutating func wait(toUpgrade id: RequestID, behind node: String) {
         guard let entry = self.entries[id], let upgrade = entry.hold?.upgrade else { return }
-        self.entries[id]?.hold?.upgrade?.isLooking = false
+        self.entries[id]?.hold?.upgrade?.isChecking = false
         self.entries[id]?.pause = nil
         guard upgrade.blocker != node else { return }
         self.unwatch(upgrade.watch)
@@ -175,7 +175,7 @@ extension QueueMachine {
         default:
             self.unwatch(watch)
             self.entries[id]?.hold?.upgrade?.blocker = nil
-            self.stopLooking(attempt, with: reply.code, at: now)
+            self.failHolderCheck(attempt, with: reply.code, at: now)
         }
     }
 
@@ -204,9 +204,9 @@ extension QueueMachine {
     }
 
     /// Records that the check for other holders failed; a later tick repeats it.
-    mutating func stopLooking(_ attempt: Attempt, with code: ServerCode, at now: Instant) {
+    mutating func failHolderCheck(_ attempt: Attempt, with code: ServerCode, at now: Instant) {
         let id = attempt.request.id
-        self.entries[id]?.hold?.upgrade?.isLooking = false
+        self.entries[id]?.hold?.upgrade?.isChecking = false
         if !code.isTransient { self.pause(id, at: now) }
         for asker in self.takeAskers(\.holders, of: id) { self.answer(.holders(asker, .failed(code))) }
         for asker in self.takeAskers(\.upgrade, of: id) { self.answer(.upgrade(asker, .failed(code))) }

@@ -173,7 +173,8 @@ struct QueueMachine: Sendable {
 
     // MARK: - Acquiring
 
-    private mutating func take(_ request: LockRequest, parent: String, epoch: Int, question: Question, at now: Instant) {
+    private mutating func take(_ request: LockRequest, parent: String, epoch: Int, question: Question, at now: Instant)
+    {
         let id = request.id
         guard !self.finished.contains(id) else { return self.answer(question, with: .finished) }
         guard epoch > self.lastEnded else { return self.answer(question, with: .notCreated(.sessionExpired)) }
@@ -273,11 +274,11 @@ struct QueueMachine: Sendable {
         if let parent = attempts.first?.parent { self.note(nodes: reply.children.count, below: parent) }
         let view = QueueView(reply.children, layout: self.layout)
         for attempt in attempts where self.endCall(for: attempt) {
-            self.place(attempt, in: view, modified: reply.stat?.modified ?? .min, at: now)
+            self.grantOrWait(attempt, in: view, modified: reply.stat?.modified ?? .min, at: now)
         }
     }
 
-    /// Records the end of a call that determines the place of a waiting request.
+    /// Records the end of a call that determines the position of a waiting request.
     ///
     /// - Returns: Whether the reply is the one that counts.
     private mutating func endCall(for attempt: Attempt) -> Bool {
@@ -294,7 +295,7 @@ struct QueueMachine: Sendable {
     ///   - view: The queue.
     ///   - modified: The ID of the last transaction that wrote to the lock's own node to take a token.
     ///   - now: The time.
-    private mutating func place(_ attempt: Attempt, in view: QueueView, modified: Int64, at now: Instant) {
+    private mutating func grantOrWait(_ attempt: Attempt, in view: QueueView, modified: Int64, at now: Instant) {
         let id = attempt.request.id
         if let stranger = view.stranger { return self.refuse(id, stranger: stranger, at: now) }
         guard let node = self.entries[id]?.node, let index = view.index(of: node.name.text) else {
@@ -306,8 +307,8 @@ struct QueueMachine: Sendable {
         case .granted:
             self.entries[id]?.calls = 1
             self.effects.append(.readLock(attempt))
-        case .blocked(let position, let places):
-            self.wait(id, behind: places.map { view.contenders[$0] })
+        case .blocked(let position, let indices):
+            self.wait(id, behind: indices.map { view.contenders[$0] })
             self.answerAll(of: id, with: .waiting(QueuePosition(node: node, position: position, view: view)))
         }
     }
@@ -359,7 +360,7 @@ struct QueueMachine: Sendable {
         if node == entry.hold?.upgrade?.blocker {
             return self.readUpgradeBlocker(reply, watch: watch, for: attempt, at: now)
         }
-        guard let place = entry.blockers.firstIndex(where: { $0.name.text == node && $0.watch == nil }) else {
+        guard let index = entry.blockers.firstIndex(where: { $0.name.text == node && $0.watch == nil }) else {
             return self.unwatch(watch)
         }
         guard reply.code == .ok else {
@@ -372,8 +373,8 @@ struct QueueMachine: Sendable {
             }
             return
         }
-        self.entries[id]?.blockers[place].watch = watch
-        if let created = reply.stat?.created, entry.mustStepBack(behind: entry.blockers[place].name, created: created) {
+        self.entries[id]?.blockers[index].watch = watch
+        if let created = reply.stat?.created, entry.mustStepBack(behind: entry.blockers[index].name, created: created) {
             self.stepBack(id)
         }
     }
@@ -398,7 +399,7 @@ struct QueueMachine: Sendable {
         }
     }
 
-    /// Records that the place of a request could not be determined; a later tick repeats the check.
+    /// Records that the position of a request could not be determined; a later tick repeats the check.
     private mutating func failed(_ id: RequestID, with code: ServerCode, at now: Instant) {
         let isAsked = self.entries[id]?.questions.isEmpty == false
         self.answerAll(of: id, with: .notListed(code))
@@ -458,7 +459,7 @@ struct QueueMachine: Sendable {
 
     private mutating func tookNoToken(_ code: ServerCode, for attempt: Attempt, at now: Instant) {
         if self.entries[attempt.request.id]?.hold != nil {
-            self.stopLooking(attempt, with: code, at: now)
+            self.failHolderCheck(attempt, with: code, at: now)
         } else if self.endCall(for: attempt) {
             self.failed(attempt.request.id, with: code, at: now)
         }
@@ -667,10 +668,10 @@ struct QueueMachine: Sendable {
             next = min(next, time)
         }
         self.nextTick = next
-        for entry in due { self.look(after: entry, at: now) }
+        for entry in due { self.attend(to: entry, at: now) }
     }
 
-    private mutating func look(after entry: Entry, at now: Instant) {
+    private mutating func attend(to entry: Entry, at now: Instant) {
         let id = entry.request.id
         let end = entry.hold?.expires ?? entry.waitEnd
         if let end, end <= now { return self.remove(id) }
@@ -683,7 +684,7 @@ struct QueueMachine: Sendable {
             return self.watchOwnNode(of: id)
         }
         if !hold.isWatched { self.watchOwnNode(of: id) }
-        if let upgrade = hold.upgrade, upgrade.blocker == nil, !upgrade.isLooking { self.listHolders(beside: id) }
+        if let upgrade = hold.upgrade, upgrade.blocker == nil, !upgrade.isChecking { self.listHolders(beside: id) }
     }
 
     // MARK: - What others ask for

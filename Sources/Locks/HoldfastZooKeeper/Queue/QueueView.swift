@@ -14,13 +14,13 @@ package import HoldfastCore
 /// older than the upgrade node. A reader whose node is older but that was not granted before it saw the upgrade node
 /// moves to the end of the queue, because the upgrade waits for it (``upgrade(before:)``).
 package struct QueueView: Sendable {
-    /// The meaning of a request's place in the queue.
+    /// The meaning of a request's position in the queue.
     package enum Verdict: Sendable, Equatable {
         case granted
         /// The request has to wait.
         ///
         /// - position: The number of waiting requests ahead of this one.
-        /// - watch: The places of nodes, one of which must be deleted before this request can be granted.
+        /// - watch: The indices of nodes, one of which must be deleted before this request can be granted.
         case blocked(position: Int, watch: [Int])
     }
 
@@ -61,14 +61,14 @@ package struct QueueView: Sendable {
         if let found = others.first(where: { !$0.contenders.isEmpty }) { self = found }
     }
 
-    /// Returns the place of a node.
+    /// Returns the index of a node.
     package func index(of name: String) -> Int? { self.contenders.firstIndex { $0.text == name } }
 
     /// Returns the holders of the lock.
     ///
     /// - Parameter created: The IDs of the transactions that created the nodes, as far as they are known. Without them,
     ///   readers that hold the lock behind an upgrade node count as waiting.
-    /// - Returns: The places of the holders, which always include an upgrade node.
+    /// - Returns: The indices of the holders, which always include an upgrade node.
     package func holders(created: [String: Int64] = [:]) -> [Int] {
         var holders: [Int] = []
         var modes = ModeCount()
@@ -100,7 +100,7 @@ package struct QueueView: Sendable {
         return holders
     }
 
-    /// Returns the meaning of a queued request's place.
+    /// Returns the meaning of a queued request's position.
     package func verdict(at index: Int) -> Verdict {
         var modes = ModeCount()
         var isBlocked = false
@@ -124,7 +124,7 @@ package struct QueueView: Sendable {
         return .blocked(position: waiting, watch: self.watches(at: index, mine))
     }
 
-    /// The places of all nodes that can belong to holders, which have to be read to name the holders.
+    /// The indices of all nodes that can belong to holders, which have to be read to name the holders.
     package var possibleHolders: [Int] {
         let holders = self.holders()
         guard let upgrade = holders.first(where: { self.contenders[$0].standing == .upgrade }) else { return holders }
@@ -150,7 +150,7 @@ package struct QueueView: Sendable {
         self.layout = layout
     }
 
-    /// Returns the places of nodes, one of which must be deleted before a request can be granted.
+    /// Returns the indices of nodes, one of which must be deleted before a request can be granted.
     ///
     /// The result is as small as possible, so that a release wakes as few requests as possible.
     private func watches(at index: Int, _ mine: LockMode) -> [Int] {
@@ -187,10 +187,10 @@ package struct QueueView: Sendable {
     /// requests behind it.
     ///
     /// - Parameters:
-    ///   - index: The place of the upgrade node, or of a node that is about to become one.
+    ///   - index: The index of the upgrade node, or of a node that is about to become one.
     ///   - created: The IDs of the transactions that created the nodes. A node behind the upgrade node whose ID is
     ///     unknown counts as older.
-    /// - Returns: The places of the other holders.
+    /// - Returns: The indices of the other holders.
     package func others(besides index: Int, created: [String: Int64]) -> [Int] {
         let own = created[self.contenders[index].text] ?? .max
         let behind = self.olderCandidates(behind: index).filter { created[self.contenders[$0].text] ?? .min < own }
@@ -221,7 +221,7 @@ package struct QueueView: Sendable {
         return self.contenders[..<index].lastIndex { $0.standing == .upgrade && mine.isCompatible(with: [$0.mode]) }
     }
 
-    /// Returns the number of waiting requests ahead of a place, for known holders.
+    /// Returns the number of waiting requests ahead of an index, for known holders.
     package func position(of index: Int, holders: [Int]) -> Int {
         let holders = Set(holders)
         return self.contenders[..<index].indices.count { !holders.contains($0) }

@@ -41,7 +41,7 @@ extension ZooKeeperLockStore {
             }
             switch result {
             case .granted(let token): return .granted(token)
-            case .waiting(let place): return await self.reply(to: request, at: place, below: parent, in: context)
+            case .waiting(let position): return await self.reply(to: request, at: position, below: parent, in: context)
             case .finished: return .finished
             case .held(let token):
                 // The lock can have been released by force.
@@ -54,14 +54,14 @@ extension ZooKeeperLockStore {
             case .notCreated(.tooManyCalls):
                 throw LockError(
                     .limitReached,
-                    "too many calls to ZooKeeper at \(self.place) are unanswered; nothing was sent, so try again later"
+                    "too many calls to ZooKeeper at \(self.address) are unanswered; nothing was sent, so try again later"
                 )
-            case .notCreated(let code): throw code.error(to: "create a node below \(parent)", at: self.place)
-            case .notListed(let code): throw code.error(to: "look at the queue of \(parent)", at: self.place)
+            case .notCreated(let code): throw code.error(to: "create a node below \(parent)", at: self.address)
+            case .notListed(let code): throw code.error(to: "look at the queue of \(parent)", at: self.address)
             }
         }
         guard Instant.now < context.deadline else {
-            throw ServerCode.late.error(to: "join the queue of \(parent)", at: self.place)
+            throw ServerCode.late.error(to: "join the queue of \(parent)", at: self.address)
         }
         throw LockError(.storeUnavailable, "the queue of \(request.resource) changed faster than it could be read")
     }
@@ -69,11 +69,11 @@ extension ZooKeeperLockStore {
     /// Returns the reply for a request that is not granted, and removes it from the queue if it does not wait.
     private func reply(
         to request: LockRequest,
-        at place: QueueMachine.QueuePosition,
+        at position: QueueMachine.QueuePosition,
         below parent: String,
         in context: CallContext
     ) async -> AcquireReply {
-        let waiting = await self.describe(place, below: parent, in: context)
+        let waiting = await self.describe(position, below: parent, in: context)
         guard request.contention == .queue else {
             self.handle(.leave(request.id), in: context)
             return .busy(blockers: waiting.blockers)
@@ -95,18 +95,18 @@ extension ZooKeeperLockStore {
         if self.deletions.isDenied(below: parent) {
             throw LockError(
                 .storeRefused,
-                "ZooKeeper at \(self.place) does not permit to delete nodes below \(parent), so that locks there "
+                "ZooKeeper at \(self.address) does not permit to delete nodes below \(parent), so that locks there "
                     + "stay until the session ends; grant the permission, or use another user in the store's URL, "
                     + "as in zookeeper://user:password@host"
             )
         }
         let (isCrowded, isKnown) = self.machine.withLock { ($0.isCrowded(parent), $0.knows(request.id)) }
         guard !isKnown else { return nil }
-        if isCrowded { try await self.checkRoom(at: parent, for: request, in: context) }
+        if isCrowded { try await self.checkNodeCount(at: parent, for: request, in: context) }
         guard request.contention == .fail else { return nil }
         let list = await context.reply(to: .children(of: parent))
         guard list.code != .noNode else { return nil }
-        guard list.code == .ok else { throw list.code.error(to: "list \(parent)", at: self.place) }
+        guard list.code == .ok else { throw list.code.error(to: "list \(parent)", at: self.address) }
         let view = QueueView(list.children, layout: self.configuration.layout)
         if let stranger = view.stranger { throw self.strangerError(stranger, at: parent) }
         return view.admits(request.mode)
@@ -114,7 +114,7 @@ extension ZooKeeperLockStore {
     }
 
     /// Counts the nodes of a lock that had many when it was last listed, and throws if there are too many.
-    private func checkRoom(at parent: String, for request: LockRequest, in context: CallContext) async throws {
+    private func checkNodeCount(at parent: String, for request: LockRequest, in context: CallContext) async throws {
         guard let children = await context.reply(to: .read(path: parent)).stat?.children else { return }
         let count = Int(children)
         self.machine.withLock { $0.note(nodes: count, below: parent) }
@@ -149,7 +149,9 @@ extension ZooKeeperLockStore {
         for _ in 0..<Self.maximumRounds where Instant.now < context.deadline {
             if try await self.create(nodes, in: context) { return }
         }
-        guard Instant.now < context.deadline else { throw ServerCode.late.error(to: "create \(path)", at: self.place) }
+        guard Instant.now < context.deadline else {
+            throw ServerCode.late.error(to: "create \(path)", at: self.address)
+        }
         throw LockError(.storeUnavailable, "the parent nodes of \(path) are deleted faster than they can be created")
     }
 
@@ -174,7 +176,7 @@ extension ZooKeeperLockStore {
             // This user may not create the node, but it can exist. If it does not, the next create fails.
             case .noPermission where node != nodes.last: continue
             case .noNode where node != nodes.first: return false
-            default: throw reply.code.error(to: "create \(node)", at: self.place)
+            default: throw reply.code.error(to: "create \(node)", at: self.address)
             }
         }
         return true
@@ -196,7 +198,7 @@ extension ZooKeeperLockStore {
         let parent = attempt.parent
         let list = await context.reply(to: .current(.children(of: parent)))
         guard list.code == .ok || list.code == .noNode else {
-            throw list.code.error(to: "look for a node below \(parent)", at: self.place)
+            throw list.code.error(to: "look for a node below \(parent)", at: self.address)
         }
         let view = QueueView(list.children, layout: self.configuration.layout)
         guard let name = view.contenders.first(where: { $0.guid == attempt.guid }) else {
@@ -204,7 +206,7 @@ extension ZooKeeperLockStore {
         }
         let found = await context.reply(to: .read(path: LockPath.child(name.text, of: parent)))
         guard found.code == .ok || found.code == .noNode else {
-            throw found.code.error(to: "look for a node below \(parent)", at: self.place)
+            throw found.code.error(to: "look for a node below \(parent)", at: self.address)
         }
         // A node of another session will be deleted with that session, so it does not count.
         let node = found.stat.flatMap { stat in

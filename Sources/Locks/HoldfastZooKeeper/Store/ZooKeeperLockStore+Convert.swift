@@ -31,7 +31,7 @@ extension ZooKeeperLockStore {
         if known.hold?.successor != nil {
             let code = await self.settle(id, in: context)
             guard code == .ok else {
-                throw code.error(to: "read a lock below \(known.attempt.parent)", at: self.place)
+                throw code.error(to: "read a lock below \(known.attempt.parent)", at: self.address)
             }
         }
         guard let entry = self.entry(of: id), let hold = entry.hold else { return .lost }
@@ -103,7 +103,7 @@ extension ZooKeeperLockStore {
     ) async throws(LockError) -> [LockName]? {
         switch await self.ask(for: self.askers.holders, in: context, { .listHolders(attempt.request.id, asker: $0) }) {
         case .success(let others): return others
-        case .failed(let code): throw code.error(to: "list \(attempt.parent)", at: self.place)
+        case .failed(let code): throw code.error(to: "list \(attempt.parent)", at: self.address)
         case .lost: return nil
         }
     }
@@ -112,7 +112,7 @@ extension ZooKeeperLockStore {
     private func upgrade(_ attempt: Attempt, in context: CallContext) async throws(LockError) -> ConvertReply {
         switch await self.ask(for: self.askers.upgrade, in: context, { .upgrade(attempt.request.id, asker: $0) }) {
         case .success(let token): return .converted(token)
-        case .failed(let code): throw code.error(to: "take a token at \(attempt.parent)", at: self.place)
+        case .failed(let code): throw code.error(to: "take a token at \(attempt.parent)", at: self.address)
         case .lost: return .lost
         }
     }
@@ -151,7 +151,7 @@ extension ZooKeeperLockStore {
             self.handle(.read(entry.attempt, node: old.name.text, watch: nil, present), in: context)
             guard present.code != .noNode else { return false }
             guard present.code == .ok, let version = present.stat?.version else {
-                throw present.code.error(to: "read a lock below \(entry.attempt.parent)", at: self.place)
+                throw present.code.error(to: "read a lock below \(entry.attempt.parent)", at: self.address)
             }
             let name = LockName(
                 guid: self.machine.withLock { $0.nextGUID(for: id) },
@@ -200,7 +200,7 @@ extension ZooKeeperLockStore {
             self.handle(.conversion(attempt, reply.code.hadNoEffect ? .kept(without: name) : .unsettled), in: context)
             if reply.code == .badVersion { return nil }
             guard reply.code == .noNode else {
-                throw reply.code.error(to: "change a lock below \(attempt.parent)", at: self.place)
+                throw reply.code.error(to: "change a lock below \(attempt.parent)", at: self.address)
             }
             self.handle(.changed(attempt, node: old.text, isDeleted: true), in: context)
             return false
@@ -208,7 +208,7 @@ extension ZooKeeperLockStore {
         let found = await context.reply(to: .read(path: newPath))
         guard found.code == .ok || found.code == .noNode else {
             self.handle(.conversion(attempt, .unsettled), in: context)
-            throw found.code.error(to: "read a lock below \(attempt.parent)", at: self.place)
+            throw found.code.error(to: "read a lock below \(attempt.parent)", at: self.address)
         }
         self.handle(.conversion(attempt, .replaced(by: name, found)), in: context)
         return self.entry(of: id)?.hold != nil

@@ -8,28 +8,28 @@ import Synchronization
 extension ZooKeeperLockStore {
     /// A node of a queue, with its data.
     struct ReadNode: Sendable {
-        let place: Int
+        let index: Int
         let reply: CallReply
     }
 
     // MARK: - Blockers
 
-    /// Returns the place of a request and the holders of the lock.
+    /// Returns the position of a request and the holders of the lock.
     func describe(
-        _ place: QueueMachine.QueuePosition,
+        _ queued: QueueMachine.QueuePosition,
         below parent: String,
         in context: CallContext
     ) async -> AcquireReply.Waiting {
-        let view = place.view
+        let view = queued.view
         let nodes = await self.readHolders(in: view, below: parent, context: context)
         let ages = Self.ages(of: nodes, in: view)
-        let index = view.index(of: place.node.name.text)
-        let position = index.map { view.position(of: $0, holders: view.holders(created: ages)) } ?? place.position
+        let index = view.index(of: queued.node.name.text)
+        let position = index.map { view.position(of: $0, holders: view.holders(created: ages)) } ?? queued.position
         return AcquireReply.Waiting(
             position: position,
             checkAfter: self.configuration.sessionTimeout
                 + min(Limits.checkSpread * (position + 1), Limits.maximumCheckSpread),
-            blockers: self.holders(in: view, nodes: nodes, besides: place.node.name.text)
+            blockers: self.holders(in: view, nodes: nodes, besides: queued.node.name.text)
         )
     }
 
@@ -49,16 +49,16 @@ extension ZooKeeperLockStore {
     private func readHolders(in view: QueueView, below parent: String, context: CallContext) async -> [ReadNode] {
         var known: [ReadNode] = []
         var unknown: [Int] = []
-        let places = view.possibleHolders.prefix(Limits.maximumBlockers)
+        let indices = view.possibleHolders.prefix(Limits.maximumBlockers)
         self.machine.withLock { machine in
-            for place in places {
+            for index in indices {
                 // A grant whose mode is being changed can have another node already.
-                if let entry = machine.entry(of: view.contenders[place]), entry.hold?.successor == nil,
+                if let entry = machine.entry(of: view.contenders[index]), entry.hold?.successor == nil,
                     let node = entry.node
                 {
-                    known.append(ReadNode(place: place, reply: node.reply))
+                    known.append(ReadNode(index: index, reply: node.reply))
                 } else {
-                    unknown.append(place)
+                    unknown.append(index)
                 }
             }
         }
@@ -66,15 +66,15 @@ extension ZooKeeperLockStore {
         let replies = await context.replies(
             to: unknown.map { .read(path: LockPath.child(view.contenders[$0].text, of: parent)) }
         )
-        return known + zip(unknown, replies).map { ReadNode(place: $0, reply: $1) }
+        return known + zip(unknown, replies).map { ReadNode(index: $0, reply: $1) }
     }
 
     private func holders(in view: QueueView, nodes: [ReadNode], besides name: String = "") -> [Holder] {
-        let replies = Dictionary(nodes.map { ($0.place, $0.reply) }) { first, _ in first }
+        let replies = Dictionary(nodes.map { ($0.index, $0.reply) }) { first, _ in first }
         let holders = view.holders(created: Self.ages(of: nodes, in: view))
-        return holders.compactMap { place in
-            guard view.contenders[place].text != name, let reply = replies[place], reply.code == .ok else { return nil }
-            return self.holder(view.contenders[place], node: reply, mode: view.mode(of: place, among: holders))
+        return holders.compactMap { index in
+            guard view.contenders[index].text != name, let reply = replies[index], reply.code == .ok else { return nil }
+            return self.holder(view.contenders[index], node: reply, mode: view.mode(of: index, among: holders))
         }
     }
 
@@ -82,7 +82,7 @@ extension ZooKeeperLockStore {
     private static func ages(of nodes: [ReadNode], in view: QueueView) -> [String: Int64] {
         guard view.contenders.contains(where: { $0.standing == .upgrade }) else { return [:] }
         var created: [String: Int64] = [:]
-        for node in nodes { created[view.contenders[node.place].text] = node.reply.stat?.created }
+        for node in nodes { created[view.contenders[node.index].text] = node.reply.stat?.created }
         return created
     }
 
@@ -92,11 +92,11 @@ extension ZooKeeperLockStore {
     struct QueueContents: Sendable {
         let view: QueueView
         var replies: [String: CallReply] = [:]
-        /// The places of the holders.
+        /// The indices of the holders.
         var holders: [Int] = []
 
-        func reply(at place: Int) -> CallReply {
-            self.replies[self.view.contenders[place].text] ?? CallReply(code: .noNode)
+        func reply(at index: Int) -> CallReply {
+            self.replies[self.view.contenders[index].text] ?? CallReply(code: .noNode)
         }
     }
 
@@ -134,7 +134,7 @@ extension ZooKeeperLockStore {
         switch list.code {
         case .ok: return try await self.read(part, of: self.view(of: list), at: parent, in: context)
         case .noNode: return nil
-        default: throw list.code.error(to: "list \(parent)", at: self.place)
+        default: throw list.code.error(to: "list \(parent)", at: self.address)
         }
     }
 
@@ -173,7 +173,7 @@ extension ZooKeeperLockStore {
         var queue = QueueContents(view: view)
         for (name, reply) in zip(Self.names(of: part, in: view), replies) {
             guard reply.code == .ok || reply.code == .noNode else {
-                throw reply.code.error(to: "read \(parent)", at: self.place)
+                throw reply.code.error(to: "read \(parent)", at: self.address)
             }
             queue.replies[name] = reply
         }
@@ -187,16 +187,16 @@ extension ZooKeeperLockStore {
     func describe(_ queue: QueueContents, of resource: Resource, at moment: Int64? = nil) -> ResourceStatus {
         let holders = Set(queue.holders)
         var waiters: [Waiter] = []
-        for (place, name) in queue.view.contenders.enumerated() where queue.reply(at: place).code == .ok {
+        for (index, name) in queue.view.contenders.enumerated() where queue.reply(at: index).code == .ok {
             if name.standing == .upgrade, queue.holders.count > 1 {
-                waiters.insert(self.upgrader(name, node: queue.reply(at: place), at: moment), at: 0)
-            } else if !holders.contains(place) {
-                waiters.append(self.waiter(name, node: queue.reply(at: place), at: moment))
+                waiters.insert(self.upgrader(name, node: queue.reply(at: index), at: moment), at: 0)
+            } else if !holders.contains(index) {
+                waiters.append(self.waiter(name, node: queue.reply(at: index), at: moment))
             }
         }
-        let described = queue.holders.map { place -> Holder in
-            let mode = queue.view.mode(of: place, among: queue.holders)
-            return self.holder(queue.view.contenders[place], node: queue.reply(at: place), mode: mode)
+        let described = queue.holders.map { index -> Holder in
+            let mode = queue.view.mode(of: index, among: queue.holders)
+            return self.holder(queue.view.contenders[index], node: queue.reply(at: index), mode: mode)
         }
         return ResourceStatus(resource: resource, holders: described, waiters: waiters)
     }

@@ -39,7 +39,7 @@ extension ZooKeeperLockStore: DiagnosableStore {
         for _ in 0..<Self.trips {
             let start = ContinuousClock.now
             let reply = await context.reply(to: .sync(path: "/"))
-            guard reply.code.isAnswer else { throw reply.code.error(to: "reach the leader", at: self.place) }
+            guard reply.code.isAnswer else { throw reply.code.error(to: "reach the leader", at: self.address) }
             times.append(start.duration(to: .now))
         }
         let median = times.sorted()[times.count / 2]
@@ -70,7 +70,7 @@ extension ZooKeeperLockStore: DiagnosableStore {
         switch reply.code {
         case .ok: return Finding(name: "root", value: root)
         case .noNode: return Finding(name: "root", value: "\(root), which the first lock creates")
-        default: throw reply.code.error(to: "list \(root)", at: self.place)
+        default: throw reply.code.error(to: "list \(root)", at: self.address)
         }
     }
 

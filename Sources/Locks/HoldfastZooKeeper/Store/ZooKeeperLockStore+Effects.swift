@@ -34,7 +34,7 @@ extension ZooKeeperLockStore {
         guard await self.session.confirm(context.connection, isKeptUntil: end, by: context.deadline) else {
             throw LockError(
                 .storeUnavailable,
-                "ZooKeeper at \(self.place) does not confirm in time that it keeps the session"
+                "ZooKeeper at \(self.address) does not confirm in time that it keeps the session"
             )
         }
     }
@@ -156,7 +156,12 @@ extension ZooKeeperLockStore {
         }
     }
 
-    private func delete(_ path: String, epoch: Int, asker: QueueMachine.Asker<QueueMachine.RemovalResult>?, in context: CallContext?) {
+    private func delete(
+        _ path: String,
+        epoch: Int,
+        asker: QueueMachine.Asker<QueueMachine.RemovalResult>?,
+        in context: CallContext?
+    ) {
         guard let asker else { return self.deletions.delete(path, epoch: epoch, over: context?.connection) }
         self.deletions.delete(path, epoch: epoch, over: context?.connection) { [askers] code in
             askers.removal.resume(asker, with: .deleted(code))

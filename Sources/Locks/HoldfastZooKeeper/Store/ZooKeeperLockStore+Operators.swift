@@ -20,10 +20,10 @@ extension ZooKeeperLockStore {
             return RevokeReply(asked: [], reached: 0)
         }
         var reached = 0
-        for place in queue.holders {
-            let path = LockPath.child(queue.view.contenders[place].text, of: parent)
+        for index in queue.holders {
+            let path = LockPath.child(queue.view.contenders[index].text, of: parent)
             let isKazoo = queue.view.layout == .kazoo
-            if try await self.revoke(path, reading: queue.reply(at: place), isKazoo: isKazoo, in: context) {
+            if try await self.revoke(path, reading: queue.reply(at: index), isKazoo: isKazoo, in: context) {
                 reached += 1
             }
         }
@@ -58,7 +58,7 @@ extension ZooKeeperLockStore {
             case .ok: return true
             case .badVersion: reply = await context.reply(to: .read(path: path))
             case .noNode: return false
-            default: throw written.code.error(to: "write to \(path)", at: self.place)
+            default: throw written.code.error(to: "write to \(path)", at: self.address)
             }
         }
         return false
@@ -82,7 +82,7 @@ extension ZooKeeperLockStore {
         let own = self.machine.withLock { machine in names.compactMap { machine.entry(of: $0) } }
         let replies = await context.replies(to: names.map { .delete(path: LockPath.child($0.text, of: parent)) })
         for reply in replies where reply.code != .ok && reply.code != .noNode {
-            throw reply.code.error(to: "delete a holder's node below \(parent)", at: self.place)
+            throw reply.code.error(to: "delete a holder's node below \(parent)", at: self.address)
         }
         for entry in own {
             guard let node = entry.node?.name.text else { continue }

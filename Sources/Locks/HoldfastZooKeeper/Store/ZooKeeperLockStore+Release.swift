@@ -27,12 +27,12 @@ extension ZooKeeperLockStore {
         }
         switch result {
         case .deleting where context != nil, .deleted(.ok): return .released
-        case .deleting: throw ServerCode.notConnected.error(to: "release \(grant.resource)", at: self.place)
+        case .deleting: throw ServerCode.notConnected.error(to: "release \(grant.resource)", at: self.address)
         case .deleted(.noNode):
             // The node was deleted by force, but the store has not been notified yet.
             self.handlers.emit(.lost(grant.id, .forced))
             return .alreadyLost
-        case .deleted(let code): throw code.error(to: "release \(grant.resource)", at: self.place)
+        case .deleted(let code): throw code.error(to: "release \(grant.resource)", at: self.address)
         case .notFound: return .alreadyLost
         }
     }

@@ -29,7 +29,7 @@ extension ZooKeeperLockStore {
         )
         // If the root does not exist yet, the leader has replied as well.
         guard replies[0].code == .ok || replies[0].code == .noNode else {
-            throw replies[0].code.error(to: "renew \(renewals.count) grants", at: self.place)
+            throw replies[0].code.error(to: "renew \(renewals.count) grants", at: self.address)
         }
         var unknown: Set<RequestID> = []
         for (entry, reply) in zip(unwatched, replies.dropFirst()) {

@@ -20,20 +20,20 @@ extension ZooKeeperLockStore {
         var page: [ResourceStatus] = []
         var last: String?
         var hidden = 0
-        while let places = walk.next() {
+        while let nodes = walk.next() {
             // Each step has its own deadline, because a large tree can take longer than one call may.
             let context = try await self.connect()
-            let replies = await context.replies(to: places.map { .children(of: $0.path) })
+            let replies = await context.replies(to: nodes.map { .children(of: $0.path) })
             var contents: [NodeWalk.Contents] = []
-            for (place, reply) in zip(places, replies) {
+            for (node, reply) in zip(nodes, replies) {
                 switch reply.code {
-                case .ok: contents.append(self.contents(of: place.path, in: reply, matching: pattern))
+                case .ok: contents.append(self.contents(of: node.path, in: reply, matching: pattern))
                 // The node was deleted in the meantime.
                 case .noNode: contents.append(NodeWalk.Contents())
-                case .noPermission where place.path != self.rootNode:
+                case .noPermission where node.path != self.rootNode:
                     hidden += 1
                     contents.append(NodeWalk.Contents())
-                default: throw reply.code.error(to: "list \(place.path)", at: self.place)
+                default: throw reply.code.error(to: "list \(node.path)", at: self.address)
                 }
             }
             walk.add(contents)

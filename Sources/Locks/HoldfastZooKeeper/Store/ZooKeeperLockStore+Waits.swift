@@ -32,7 +32,7 @@ extension ZooKeeperLockStore {
         try await self.register(owner, waitingFor: resource, in: context)
         let list = await context.reply(to: .children(of: self.waitsNode))
         guard list.code == .ok || list.code == .noNode else {
-            throw list.code.error(to: "list \(self.waitsNode)", at: self.place)
+            throw list.code.error(to: "list \(self.waitsNode)", at: self.address)
         }
         var nodes: [Substring: [String]] = [:]
         for child in list.children {
@@ -112,7 +112,7 @@ extension ZooKeeperLockStore {
             if !created.code.hadNoEffect {
                 self.deletions.delete(path, epoch: context.connection.epoch, over: context.connection)
             }
-            throw created.code.error(to: "create a node below \(self.waitsNode)", at: self.place)
+            throw created.code.error(to: "create a node below \(self.waitsNode)", at: self.address)
         }
     }
 }

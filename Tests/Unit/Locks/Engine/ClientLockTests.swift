@@ -13,9 +13,9 @@ struct ClientLockTests {
     @Test
     func `a request stays queued beyond its limit, and is resumed with its id`() throws {
         try Bench.run { bench in
-            let (clients, holder, request) = (bench.locks.clients, Fixture.request("a"), Fixture.request("a"))
+            let (clients, holder, request) = (bench.locks.clients, Make.request("a"), Make.request("a"))
             #expect(try await clients.acquire(holder, waitingAtMost: .zero).word == "held")
-            #expect(try await clients.acquire(Fixture.request("a"), waitingAtMost: .zero).word == "busy")
+            #expect(try await clients.acquire(Make.request("a"), waitingAtMost: .zero).word == "busy")
             #expect(try await clients.acquire(request, waitingAtMost: .seconds(25)).word == "waiting")
             #expect(try await bench.store.status(of: "a").waiters.count == 1)
             let resumed = bench.start { try await clients.acquire(request, waitingAtMost: .seconds(5)).word }
@@ -31,8 +31,8 @@ struct ClientLockTests {
     func `a cancelled wait leaves the request in the queue until its timeout`() throws {
         try Bench.run { bench in
             let clients = bench.locks.clients
-            _ = try await clients.acquire(Fixture.request("a"), waitingAtMost: .zero)
-            let wait = bench.start { try await clients.acquire(Fixture.request("a"), waitingAtMost: .seconds(5)) }
+            _ = try await clients.acquire(Make.request("a"), waitingAtMost: .zero)
+            let wait = bench.start { try await clients.acquire(Make.request("a"), waitingAtMost: .seconds(5)) }
             try await bench.sleep(.seconds(1))
             wait.cancel()
             await #expect(throws: CancellationError.self) { try await wait.value }
@@ -45,7 +45,7 @@ struct ClientLockTests {
     @Test
     func `a request that has ended does not start again with another id`() throws {
         try Bench.run { bench in
-            let (clients, request) = (bench.locks.clients, Fixture.request("a"))
+            let (clients, request) = (bench.locks.clients, Make.request("a"))
             await clients.abandon(request)
             #expect(try await clients.acquire(request, waitingAtMost: .seconds(5)).word == "ended")
             #expect(bench.store.count("acquire") == 1)
@@ -55,7 +55,7 @@ struct ClientLockTests {
     @Test
     func `a lost reply is an error at once, and the repeated request finds its grant`() throws {
         try Bench.run { bench in
-            let (clients, request) = (bench.locks.clients, Fixture.request("a"))
+            let (clients, request) = (bench.locks.clients, Make.request("a"))
             bench.store.script.withLock { $0.afterAcquire = { _ in throw LockError(.storeUnavailable, "lost") } }
             let code = await lockErrorCode { _ = try await clients.acquire(request, waitingAtMost: .seconds(5)) }
             #expect(code == .storeUnavailable)
@@ -68,7 +68,7 @@ struct ClientLockTests {
     @Test
     func `the younger of two requests in a deadlock is withdrawn`() throws {
         try Bench.run { bench in
-            let (clients, a, b) = (bench.locks.clients, Fixture.request("a"), Fixture.request("b"))
+            let (clients, a, b) = (bench.locks.clients, Make.request("a"), Make.request("b"))
             for request in [a, b] { _ = try await clients.acquire(request, waitingAtMost: .zero) }
             let (older, younger) = (Self.request(for: "b", holding: a), Self.request(for: "a", holding: b))
             let wait = bench.start { try await clients.acquire(older, waitingAtMost: .seconds(20)).word }
@@ -84,7 +84,7 @@ struct ClientLockTests {
 
     private static func request(for resource: Resource, holding held: LockRequest) -> LockRequest {
         LockRequest(
-            id: Fixture.request(resource).id,
+            id: Make.request(resource).id,
             resource: resource,
             mode: .exclusive,
             owner: held.owner,

@@ -63,14 +63,15 @@ struct LeaderContactTests {
     func steady() {
         for (session, tick) in [(4.0, 1.0), (10, 2), (10, 3), (60, 2)] {
             var contact = LeaderContact(session: .seconds(session), tick: .seconds(tick))
-            let belief = LeaderContact.belief(session: .seconds(session), tick: .seconds(tick)) / .seconds(1)
+            let sessionLease =
+                LeaderContact.sessionLease(session: .seconds(session), tick: .seconds(tick)) / .seconds(1)
             let (pause, late) = (contact.pause / .seconds(1), session / 100)
             contact.began(at: self.at(0))
             for number in 1..<500 {
                 let sent = Double(number) * pause
                 contact.answered(sentAt: self.at(sent), at: self.at(sent + late))
                 // Asked just before the next beat.
-                let end = sent + pause + belief
+                let end = sent + pause + sessionLease
                 let kept = contact.since.map { self.zero.duration(to: $0) / .seconds(1) + session } ?? 0
                 #expect(kept >= end, "\(session) \(tick) \(number)")
             }

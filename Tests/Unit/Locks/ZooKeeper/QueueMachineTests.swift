@@ -346,8 +346,8 @@ private struct RandomRun {
 
     var holdersFit: Bool {
         let modes = self.active.compactMap { self.hold($0)?.mode }
-        return modes.indices.allSatisfy { place in
-            modes[place].isCompatible(with: modes.indices.filter { $0 != place }.map { modes[$0] })
+        return modes.indices.allSatisfy { index in
+            modes[index].isCompatible(with: modes.indices.filter { $0 != index }.map { modes[$0] })
         }
     }
 
@@ -363,18 +363,18 @@ private struct RandomRun {
             let free = self.active.indices.filter {
                 self.hold(self.active[$0]) != nil && self.active[$0].upgrade == nil
             }
-            guard let place = free.randomElement(using: &generator) else { return }
-            let client = self.active.remove(at: place)
+            guard let index = free.randomElement(using: &generator) else { return }
+            let client = self.active.remove(at: index)
             self.queue.release(client.request, in: client.store)
-        case 2: if let place = self.active.indices.randomElement(using: &generator) { self.change(place) }
+        case 2: if let index = self.active.indices.randomElement(using: &generator) { self.change(index) }
         case 3...6: self.queue.step(store, isServer: true)
         default: self.queue.step(store, isServer: false)
         }
     }
 
     /// Goes on with what a client wants besides waiting.
-    private mutating func change(_ place: Int) {
-        let client = self.active[place]
+    private mutating func change(_ index: Int) {
+        let client = self.active[index]
         guard let hold = self.hold(client) else {
             // Out of the queue, to be put at its end.
             let signals = self.queue.signals[client.store]
@@ -388,16 +388,16 @@ private struct RandomRun {
             guard case .holders(_, .success(let others))? = self.queue.answers[asker],
                 let attempt = self.queue.machines[client.store][client.request.id]?.attempt
             else { return }
-            self.active[place].upgrade = nil
+            self.active[index].upgrade = nil
             if let other = others.first {
                 self.queue.handle(.conversion(attempt, .waiting(behind: other, holding: [])), in: client.store)
             } else {
                 self.queue.ask(in: client.store) { .upgrade(client.request.id, asker: $0) }
             }
         } else if hold.mode == .update, client.mayUpgrade {
-            self.active[place].mayUpgrade = false
+            self.active[index].mayUpgrade = false
             guard self.queue.replaceNode(of: client.request, in: client.store, standing: .upgrade) else { return }
-            self.active[place].upgrade = self.queue.ask(in: client.store) {
+            self.active[index].upgrade = self.queue.ask(in: client.store) {
                 .listHolders(client.request.id, asker: $0)
             }
         }

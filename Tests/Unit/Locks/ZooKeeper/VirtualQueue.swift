@@ -215,24 +215,24 @@ struct VirtualQueue {
 
     /// Puts a node in the place of another, without telling the store that asked for it.
     mutating func rename(_ old: String, to new: String) {
-        guard let place = self.nodes.firstIndex(where: { $0.name == old }) else { return }
+        guard let index = self.nodes.firstIndex(where: { $0.name == old }) else { return }
         self.transaction += 1
-        self.nodes[place] = Node(name: new, created: self.transaction)
+        self.nodes[index] = Node(name: new, created: self.transaction)
         self.fire(old, isDeleted: true)
     }
 
     /// Writes to a node, and tells those who watch it.
     mutating func write(_ data: [UInt8], to name: String) {
-        guard let place = self.nodes.firstIndex(where: { $0.name == name }) else { return }
-        self.nodes[place].data = data
+        guard let index = self.nodes.firstIndex(where: { $0.name == name }) else { return }
+        self.nodes[index].data = data
         self.fire(name, isDeleted: false)
     }
 
     /// Deletes a node, and tells those who watch it.
     @discardableResult
     mutating func delete(_ name: String) -> Bool {
-        guard let place = self.nodes.firstIndex(where: { $0.name == name }) else { return false }
-        self.nodes.remove(at: place)
+        guard let index = self.nodes.firstIndex(where: { $0.name == name }) else { return false }
+        self.nodes.remove(at: index)
         self.fire(name, isDeleted: true)
         return true
     }
