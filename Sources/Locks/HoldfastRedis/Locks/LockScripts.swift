@@ -5,8 +5,8 @@ package import HoldfastRedisClient
 
 /// The Lua scripts of the locks, which implement the rules of ``LockTable`` on a server.
 ///
-/// Each file in `Scripts` describes the arguments and the reply of its script; `lock.lua` describes the keys. The text
-/// and hash of a script are computed at its first use.
+/// Each file in `Scripts` describes the arguments and the reply of its script; `lock.lua` describes the keys, and
+/// `record.lua` their contents. The text and hash of a script are computed at its first use.
 package enum LockScripts {
     /// The time by which one step of priority moves a request forward in a queue, in µs.
     static let headStart = Limits.priorityHeadStart.nanoseconds / 1000
@@ -15,7 +15,7 @@ package enum LockScripts {
     /// Each search for deadlocks renews the time.
     static let waitMemory = 600_000
 
-    private static let rules = text(PackageResources.lock_lua)
+    private static let rules = text(layout.code) + text(PackageResources.lock_lua)
     private static let batch = text(PackageResources.batch_lua)
     private static let describe = text(PackageResources.describe_lua)
 
@@ -51,19 +51,37 @@ package enum LockScripts {
         "LARGEST_TOKEN": String(ScriptReplies.largest - 1),
     ]
 
+    /// The code of `record.lua`, and the values of its lines `local NAME = VALUE` by their names.
+    private static let layout: (code: [UInt8], constants: [String: String]) = {
+        var (code, constants) = ([UInt8](), [String: String]())
+        let (keyword, newline) = ("local ".utf8, UInt8(ascii: "\n"))
+        for line in PackageResources.record_lua.split(separator: newline) {
+            let name = line.dropFirst(keyword.count).prefix(while: LockScripts.isInName)
+            guard line.starts(with: keyword), !name.isEmpty else {
+                code.append(contentsOf: line)
+                code.append(newline)
+                continue
+            }
+            let value = String(decoding: line[name.endIndex...].dropFirst(" = ".utf8.count), as: UTF8.self)
+            constants[String(decoding: name, as: UTF8.self)] = "(\(value))"
+        }
+        return (code, constants)
+    }()
+
+    private static func isInName(_ byte: UInt8) -> Bool {
+        byte == UInt8(ascii: "_") || (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(byte)
+    }
+
     /// Returns the text of a script file.
     ///
-    /// The numbers replace the names of the limits, because variables would add a small cost to each call.
+    /// Values replace the names of limits and constants, because each variable would add to the cost of each call.
     private static func text(_ file: [UInt8]) -> String {
         // One pass over the bytes: `String.replacing` would add milliseconds to each `holdfast run`.
-        func isInName(_ byte: UInt8) -> Bool {
-            byte == UInt8(ascii: "_") || (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(byte)
-        }
         var (text, rest) = ("", file[...])
         while let start = rest.firstIndex(where: isInName) {
             let word = rest[start...].prefix(while: isInName)
             let name = String(decoding: word, as: UTF8.self)
-            text += String(decoding: rest[..<start], as: UTF8.self) + (limits[name] ?? name)
+            text += String(decoding: rest[..<start], as: UTF8.self) + (limits[name] ?? layout.constants[name] ?? name)
             rest = rest[word.endIndex...]
         }
         return text + String(decoding: rest, as: UTF8.self)

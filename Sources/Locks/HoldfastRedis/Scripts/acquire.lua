@@ -30,28 +30,29 @@ return for_each_lock(function(key, record_key, third_key, ...)
     call('SET', string.sub(record_name, 1, -2) .. 't:' .. id .. ':y', attempt, 'PX', 60000)
   end
 
-  -- A plain request for a free lock without a queue.
+  -- Fast path: a plain request for a free lock without a queue.
   local record = call('GET', record_name)
   local form, last_token, ended = record and string.sub(record, 1, 1), nil, nil
   if record then
-    last_token, ended = string.match(record, '^G(%d+)' .. FREE .. '([^|]*)')
+    last_token, ended = string.match(record, FREE_RECORD)
   elseif call('EXISTS', string.sub(record_name, 1, -2) .. 'q') == 0 then
     last_token, ended = 0, ''
   end
-  if ended and string.byte(options) > 96 then
-    if string.find(ended, string.sub(id, 17), 1, true) then return 0 end
+  local LOWERCASE = 97
+  if ended and string.byte(options) >= LOWERCASE then
+    if string.find(ended, string.sub(id, SECOND_HALF), 1, true) then return 0 end
     if call('SET', key, id, 'NX', 'PX', lease) then
       clock = clock or call('TIME')
       local token = next_token(last_token + 0, clock[1] * 1000000 + clock[2], minimum_token)
-      call('SET', record_name, string.format('H%016d', token) .. id .. '.' .. string.sub(ended, 1, 119) .. '|' ..
-        clock[1] .. '|' .. clock[2] .. description, 'PX', record_lifetime(token, lease))
+      ended = string.sub(ended, 1, PLAIN_ENDED_LENGTH)
+      record = string.format(PLAIN_FORMAT, token, id, ended, clock[1], clock[2], description)
+      call('SET', record_name, record, 'PX', record_ttl(token, lease))
       return token
     end
 
-  -- The lock was handed over to this request, which claims it now.
+  -- Fast path: the lock was handed over to this request, which claims it now.
   elseif form == 'G' and call('GET', key) == id then
-    local token, holder, since, delay, accepted, rest =
-      string.match(record, '^G(%d+)|([^|]*)|(%d+)|%d+|%d+|(%d+)|(%d)|(.*)$')
+    local token, holder, since, delay, accepted, rest = string.match(record, HELD_RECORD)
     if holder == id then
       clock = clock or call('TIME')
       call('PEXPIRE', key, lease)
@@ -59,18 +60,18 @@ return for_each_lock(function(key, record_key, third_key, ...)
       token = token + 0
       -- The client that handed over the lock may have seen fewer tokens than the one that claims it.
       if accepted == '0' and minimum_accepted > token then token = minimum_token end
-      call('SET', record_name, string.format('G%.0f|%s|%s|%.0f|%s|%s|1|%s', token, id, since, ms + lease, lease, delay, rest),
-        'PX', record_lifetime(token, lease))
+      record = string.format(CLAIMED_FORMAT, token, id, since, ms + lease, lease, delay, rest)
+      call('SET', record_name, record, 'PX', record_ttl(token, lease))
       return token
     end
   end
 
-  -- A plain request joins the end of a queue behind an exclusive holder. The record stays as it is. Not on a cluster.
+  -- Fast path: a plain request joins the end of a queue behind an exclusive holder. The record stays as it is, so the
+  -- wait limit of the request must not be the earliest. Not on a cluster.
   if form == 'G' and record_key and not third_key and string.sub(options, 1, 1) == 'q' then
     local value = call('GET', key)
-    local token, holder, since, accepted, tombstones_until, next_limit, recent, owner = string.match(record,
-      '^G(%d+)|([^|]*)|(%d+)|%d+|%d+|%d+|(%d)|%d|%-?%d+|0|(%d+)|1|(%d+)|||0||[^|]*|([^|]*)|(.*)$')
-    if value and holder == value and holder ~= id and not string.find(recent, string.sub(id, 17), 1, true) then
+    local token, holder, since, accepted, tombstones_until, next_limit, recent, owner = string.match(record, QUEUED_RECORD)
+    if value and holder == value and holder ~= id and not string.find(recent, string.sub(id, SECOND_HALF), 1, true) then
       clock = clock or call('TIME')
       local us = clock[1] * 1000000 + clock[2]
       local ms = math.floor(us / 1000)
@@ -83,13 +84,14 @@ return for_each_lock(function(key, record_key, third_key, ...)
         local count = call('ZCARD', base .. 'q')
         if count > 0 and count < MAXIMUM_WAITERS and call('ZADD', base .. 'q', 'NX', string.format('%.0f', us), id) == 1 then
           local delay, channel, own = string.match(description, '^|%d+|(%d+)|([^|]*)|(.*)$')
-          call('HSET', base .. 'w', id, string.format('%.0f|%.0f|%s|%s|%s|0|x|%s|%s|%s|%s', us, limit, lease,
-            claim_timeout, delay, fairness, holding, channel, own))
+          call('HSET', base .. 'w', id, string.format(WAITER_FORMAT, us, limit, lease, claim_timeout, delay, 0, 'x',
+            fairness, holding, channel, own))
           keep_queue(base .. 'q', base .. 'w')
           local position, remaining = call('ZRANK', base .. 'q', id), call('PTTL', key)
           local wait = remaining < 0 and 1000 or remaining
           if channel == '' then wait = math.min(wait, 100) end
-          return { 1, position, wait, string.sub(holder, 1, 8), owner, token, us - since, remaining, 1 - accepted, 'x' }
+          local reference = string.sub(holder, 1, REFERENCE_LENGTH)
+          return { 1, position, wait, reference, owner, token, us - since, remaining, 1 - accepted, 'x' }
         end
       end
     end
@@ -102,9 +104,6 @@ return for_each_lock(function(key, record_key, third_key, ...)
   if was_withdrawn or lock.has_ended(id) then return 0 end
   local request = lock.read_request(id, lease, description, options)
   local mode = request.mode
-  local function grant()
-    lock.grant(id, mode, lease, lease, request.delay, 1, request.priority, request.channel, request.owner)
-  end
   lock.caller = id
   local value = lock.settle()
 
@@ -121,7 +120,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
       if lock.accepted == 0 and minimum_accepted > lock.token then lock.token = minimum_token end
       lock.accepted, lock.expires, lock.lease = 1, lock.ms + lease, lease + 0
     else
-      grant()
+      lock.grant(id, request, lease, 1)
     end
     lock.save()
     return lock.token
@@ -135,8 +134,8 @@ return for_each_lock(function(key, record_key, third_key, ...)
     while true do
       local next = call('ZRANGE', lock.queue_key, index, index, 'WITHSCORES')
       if not next[1] or next[1] == id or (rank and next[2] + 0 > rank) then return true end
-      local _, _, _, _, _, _, _, fairness = string.match(call('HGET', lock.waiters_key, next[1]) or '', lock.WAITER)
-      if fairness ~= 'b' then return false end
+      local waiter = lock.get_waiter(next[1])
+      if not waiter or waiter.fairness ~= 'b' then return false end
       index = index + 1
     end
   end
@@ -150,7 +149,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
       lock.save()
       return redis.error_reply('TRYAGAIN the lock migrates with its slot')
     end
-    grant()
+    lock.grant(id, request, lease, 1)
     local token = lock.token
     if position then lock.grant_next(true) end
     lock.save()
@@ -162,7 +161,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
   if refusal then return refusal end
   local verdict, channel = 1, request.channel
   if position then
-    lock.restart_wait(id, request.limit)
+    lock.restart_wait(id, request.wait_limit)
   elseif not request.waits then
     verdict, position = 2, 0
   elseif lock.is_migrating and lock.has_queue == 0 then

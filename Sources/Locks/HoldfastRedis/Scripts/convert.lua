@@ -20,12 +20,12 @@ if mode ~= 'x' then lock.begin_writes() end
 try('SET', lock.tombstone .. id .. ':c', number, 'PX', 60000)
 
 local value = lock.settle()
-if value == id and lock.id ~= id then lock.grant(id, 'x', call('PTTL', lock.key), 0, 0, 1, 0, '', '') end
-local holder = lock.family ~= '' and call('HGET', lock.holders_key, id)
+if value == id and lock.id ~= id then lock.adopt(id, call('PTTL', lock.key), 0) end
+local entry = lock.family ~= '' and call('HGET', lock.holders_key, id)
+local holder = lock.read_holder(entry)
 local present, token = 'x', lock.token
-if holder then
-  local held_mode, held_token = string.match(holder, lock.HOLDER)
-  present, token = held_mode, held_token + 0
+if entry then
+  present, token = holder.mode, holder.token + 0
 elseif lock.id ~= id then
   lock.save()
   return 0
@@ -54,17 +54,19 @@ if present ~= mode then
     lock.make_exclusive(id)
     token = lock.token
   elseif holder then
-    local _, held_token, since, delay, accepted, revoked, priority, channel, owner = string.match(holder, lock.HOLDER)
-    lock.write_holder(id, mode, held_token, since, delay, accepted, revoked, priority, channel, owner)
+    holder.mode = mode
+    lock.set_holder(id, holder)
   else
     -- Renewals of an exclusive lock change only its key, so the record does not contain the current lease.
     local remaining = call('PTTL', lock.key)
     local ends = remaining < 0 and lock.expires or lock.ms + math.max(1, remaining)
-    local since, delay, accepted = lock.since, lock.delay, lock.accepted
-    local revoked, priority, channel, owner = lock.revoked, lock.priority, lock.channel, lock.owner
+    holder = {
+      mode = mode, token = token, since = lock.since, delay = string.format('%.0f', lock.delay), accepted = lock.accepted,
+      revoked = lock.revoked, priority = lock.priority, channel = lock.channel, owner = lock.owner,
+    }
     lock.clear()
     lock.delete_holders()
-    lock.write_holder(id, mode, token, since, string.format('%.0f', delay), accepted, revoked, priority, channel, owner)
+    lock.set_holder(id, holder)
     call('ZADD', lock.ends_key, ends, id)
   end
 end

@@ -18,15 +18,15 @@ if value then
   elseif lock.family ~= '' then
     local all = call('HGETALL', lock.holders_key)
     for i = 1, #all, 2 do
-      local _, _, _, delay, accepted, _, _, channel = string.match(all[i + 1], lock.HOLDER)
-      if accepted == '1' and delay ~= '0' then lock.delay_after(lock.ms, delay) end
+      local holder = lock.read_holder(all[i + 1])
+      if holder and holder.accepted == '1' and holder.delay ~= '0' then lock.delay_after(lock.ms, holder.delay) end
       lock.remember_end(all[i], true)
       -- The record contains only the last 16 ended requests.
-      if i + 32 < #all then
+      if i + 2 * 16 < #all then
         call('SET', lock.tombstone .. all[i], '1', 'PX', 60000)
         lock.tombstones_until = lock.ms + 60000
       end
-      if channel and channel ~= '' then lock.publish(channel, 'l ' .. all[i]) end
+      if holder and holder.channel ~= '' then lock.publish(holder.channel, 'l ' .. all[i]) end
     end
     call('DEL', lock.holders_key, lock.ends_key)
   end

@@ -11,18 +11,17 @@
 -- can end with the id of the next request and a negative number, which is the time in ms after which it should ask.
 local id, local_channel = ARGV[1], ARGV[2]
 
--- The lock passes from one exclusive holder to the next.
+-- Fast path: the lock passes from one exclusive holder to the next.
 local both = call('MGET', KEYS[1], KEYS[2])
 if both[1] == id and both[2] then
-  local token, holder, tombstones_until, next_limit, ended = string.match(both[2],
-    '^G(%d+)|([^|]*)|%d+|%d+|%d+|%d+|%d|%d|%-?%d+|0|(%d+)|1|(%d+)|||0||[^|]*|([^|]*)|')
+  local token, holder, _, _, tombstones_until, next_limit, ended = string.match(both[2], QUEUED_RECORD)
   local base = string.sub(KEYS[2], 1, -2)
   local first = holder == id and call('ZRANGE', base .. 'q', 0, 1) or {}
   local head, following = first[1], first[2]
   if head then
     local waiters = call('HMGET', base .. 'w', head, following or head)
-    local limit, lease, claim_timeout, delay, priority, channel, owner = string.match(waiters[1] or '',
-      '^%d+|(%d+)|(%d+)|(%d+)|(%d+)|(%-?%d+)|x|d|%x*|([^|]*)|(.*)$')
+    local limit, lease, claim_timeout, delay, priority, channel, owner =
+      string.match(waiters[1] or '', DIRECT_WAITER)
     clock = call('TIME')
     local us = clock[1] * 1000000 + clock[2]
     local ms = math.floor(us / 1000)
@@ -32,14 +31,14 @@ if both[1] == id and both[2] then
       call('HDEL', base .. 'w', head)
       call('SET', KEYS[1], head, 'PX', lease)
       token = next_token(token + 0, us, 0)
-      if not string.find(ended, string.sub(id, 17), 1, true) then
-        ended = string.sub(string.sub(id, 17) .. '.' .. ended, 1, 272)
+      if not string.find(ended, string.sub(id, SECOND_HALF), 1, true) then
+        ended = string.sub(string.sub(id, SECOND_HALF) .. '.' .. ended, 1, ENDED_LENGTH)
       end
-      local record = string.format('G%.0f|%s|%.0f|%.0f|%s|%s|1|0|%s|0|%s|%d|%s|||0||%s|%s|%s', token, head, us, ms + lease,
-        lease, delay, priority, tombstones_until, following and 1 or 0, following and next_limit or 0, channel, ended, owner)
-      call('SET', KEYS[2], record, 'PX', record_lifetime(token, lease))
+      local record = string.format(HANDED_OVER_FORMAT, token, head, us, ms + lease, lease, delay, priority,
+        tombstones_until, following and 1 or 0, following and next_limit or 0, channel, ended, owner)
+      call('SET', KEYS[2], record, 'PX', record_ttl(token, lease))
       if following then
-        local its = string.match(waiters[2] or '', '^%d+|%d+|%d+|%d+|%d+|%-?%d+|[^|]*|%a|%x*|([^|]*)|')
+        local its = string.match(waiters[2] or '', WAITER_CHANNEL)
         if its == local_channel then return { 1, head, token, following, -claim_timeout } end
         if its and its ~= '' then redis.pcall('PUBLISH', its, 'c ' .. following .. ' ' .. claim_timeout) end
       end

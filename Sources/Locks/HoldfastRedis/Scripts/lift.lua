@@ -8,10 +8,11 @@ local id, wanted = ARGV[1], ARGV[2] + 0
 local lock = open_lock(KEYS, 0)
 lock.load(call('GET', lock.record_key))
 local value = lock.settle()
-local holder = lock.family ~= '' and call('HGET', lock.holders_key, id)
-if holder then
-  local mode, token, since, delay, accepted, revoked, priority, channel, owner = string.match(holder, lock.HOLDER)
-  lock.write_holder(id, mode, math.max(token + 0, wanted), since, delay, accepted, revoked, priority, channel, owner)
+local entry = lock.family ~= '' and call('HGET', lock.holders_key, id)
+if entry then
+  local holder = lock.read_holder(entry)
+  holder.token = math.max(holder.token + 0, wanted)
+  lock.set_holder(id, holder)
 elseif value ~= id or lock.id ~= id then
   lock.save()
   return 0

@@ -1,5 +1,5 @@
 -- SPDX-License-Identifier: Apache-2.0
--- The state of a lock, and the rules for its holders and its queue. All other scripts start with this text.
+-- The state of a lock, and the rules for its holders and its queue. All scripts start with record.lua and this.
 --
 -- Lock x is held exactly while the string key x exists. Its value is the id of the exclusive holder, as in plain
 -- Redlock, or hf:shared if the lock is held in another mode. The other keys are in the same hash slot:
@@ -17,56 +17,48 @@
 -- name, hf:{x}:nTAG, so that a node replies with TRYAGAIN before the script starts while the slot migrates; see
 -- KeyEncoding.
 --
--- The first letter of a record is its form:
---   H     held exclusively without waiters: token (16 digits), id (32), '.', ended requests, '|', and the holder's
---         description. It is fast to read and write.
---   G     everything else: the fields of GENERAL below
---   R, F  free, as earlier versions write it: as H, with dashes for the id in F. Those versions keep the time to live of
---         such a record when they grant the lock, so a record that expires soon must not have these forms.
--- Ranks, tokens and 'since' are in microseconds of the server's clock, all other times in milliseconds.
+-- Ranks are in microseconds of the server's clock.
 
 local call = redis.call
 -- The reply to TIME, which a command reads at most once.
 local clock
--- The fields between the token and the ended requests in the record of a free lock.
-local FREE = '||0|0|0|0|0|0|0|0|0|0|0|||0|||'
 
 -- The high-water mark and its key, which a command reads at most once.
-local mark, mark_key
+local high_water, high_water_key
 
 -- Returns the highest token that the server or slot has issued. Returns false if that cannot be read: while the slot
 -- migrates, without the permission, or behind a proxy that permits only the slot of the lock.
-local function read_mark()
-  if mark ~= nil then return mark end
+local function read_high_water()
+  if high_water ~= nil then return high_water end
   local record_key, third = KEYS[2], KEYS[3]
-  mark = false
+  high_water = false
   if record_key == 'hf:{' .. KEYS[1] .. '}:h' and third ~= record_key then
-    mark_key = 'hf:o:{' .. (third and string.match(third, '}:n(%d+)$') or '') .. '}:token'
-    local value = redis.pcall('GET', mark_key)
-    if type(value) ~= 'table' then mark = (string.match(value or '', '^%d+$') or 0) + 0 end
-    if mark and mark > LARGEST_TOKEN then mark = 0 end
+    high_water_key = 'hf:o:{' .. (third and string.match(third, '}:n(%d+)$') or '') .. '}:token'
+    local value = redis.pcall('GET', high_water_key)
+    if type(value) ~= 'table' then high_water = (string.match(value or '', '^%d+$') or 0) + 0 end
+    if high_water and high_water > LARGEST_TOKEN then high_water = 0 end
   end
-  return mark
+  return high_water
 end
 
 -- Returns the token that follows the last one of a lock, which is 0 without a record. The high-water mark counts in
 -- that case, and after the clock was set back, because earlier versions then write tokens below it. Otherwise it would
 -- only make the servers of a majority disagree more often.
 local function next_token(last, us, minimum_token)
-  if read_mark() and (last == 0 or mark > us + 1000000) then last = math.max(last, mark) end
+  if read_high_water() and (last == 0 or high_water > us + 1000000) then last = math.max(last, high_water) end
   return math.max(last + 1, us, minimum_token)
 end
 
 -- Raises the high-water mark to the token of a record, and returns the time to live of the record: a minute beyond the
 -- remaining lease, for a lock delay and for late copies of requests. If the mark does not cover the token, the record
 -- has to keep it, and lives for two days. A token that no clock gives stays with its lock in this way.
-local function record_lifetime(token, remaining)
+local function record_ttl(token, remaining)
   -- Large numbers are sent as text, because some versions of the server write them with an exponent.
-  if read_mark() and token > mark and token <= LARGEST_TOKEN and
-    not redis.pcall('SET', mark_key, string.format('%.0f', token)).err then
-    mark = token
+  if read_high_water() and token > high_water and token <= LARGEST_TOKEN and
+    not redis.pcall('SET', high_water_key, string.format('%.0f', token)).err then
+    high_water = token
   end
-  if token <= (mark or 0) then return string.format('%.0f', remaining + 60000) end
+  if token <= (high_water or 0) then return string.format('%.0f', remaining + 60000) end
   clock = clock or call('TIME')
   return string.format('%.0f', 172800000 + math.max(0, math.ceil(token / 1000) - clock[1] * 1000))
 end
@@ -82,17 +74,10 @@ end
 --   minimum_token  minimum of new tokens, if another server may have issued tokens that this one does not know
 local function open_lock(keys, minimum_token)
   clock = clock or call('TIME')
-  -- One table contains all state and all functions, so that each function captures only two variables. Creating the
+  -- One table contains all state and all functions, so that each function captures few variables. Creating the
   -- functions is a large part of the cost of a call.
   local lock = {
     SHARED = 'hf:shared',
-    PLAIN = '^([^|]*)|(%d+)|(%d+)|(%d+)|(%d+)|([^|]*)|(.*)$',
-    GENERAL = '^G(%d+)|([^|]*)|(%d+)|(%d+)|(%d+)|(%d+)|(%d)|(%d)|(%-?%d+)|(%d+)|(%d+)|(%d)|(%d+)|(%a?)|' ..
-      '([^|]*)|(%d+)|(%x*)|([^|]*)|([^|]*)|(.*)$',
-    -- mode, token, since, lock delay, accepted, asked to release, priority, channel, owner
-    HOLDER = '^([^|]*)|(%d+)|(%d+)|(%d+)|(%d)|(%d)|(%-?%d+)|([^|]*)|(.*)$',
-    -- since, wait limit, lease, claim timeout, lock delay, priority, mode, fairness, held locks, channel, owner
-    WAITER = '^(%d+)|(%d+)|(%d+)|(%d+)|(%d+)|(%-?%d+)|([^|]*)|(%a)|(%x*)|([^|]*)|(.*)$',
     us = clock[1] * 1000000 + clock[2],
     minimum_token = minimum_token,
     -- Two keys for each lock; on a cluster three, or one on the node that imports the slot.
@@ -103,6 +88,7 @@ local function open_lock(keys, minimum_token)
   -- Whether the slot is leaving this node, so that no key can be created.
   lock.is_migrating = lock.step == 3 and keys[3] == keys[2]
   lock.is_importing = lock.step == 1
+  add_formats(lock)
 
   -- Keys
   -- ---------------------------------------------------------------------------------------------------------------
@@ -139,6 +125,8 @@ local function open_lock(keys, minimum_token)
 
   -- Removes the holders from the state.
   function lock.clear()
+    -- The exclusive holder. It has 'accepted' the lock unless it has yet to claim a hand-over, and 'revoked' is 1 if it
+    -- was asked to release the lock.
     lock.id, lock.since, lock.expires, lock.delay, lock.accepted = '', 0, 0, 0, 0
     lock.revoked, lock.priority, lock.channel, lock.owner = 0, 0, '', ''
     -- The state of several holders: 's' for shared and update mode or 'p' for permits; the holder in update mode; since
@@ -150,32 +138,9 @@ local function open_lock(keys, minimum_token)
   function lock.load(record)
     lock.clear()
     lock.token, lock.lease, lock.delayed_until, lock.tombstones_until, lock.ended = 0, 0, 0, 0, ''
+    -- Whether requests wait, and the earliest end of their wait limits.
     lock.has_queue, lock.next_limit = 0, 0
-    local form = record and string.sub(record, 1, 1)
-    if form == 'F' or form == 'R' then
-      lock.token = tonumber(string.sub(record, 2, 17)) or 0
-      lock.ended = string.match(record, '^[^|]*', form == 'R' and 34 or 51)
-    elseif form == 'H' then
-      local ended, seconds, micros, lease, delay, channel, owner = string.match(record, lock.PLAIN, 51)
-      if ended then
-        lock.token, lock.id = tonumber(string.sub(record, 2, 17)) or 0, string.sub(record, 18, 49)
-        lock.ended, lock.accepted = ended, 1
-        lock.since, lock.lease, lock.delay = seconds * 1000000 + micros, lease + 0, delay + 0
-        lock.channel, lock.owner = channel, owner
-        lock.expires = math.floor(lock.since / 1000) + lock.lease
-      end
-    elseif form == 'G' then
-      local a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s, t = string.match(record, lock.GENERAL)
-      if a then
-        lock.token, lock.id, lock.since, lock.expires, lock.lease, lock.delay = a + 0, b, c + 0, d + 0, e + 0, f + 0
-        lock.accepted, lock.revoked, lock.priority = g + 0, h + 0, i + 0
-        lock.delayed_until, lock.tombstones_until, lock.has_queue, lock.next_limit = j + 0, k + 0, l + 0, m + 0
-        lock.family, lock.updater, lock.upgrade_since, lock.upgrade_holding = n, o, p + 0, q
-        lock.channel, lock.ended, lock.owner = r, s, t
-      end
-    elseif call('EXISTS', lock.queue_key) == 1 then
-      lock.has_queue = 1
-    end
+    if not lock.read_record(record) and call('EXISTS', lock.queue_key) == 1 then lock.has_queue = 1 end
     if lock.is_importing and
       (lock.family ~= '' and (call('EXISTS', lock.holders_key) == 0 or call('EXISTS', lock.ends_key) == 0) or
       lock.has_queue == 1 and (call('EXISTS', lock.queue_key) == 0 or call('EXISTS', lock.waiters_key) == 0)) then
@@ -196,17 +161,13 @@ local function open_lock(keys, minimum_token)
     end
     if lock.tombstones_until <= lock.ms then lock.tombstones_until = 0 end
     if lock.tombstones_until > 0 then remaining = math.max(remaining, 60000) end
-    local lifetime = record_lifetime(lock.token, math.max(remaining, 0))
+    local ttl = record_ttl(lock.token, math.max(remaining, 0))
     if lock.has_new_ends then
-      call('PEXPIRE', lock.holders_key, lifetime)
-      call('PEXPIRE', lock.ends_key, lifetime)
+      call('PEXPIRE', lock.holders_key, ttl)
+      call('PEXPIRE', lock.ends_key, ttl)
     end
     lock.has_new_ends, lock.deletes_key = false, false
-    local record = string.format('G%.0f|%s|%.0f|%.0f|%.0f|%.0f|%d|%d|%d|%.0f|%.0f|%d|%.0f|%s|%s|%.0f|%s|%s|%s|%s',
-      lock.token, lock.id, lock.since, lock.expires, lock.id ~= '' and lock.lease or 0, lock.delay, lock.accepted,
-      lock.revoked, lock.priority, lock.delayed_until, lock.tombstones_until, lock.has_queue, lock.next_limit,
-      lock.family, lock.updater, lock.upgrade_since, lock.upgrade_holding, lock.channel, lock.ended, lock.owner)
-    call('SET', lock.record_key, record, 'PX', lifetime)
+    call('SET', lock.record_key, lock.write_record(), 'PX', ttl)
   end
 
   -- Computes the next token.
@@ -220,14 +181,14 @@ local function open_lock(keys, minimum_token)
   -- Ended requests
   -- -----------------------------------------------------------------------------------------------------
 
-  function lock.was_released(id) return string.find(lock.ended, string.sub(id, 17) .. '.', 1, true) ~= nil end
+  function lock.was_released(id) return string.find(lock.ended, string.sub(id, SECOND_HALF) .. '.', 1, true) ~= nil end
 
-  function lock.has_ended(id) return string.find(lock.ended, string.sub(id, 17), 1, true) ~= nil end
+  function lock.has_ended(id) return string.find(lock.ended, string.sub(id, SECOND_HALF), 1, true) ~= nil end
 
   -- Records a request that ended, and whether the holder itself released the lock ('.') or not ('!').
   function lock.remember_end(id, is_taken)
     if lock.has_ended(id) then return end
-    lock.ended = string.sub(string.sub(id, 17) .. (is_taken and '!' or '.') .. lock.ended, 1, 272)
+    lock.ended = string.sub(string.sub(id, SECOND_HALF) .. (is_taken and '!' or '.') .. lock.ended, 1, ENDED_LENGTH)
   end
 
   -- Messages
@@ -252,12 +213,14 @@ local function open_lock(keys, minimum_token)
   -- Holders
   -- ------------------------------------------------------------------------------------------------------------
 
+  -- Returns one of several holders, or nil.
+  function lock.get_holder(id) return lock.read_holder(call('HGET', lock.holders_key, id)) end
+
   -- Writes one of several holders.
-  function lock.write_holder(id, mode, token, since, delay, accepted, revoked, priority, channel, owner)
-    call('HSET', lock.holders_key, id, string.format('%s|%.0f|%.0f|%s|%d|%d|%d|%s|%s',
-      mode, token, since, delay, accepted, revoked, priority, channel, owner))
-    lock.family = string.sub(mode, 1, 1) == 'p' and 'p' or 's'
-    if mode == 'u' then
+  function lock.set_holder(id, holder)
+    call('HSET', lock.holders_key, id, lock.write_holder(holder))
+    lock.family = string.sub(holder.mode, 1, 1) == 'p' and 'p' or 's'
+    if holder.mode == 'u' then
       lock.updater = id
     elseif id == lock.updater then
       lock.updater, lock.upgrade_since, lock.upgrade_holding = '', 0, ''
@@ -265,38 +228,48 @@ local function open_lock(keys, minimum_token)
     lock.has_new_ends = true
   end
 
-  -- Grants the lock; the caller has checked that the mode fits.
-  function lock.grant(id, mode, lasts, lease, delay, accepted, priority, channel, owner)
+  -- Grants the lock to a request or a waiter for a time; the caller has checked that the mode fits.
+  --   accepted  0 if the new holder has to claim the lock, otherwise 1
+  function lock.grant(id, request, lasts, accepted)
     lock.raise_token()
-    if mode == 'x' then
+    if request.mode == 'x' then
       lock.id, lock.since, lock.expires = id, lock.us, lock.ms + lasts
-      lock.lease, lock.delay = lease + 0, delay + 0
-      lock.accepted, lock.revoked, lock.priority, lock.channel, lock.owner = accepted, 0, priority, channel, owner
+      lock.lease, lock.delay, lock.accepted, lock.revoked = request.lease + 0, request.delay + 0, accepted, 0
+      lock.priority, lock.channel, lock.owner = request.priority, request.channel, request.owner
       call('SET', lock.key, id, 'PX', lasts)
       lock.deletes_key = false
     else
       if lock.family == '' then lock.delete_holders() end
-      lock.write_holder(id, mode, lock.token, lock.us, delay, accepted, 0, priority, channel, owner)
+      lock.set_holder(id, {
+        mode = request.mode, token = lock.token, since = lock.us, delay = request.delay, accepted = accepted,
+        revoked = 0, priority = request.priority, channel = request.channel, owner = request.owner,
+      })
       call('ZADD', lock.ends_key, lock.ms + lasts, id)
     end
   end
 
+  -- Records an exclusive holder that is in the key of the lock, but not in its record.
+  function lock.adopt(id, lasts, lease)
+    lock.grant(id, { mode = 'x', lease = lease, delay = 0, priority = 0, channel = '', owner = '' }, lasts, 1)
+  end
+
   -- Renews one of several holders, and claims a lock that was handed over. Returns its token, and whether it was asked
   -- to release the lock.
-  function lock.renew_holder(id, holder, lasts, minimum_accepted)
-    local mode, token, since, delay, accepted, revoked, priority, channel, owner = string.match(holder, lock.HOLDER)
-    if not mode then return 0, 0 end
-    if accepted == '0' then
+  function lock.renew_holder(id, entry, lasts, minimum_accepted)
+    local holder = lock.read_holder(entry)
+    if not holder then return 0, 0 end
+    if holder.accepted == '0' then
       -- The client that handed over the lock may have seen fewer tokens than the one that claims it.
-      if minimum_accepted and minimum_accepted > token + 0 then
+      if minimum_accepted and minimum_accepted > holder.token + 0 then
         lock.raise_token()
-        token = lock.token
+        holder.token = lock.token
       end
-      lock.write_holder(id, mode, token, since, delay, 1, revoked, priority, channel, owner)
+      holder.accepted = 1
+      lock.set_holder(id, holder)
     end
     call('ZADD', lock.ends_key, lock.ms + lasts, id)
     lock.has_new_ends = true
-    return token + 0, revoked + 0
+    return holder.token + 0, holder.revoked + 0
   end
 
   -- Returns the ids and lease ends of those of several holders that have lost the lock, and starts their lock delays.
@@ -304,8 +277,10 @@ local function open_lock(keys, minimum_token)
   function lock.find_vanished(value)
     local over = call('ZRANGE', lock.ends_key, '-inf', value == lock.SHARED and lock.ms or '+inf', 'BYSCORE', 'WITHSCORES')
     for i = 1, #over, 2 do
-      local _, _, _, delay, accepted = string.match(call('HGET', lock.holders_key, over[i]) or '', lock.HOLDER)
-      if accepted == '1' and delay ~= '0' then lock.delay_after(over[i + 1] + 0, delay) end
+      local holder = lock.get_holder(over[i])
+      if holder and holder.accepted == '1' and holder.delay ~= '0' then
+        lock.delay_after(over[i + 1] + 0, holder.delay)
+      end
     end
     return over
   end
@@ -326,16 +301,16 @@ local function open_lock(keys, minimum_token)
 
   -- Makes the only remaining holder exclusive.
   function lock.make_exclusive(id)
-    local _, _, since, delay, accepted, revoked, priority, channel, owner =
-      string.match(call('HGET', lock.holders_key, id) or '', lock.HOLDER)
+    local holder = lock.get_holder(id) or
+      { since = lock.us, delay = 0, accepted = 1, revoked = 0, priority = 0, channel = '', owner = '' }
     local ends = call('ZRANGE', lock.ends_key, 0, 0, 'WITHSCORES')[2]
     lock.delete_holders()
     lock.clear()
     lock.raise_token()
-    lock.id, lock.since, lock.expires, lock.deletes_key = id, (since or lock.us) + 0, ends + 0, false
-    lock.lease, lock.delay, lock.accepted = 0, (delay or 0) + 0, (accepted or 1) + 0
-    lock.revoked, lock.priority = (revoked or 0) + 0, (priority or 0) + 0
-    lock.channel, lock.owner = channel or '', owner or ''
+    lock.id, lock.since, lock.expires, lock.deletes_key = id, holder.since + 0, ends + 0, false
+    lock.lease, lock.delay, lock.accepted = 0, holder.delay + 0, holder.accepted + 0
+    lock.revoked, lock.priority = holder.revoked + 0, holder.priority + 0
+    lock.channel, lock.owner = holder.channel, holder.owner
     call('SET', lock.key, id, 'PX', math.max(1, ends - lock.ms))
   end
 
@@ -352,6 +327,9 @@ local function open_lock(keys, minimum_token)
   -- Queue
   -- --------------------------------------------------------------------------------------------------------------
 
+  -- Returns a request in the queue, or nil.
+  function lock.get_waiter(id) return lock.read_waiter(call('HGET', lock.waiters_key, id)) end
+
   function lock.dequeue(id)
     call('ZREM', lock.queue_key, id)
     call('HDEL', lock.waiters_key, id)
@@ -360,12 +338,12 @@ local function open_lock(keys, minimum_token)
   -- Parses the arguments of a request, which acquire.lua describes.
   function lock.read_request(id, lease, description, options)
     local delay, channel, owner = string.match(description, '^|%d+|(%d+)|([^|]*)|(.*)$')
-    local waits, limit, claim_timeout, head_start, fairness, mode, holding =
+    local waits, wait_limit, claim_timeout, head_start, fairness, mode, holding =
       string.match(string.lower(options), '^(%a)(%d+)|(%d+)|(%-?%d+)|(%a)([^:]*):(%x*)$')
     return {
-      id = id, lease = lease, delay = delay, channel = channel, owner = owner, waits = waits == 'q', limit = limit,
-      claim_timeout = claim_timeout, head_start = head_start, priority = head_start / HEAD_START, fairness = fairness,
-      mode = mode, holding = holding,
+      id = id, lease = lease, delay = delay, channel = channel, owner = owner, waits = waits == 'q',
+      wait_limit = wait_limit, claim_timeout = claim_timeout, head_start = head_start, priority = head_start / HEAD_START,
+      fairness = fairness, mode = mode, holding = holding,
     }
   end
 
@@ -379,18 +357,16 @@ local function open_lock(keys, minimum_token)
 
   -- Starts a new wait limit for a request in the queue.
   function lock.restart_wait(id, wait_limit)
-    local since, limit, rest = string.match(call('HGET', lock.waiters_key, id) or '', '^(%d+)|(%d+)(|.*)$')
-    if not since or (limit == '0' and wait_limit == '0') then return end
-    call('HSET', lock.waiters_key, id, since .. string.format('|%.0f', lock.end_of_wait(wait_limit)) .. rest)
+    local waiter = lock.get_waiter(id)
+    if not waiter or (waiter.limit == '0' and wait_limit == '0') then return end
+    call('HSET', lock.waiters_key, id, lock.write_waiter(waiter, waiter.since, lock.end_of_wait(wait_limit)))
   end
 
   function lock.enqueue(request)
-    local limit = lock.end_of_wait(request.limit)
+    local limit = lock.end_of_wait(request.wait_limit)
     lock.has_queue = 1
     call('ZADD', lock.queue_key, string.format('%.0f', lock.us - request.head_start), request.id)
-    call('HSET', lock.waiters_key, request.id, string.format('%.0f|%.0f|%s|%s|%s|%d|%s|%s|%s|%s|%s', lock.us, limit,
-      request.lease, request.claim_timeout, request.delay, request.priority, request.mode, request.fairness,
-      request.holding, request.channel, request.owner))
+    call('HSET', lock.waiters_key, request.id, lock.write_waiter(request, lock.us, limit))
   end
 
   -- Updates the state after a request left the queue without a grant, because the queue may be empty. In a migrating
@@ -404,8 +380,8 @@ local function open_lock(keys, minimum_token)
     lock.next_limit = 0
     local all = call('HGETALL', lock.waiters_key)
     for i = 1, #all, 2 do
-      local _, limit = string.match(all[i + 1], lock.WAITER)
-      limit = (limit or 1) + 0
+      local waiter = lock.read_waiter(all[i + 1])
+      local limit = waiter and waiter.limit + 0 or 1
       if limit > 0 and limit <= lock.ms then
         lock.dequeue(all[i])
       elseif limit > 0 and (lock.next_limit == 0 or limit < lock.next_limit) then
@@ -435,55 +411,52 @@ local function open_lock(keys, minimum_token)
         lock.has_queue, lock.next_limit = 0, 0
         break
       end
-      local since, limit, lease, claim_timeout, delay, priority, mode, fairness, _, channel, owner =
-        string.match(call('HGET', lock.waiters_key, id) or '', lock.WAITER)
-      if not since or (limit ~= '0' and limit + 0 <= lock.ms) then
+      local waiter = lock.get_waiter(id)
+      if not waiter or (waiter.limit ~= '0' and waiter.limit + 0 <= lock.ms) then
         lock.dequeue(id)
-      elseif not lock.fits(mode) then
+      elseif not lock.fits(waiter.mode) then
         break
-      elseif lock.is_migrating and lock.family == '' and mode ~= 'x' then
+      elseif lock.is_migrating and lock.family == '' and waiter.mode ~= 'x' then
         -- The first of several holders needs keys that cannot be created here. The lock moves without its queue, and
         -- the waiting requests ask again. The first hundred are notified, and the others ask at their next regular
         -- check.
         for _, one in ipairs(call('ZRANGE', lock.queue_key, 0, 99)) do
-          local _, _, _, _, _, _, _, _, _, its = string.match(call('HGET', lock.waiters_key, one) or '', lock.WAITER)
-          if its and its ~= '' then lock.publish(its, 'c ' .. one .. ' 0') end
+          local other = lock.get_waiter(one)
+          if other and other.channel ~= '' then lock.publish(other.channel, 'c ' .. one .. ' 0') end
         end
         redis.pcall('DEL', lock.queue_key, lock.waiters_key)
         lock.has_queue, lock.next_limit = 0, 0
-      elseif fairness == 'b' then
-        local has_more_time = limit == '0' or limit - lock.ms > claim_timeout + 0
+      elseif waiter.fairness == 'b' then
+        local has_more_time = waiter.limit == '0' or waiter.limit - lock.ms > waiter.claim_timeout + 0
         -- The notification is due without a change too if the lock was released by another library or version.
         if not has_changed and (not has_more_time or id == lock.caller) then break end
-        if id == lock.caller or channel == '' or lock.publish(channel, 'c ' .. id .. ' 0') ~= 0 then
-          if has_more_time and id ~= lock.caller then lock.restart_wait(id, claim_timeout) end
-          longest_claim, told = math.max(longest_claim, claim_timeout + 0), 1
+        if id == lock.caller or waiter.channel == '' or lock.publish(waiter.channel, 'c ' .. id .. ' 0') ~= 0 then
+          if has_more_time and id ~= lock.caller then lock.restart_wait(id, waiter.claim_timeout) end
+          longest_claim, told = math.max(longest_claim, waiter.claim_timeout + 0), 1
           break
         end
         lock.dequeue(id)
       else
         lock.dequeue(id)
-        if fairness == 'd' and channel == lock.local_channel then
+        if waiter.fairness == 'd' and waiter.channel == lock.local_channel then
           -- The request waits in the store that releases the lock. The reply notifies it, and it need not claim the
           -- lock.
-          lock.grant(id, mode, lease, lease, delay, 1, priority, channel, owner)
+          lock.grant(id, waiter, waiter.lease, 1)
           lock.add_to_reply(id, lock.token)
-          longest_claim = math.max(longest_claim, claim_timeout + 0)
-        elseif id == lock.caller or channel == '' or lock.publish(channel, 'g ' .. id) ~= 0 then
-          lock.grant(id, mode, claim_timeout, lease, delay, 0, priority, channel, owner)
-          longest_claim = math.max(longest_claim, claim_timeout + 0)
+          longest_claim = math.max(longest_claim, waiter.claim_timeout + 0)
+        elseif id == lock.caller or waiter.channel == '' or lock.publish(waiter.channel, 'g ' .. id) ~= 0 then
+          lock.grant(id, waiter, waiter.claim_timeout, 0)
+          longest_claim = math.max(longest_claim, waiter.claim_timeout + 0)
         end
       end
     end
     if longest_claim >= 0 and lock.has_queue == 1 then
       local following = call('ZRANGE', lock.queue_key, told, told)[1]
-      if following then
-        local _, _, _, _, _, _, _, _, _, its = string.match(call('HGET', lock.waiters_key, following) or '', lock.WAITER)
-        if its and its == lock.local_channel then
-          lock.add_to_reply(following, -longest_claim)
-        elseif its and its ~= '' then
-          lock.publish(its, string.format('c %s %.0f', following, longest_claim))
-        end
+      local waiter = following and lock.get_waiter(following)
+      if waiter and waiter.channel == lock.local_channel then
+        lock.add_to_reply(following, -longest_claim)
+      elseif waiter and waiter.channel ~= '' then
+        lock.publish(waiter.channel, string.format('c %s %.0f', following, longest_claim))
       end
     end
   end
@@ -587,29 +560,29 @@ local function open_lock(keys, minimum_token)
   --   most    the maximum number; 0 for all
   --   except  the id of a holder to omit
   function lock.append_holders(reply, value, most, except)
-    local function add(id, owner, token, since, remaining, accepted, mode)
+    local function add(holder, mode, remaining)
       local n = #reply
-      reply[n + 1], reply[n + 2], reply[n + 3] = string.sub(id, 1, 8), owner, string.format('%.0f', token)
-      reply[n + 4], reply[n + 5], reply[n + 6], reply[n + 7] = lock.us - since, remaining, 1 - accepted, mode
+      reply[n + 1], reply[n + 2] = string.sub(holder.id, 1, REFERENCE_LENGTH), holder.owner
+      reply[n + 3], reply[n + 4] = string.format('%.0f', holder.token), lock.us - holder.since
+      reply[n + 5], reply[n + 6], reply[n + 7] = remaining, 1 - holder.accepted, mode
     end
     if value == lock.SHARED and lock.family ~= '' then
       local holders, all = {}, call('ZRANGE', lock.ends_key, 0, most - 1, 'WITHSCORES')
       for i = 1, #all, 2 do
         local id, remaining = all[i], all[i + 1] - lock.ms
-        if id ~= except and remaining > 0 then
-          local mode, token, since, _, accepted, _, _, _, owner =
-            string.match(call('HGET', lock.holders_key, id) or '', lock.HOLDER)
-          if mode then holders[#holders + 1] = { id, owner, token + 0, since, remaining, accepted, mode } end
+        local holder = id ~= except and remaining > 0 and lock.get_holder(id)
+        if holder then
+          holder.id, holder.remaining, holder.token = id, remaining, holder.token + 0
+          holders[#holders + 1] = holder
         end
       end
-      table.sort(holders, function(a, b) return a[3] < b[3] end)
-      for _, holder in ipairs(holders) do add(unpack(holder)) end
+      table.sort(holders, function(a, b) return a.token < b.token end)
+      for _, holder in ipairs(holders) do add(holder, holder.mode, holder.remaining) end
     elseif value and value == lock.id then
-      if lock.id ~= except then
-        add(lock.id, lock.owner, lock.token, lock.since, call('PTTL', lock.key), lock.accepted, 'x')
-      end
+      if lock.id ~= except then add(lock, 'x', call('PTTL', lock.key)) end
     elseif value then
-      add('', '', 0, lock.us, call('PTTL', lock.key), 1, value == lock.SHARED and 's' or 'x')
+      local foreign = { id = '', owner = '', token = 0, since = lock.us, accepted = 1 }
+      add(foreign, value == lock.SHARED and 's' or 'x', call('PTTL', lock.key))
     end
     return reply
   end

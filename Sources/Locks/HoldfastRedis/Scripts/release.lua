@@ -7,11 +7,13 @@
 -- Returns 1 if the lock was released, 0 if it was not held, 2 if it had been released before.
 return for_each_lock(function(key, record_key, third_key, id, minimum_token)
   local both = record_key and call('MGET', key, record_key) or {}
-  local token, ended = string.match(both[1] == id and both[2] or '', '^H(' .. string.rep('%d', 16) .. ')([^|]*)')
+  local token, id_and_ended = string.match(both[1] == id and both[2] or '', PLAIN_RECORD)
   if token then
-    -- A plain hold. Start with a command that frees memory. A server without free memory then permits the others too.
+    -- Fast path: a plain hold. Start with a command that frees memory. A server without free memory then permits the
+    -- others too.
     call('DEL', key)
-    call('SET', record_key, 'G' .. token .. FREE .. string.sub(ended, 17) .. '|', 'PX', record_lifetime(token + 0, 0))
+    local record = string.format(FREE_FORMAT, token, string.sub(id_and_ended, SECOND_HALF))
+    call('SET', record_key, record, 'PX', record_ttl(token + 0, 0))
     return 1
   end
   return open_lock({ key, record_key, third_key }, (minimum_token or 0) + 0).release(id, both[1] or call('GET', key))

@@ -9,18 +9,19 @@ local answers = {}
 for i = 1, #KEYS / lock.step do
   lock.select(i)
   local id, lease = ARGV[2 * i - 1], ARGV[2 * i]
-  local record, is_unreadable = read_record(lock)
+  local record, is_unreadable = get_record(lock)
   -- Data of another program at the key of one lock must not prevent the renewal of the locks that follow.
   local value = redis.pcall('GET', lock.key)
+  local plain_token = value == id and record and string.match(record, UNDELAYED_RECORD)
   if type(value) == 'table' then
     answers[i] = 0
   elseif is_unreadable then
     -- The key itself contains an exclusive holder. Other holders were only in the record.
     answers[i] = value == id and call('PEXPIRE', lock.key, lease) or value == lock.SHARED and -1 or 0
-  elseif value == id and record and string.find(record, '^H[^|]*|%d+|%d+|%d+|0|') then
-    -- For a plain hold without a lock delay, the record does not change.
+  elseif plain_token then
+    -- Fast path: for a plain hold without a lock delay, the record does not change.
     call('PEXPIRE', lock.key, lease)
-    call('PEXPIRE', lock.record_key, record_lifetime(tonumber(string.sub(record, 2, 17)) or 0, lease))
+    call('PEXPIRE', lock.record_key, record_ttl(plain_token + 0, lease))
     answers[i] = 1
   else
     lock.load(record)
@@ -35,7 +36,7 @@ for i = 1, #KEYS / lock.step do
       if lock.id == id then
         call('PEXPIRE', lock.key, lease)
       else
-        lock.grant(id, 'x', lease, lease, 0, 1, 0, '', '')
+        lock.adopt(id, lease, lease)
       end
       lock.accepted, lock.expires, lock.lease = 1, lock.ms + lease, lease + 0
       lock.save()

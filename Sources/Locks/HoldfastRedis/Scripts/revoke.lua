@@ -19,10 +19,11 @@ if value and value == lock.id then
 elseif lock.family ~= '' then
   local all = call('HGETALL', lock.holders_key)
   for i = 1, #all, 2 do
-    local mode, token, since, delay, accepted, _, priority, channel, owner = string.match(all[i + 1], lock.HOLDER)
-    if mode then
-      lock.write_holder(all[i], mode, token, since, delay, accepted, 1, priority, channel, owner)
-      if channel ~= '' then reached = reached + ask(channel, all[i]) end
+    local holder = lock.read_holder(all[i + 1])
+    if holder then
+      holder.revoked = 1
+      lock.set_holder(all[i], holder)
+      if holder.channel ~= '' then reached = reached + ask(holder.channel, all[i]) end
     end
   end
 end

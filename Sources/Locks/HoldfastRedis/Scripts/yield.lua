@@ -11,7 +11,9 @@ local lock = open_lock(KEYS, 0)
 local last = call('GET', lock.tombstone .. id .. ':y')
 if last and last + 0 > attempt + 0 then return 0 end
 lock.load(call('GET', lock.record_key))
-if lock.has_ended(id) or (lock.tombstones_until > lock.ms and call('EXISTS', lock.tombstone .. id) == 1) then return 0 end
+if lock.has_ended(id) or (lock.tombstones_until > lock.ms and call('EXISTS', lock.tombstone .. id) == 1) then
+  return 0
+end
 lock.caller = id
 local value = lock.settle()
 local was_held = 0

@@ -196,7 +196,7 @@ struct LeftoverTests {
             since: .now
         )
         store.machine.withLock {
-            $0.entries[request.id] = QueueMachine.Entry(attempt: attempt, phase: .unresolved, askers: [])
+            $0.entries[request.id] = QueueMachine.Entry(attempt: attempt, phase: .unresolved, questions: [])
         }
         try #require(try await store.acquire(request).place != nil, "granted by a node of another session")
         await dying.closeSession(draining: .zero)

@@ -45,6 +45,7 @@ struct ConfigurationTests {
             let calls = script.source.split(separator: "call('").dropFirst().map { $0.prefix { $0 != "'" } }
             #expect(!calls.isEmpty)
             #expect(!["MAXIMUM_", "HEAD_START", "WAIT_MEMORY"].contains(where: script.source.contains), "no limit")
+            #expect(!["_RECORD", "_FORMAT", "_LENGTH"].contains(where: script.source.contains), "no constant")
             // Only a cluster's channels end in a way that makes it called.
             for call in Set(calls) where call != "SPUBLISH" { #expect(rules.contains("+\(call.lowercased())")) }
         }
