@@ -38,14 +38,14 @@ return for_each_lock(function(key, record_key, third_key, ...)
   elseif call('EXISTS', string.sub(record_name, 1, -2) .. 'q') == 0 then
     last_token, ended = 0, ''
   end
-  local LOWERCASE = 97
-  if ended and string.byte(options) >= LOWERCASE then
+  local FIRST_LOWERCASE = 97
+  if ended and string.byte(options) >= FIRST_LOWERCASE then
     if string.find(ended, string.sub(id, SECOND_HALF), 1, true) then return 0 end
     if call('SET', key, id, 'NX', 'PX', lease) then
       clock = clock or call('TIME')
       local token = next_token(last_token + 0, clock[1] * 1000000 + clock[2], minimum_token)
       ended = string.sub(ended, 1, PLAIN_ENDED_LENGTH)
-      record = string.format(PLAIN_FORMAT, token, id, ended, clock[1], clock[2], description)
+      record = string.format(PLAIN_FORMAT, token, id, ended, clock[1], clock[2]) .. description
       call('SET', record_name, record, 'PX', record_ttl(token, lease))
       return token
     end
@@ -70,7 +70,8 @@ return for_each_lock(function(key, record_key, third_key, ...)
   -- wait limit of the request must not be the earliest. Not on a cluster.
   if form == 'G' and record_key and not third_key and string.sub(options, 1, 1) == 'q' then
     local value = call('GET', key)
-    local token, holder, since, accepted, tombstones_until, next_limit, recent, owner = string.match(record, QUEUED_RECORD)
+    local token, holder, since, accepted, tombstones_until, next_limit, recent, owner =
+      string.match(record, QUEUED_RECORD)
     if value and holder == value and holder ~= id and not string.find(recent, string.sub(id, SECOND_HALF), 1, true) then
       clock = clock or call('TIME')
       local us = clock[1] * 1000000 + clock[2]
@@ -82,7 +83,8 @@ return for_each_lock(function(key, record_key, third_key, ...)
         (limit == 0 or next_limit ~= '0' and limit >= next_limit + 0) and
         (tombstones_until + 0 <= ms or call('EXISTS', base .. 't:' .. id) == 0) then
         local count = call('ZCARD', base .. 'q')
-        if count > 0 and count < MAXIMUM_WAITERS and call('ZADD', base .. 'q', 'NX', string.format('%.0f', us), id) == 1 then
+        if count > 0 and count < MAXIMUM_WAITERS and
+          call('ZADD', base .. 'q', 'NX', string.format('%.0f', us), id) == 1 then
           local delay, channel, own = string.match(description, '^|%d+|(%d+)|([^|]*)|(.*)$')
           call('HSET', base .. 'w', id, string.format(WAITER_FORMAT, us, limit, lease, claim_timeout, delay, 0, 'x',
             fairness, holding, channel, own))

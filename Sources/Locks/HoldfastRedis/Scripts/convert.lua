@@ -61,8 +61,9 @@ if present ~= mode then
     local remaining = call('PTTL', lock.key)
     local ends = remaining < 0 and lock.expires or lock.ms + math.max(1, remaining)
     holder = {
-      mode = mode, token = token, since = lock.since, delay = string.format('%.0f', lock.delay), accepted = lock.accepted,
-      revoked = lock.revoked, priority = lock.priority, channel = lock.channel, owner = lock.owner,
+      mode = mode, token = token, since = lock.since, delay = string.format('%.0f', lock.delay),
+      accepted = lock.accepted, revoked = lock.revoked, priority = lock.priority, channel = lock.channel,
+      owner = lock.owner,
     }
     lock.clear()
     lock.delete_holders()

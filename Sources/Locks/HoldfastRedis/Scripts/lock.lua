@@ -275,7 +275,8 @@ local function open_lock(keys, minimum_token)
   -- Returns the ids and lease ends of those of several holders that have lost the lock, and starts their lock delays.
   -- If another client deleted or replaced the key, these are all.
   function lock.find_vanished(value)
-    local over = call('ZRANGE', lock.ends_key, '-inf', value == lock.SHARED and lock.ms or '+inf', 'BYSCORE', 'WITHSCORES')
+    local latest = value == lock.SHARED and lock.ms or '+inf'
+    local over = call('ZRANGE', lock.ends_key, '-inf', latest, 'BYSCORE', 'WITHSCORES')
     for i = 1, #over, 2 do
       local holder = lock.get_holder(over[i])
       if holder and holder.accepted == '1' and holder.delay ~= '0' then
@@ -342,8 +343,8 @@ local function open_lock(keys, minimum_token)
       string.match(string.lower(options), '^(%a)(%d+)|(%d+)|(%-?%d+)|(%a)([^:]*):(%x*)$')
     return {
       id = id, lease = lease, delay = delay, channel = channel, owner = owner, waits = waits == 'q',
-      wait_limit = wait_limit, claim_timeout = claim_timeout, head_start = head_start, priority = head_start / HEAD_START,
-      fairness = fairness, mode = mode, holding = holding,
+      wait_limit = wait_limit, claim_timeout = claim_timeout, head_start = head_start,
+      priority = head_start / HEAD_START, fairness = fairness, mode = mode, holding = holding,
     }
   end
 

@@ -2,11 +2,11 @@
 -- The layout of the strings that a lock is stored in: its record, its holders and its waiters.
 --
 -- The first letter of a record is its form:
---   H     a plain hold, which is exclusive and has no waiters: token (16 digits), id (32), '.', ended requests, and then
---         '|seconds|microseconds|lease|lock delay|channel|owner'
+--   H     a plain hold, which is exclusive and has no waiters: token (16 digits), id (32), '.', ended requests, and
+--         then '|seconds|microseconds|lease|lock delay|channel|owner'
 --   G     everything else: the fields of write_record, separated by '|'
---   R, F  free, as earlier versions write it: as H, with dashes for the id in F. Those versions keep the time to live of
---         such a record when they grant the lock, so a record that expires soon must not have these forms.
+--   R, F  free, as earlier versions write it: as H, with dashes for the id in F. Those versions keep the TTL of such a
+--         record when they grant the lock, so a record that expires soon must not have these forms.
 -- Tokens and 'since' are in microseconds of the server's clock, all other times in milliseconds.
 --
 -- LockScripts puts the value of each one-line constant of this file in place of its name, so that a name costs nothing.
@@ -24,16 +24,16 @@ local WAITER_FORMAT = '%.0f|%.0f|%s|%s|%s|%d|%s|%s|%s|%s|%s'
 
 -- Gives a lock the readers and writers. Only open_lock calls this, so that fast paths do not pay for creating them.
 local function add_formats(lock)
-  -- Sets the fields of the lock that a record of any form contains, and returns the form. Leaves them as they are if the
-  -- record is missing or unreadable.
+  -- Sets the fields of the lock that a record of any form contains, and returns the form. Leaves them as they are if
+  -- the record is missing or unreadable.
   function lock.read_record(text)
     local TOKEN_START, TOKEN_END, ID_START, ID_SECOND_HALF, ID_END, ENDED_START = 2, 17, 18, 34, 49, 51
     local form = text and string.match(text, '^[GHRF]')
     if form == 'G' then
       local token, id, since, expires, lease, delay, accepted, revoked, priority, delayed_until, tombstones_until,
-        has_queue, next_limit, family, updater, upgrade_since, upgrade_holding, channel, ended, owner = string.match(text,
-        '^G(%d+)|([^|]*)|(%d+)|(%d+)|(%d+)|(%d+)|(%d)|(%d)|(%-?%d+)|(%d+)|(%d+)|(%d)|(%d+)|(%a?)|([^|]*)|(%d+)|' ..
-        '(%x*)|([^|]*)|([^|]*)|(.*)$')
+        has_queue, next_limit, family, updater, upgrade_since, upgrade_holding, channel, ended, owner =
+        string.match(text, '^G(%d+)|([^|]*)|(%d+)|(%d+)|(%d+)|(%d+)|(%d)|(%d)|(%-?%d+)|(%d+)|(%d+)|(%d)|(%d+)|' ..
+          '(%a?)|([^|]*)|(%d+)|(%x*)|([^|]*)|([^|]*)|(.*)$')
       if not token then return form end
       lock.token, lock.id, lock.since, lock.expires = token + 0, id, since + 0, expires + 0
       lock.lease, lock.delay, lock.accepted, lock.revoked = lease + 0, delay + 0, accepted + 0, revoked + 0
@@ -65,8 +65,8 @@ local function add_formats(lock)
       lock.family, lock.updater, lock.upgrade_since, lock.upgrade_holding, lock.channel, lock.ended, lock.owner)
   end
 
-  -- Reads one of several holders, whose fields mean the same as those of the exclusive holder. Returns nil for a missing
-  -- or unreadable entry. Numbers stay strings, because most are only copied.
+  -- Reads one of several holders, whose fields mean the same as those of the exclusive holder. Returns nil for a
+  -- missing or unreadable entry. Numbers stay strings, because most are only copied.
   function lock.read_holder(text)
     local mode, token, since, delay, accepted, revoked, priority, channel, owner =
       string.match(text or '', '^([^|]*)|(%d+)|(%d+)|(%d+)|(%d)|(%d)|(%-?%d+)|([^|]*)|(.*)$')
@@ -111,8 +111,8 @@ local FREE_FORMAT = 'G%s||0|0|0|0|0|0|0|0|0|0|0|||0|||%s|'
 local PLAIN_RECORD = '^H(%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d)([^|]*)'
 -- A plain hold without a lock delay: token.
 local UNDELAYED_RECORD = '^H(%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d)[^|]*|%d+|%d+|%d+|0|'
--- token, id, ended, seconds, microseconds, and the description that acquire.lua receives.
-local PLAIN_FORMAT = 'H%016d%s.%s|%s|%s%s'
+-- The start of a plain hold: token, id, ended, seconds, microseconds. The rest is an argument of acquire.lua.
+local PLAIN_FORMAT = 'H%016d%s.%s|%s|%s'
 
 -- An exclusive holder: token, id, since, delay, accepted, and all fields after that.
 local HELD_RECORD = '^G(%d+)|([^|]*)|(%d+)|%d+|%d+|(%d+)|(%d)|(.*)$'
