@@ -47,7 +47,8 @@ struct ClientLockTests {
         try Bench.run { bench in
             let (clients, request) = (bench.locks.clients, Make.request("a"))
             await clients.abandon(request)
-            #expect(try await clients.acquire(request, waitingAtMost: .seconds(5)).word == "ended")
+            let answer = try await clients.acquire(request, waitingAtMost: .seconds(5))
+            #expect(answer.word == "ended")
             #expect(bench.store.count("acquire") == 1)
         }
     }
@@ -61,7 +62,8 @@ struct ClientLockTests {
             #expect(code == .storeUnavailable)
             #expect(bench.store.count("acquire") == 1 && bench.store.count("withdraw") == 0)
             bench.store.script.withLock { $0.afterAcquire = nil }
-            #expect(try await clients.acquire(request, waitingAtMost: .zero).word == "held")
+            let answer = try await clients.acquire(request, waitingAtMost: .zero)
+            #expect(answer.word == "held")
         }
     }
 
