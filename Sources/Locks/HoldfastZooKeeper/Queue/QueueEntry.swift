@@ -67,8 +67,8 @@ extension QueueMachine {
         var phase: Phase
         var node: Node?
         /// The pending questions about the request.
-        var askers: [Asker]
-        /// The number of pending calls that determine the place in the queue; only the last reply counts.
+        var questions: [Question]
+        /// The number of pending calls that determine the position in the queue; only the last reply counts.
         var calls = 0
         /// Whether the request had to wait, so that the store signals the grant.
         var hasWaited = false
@@ -83,10 +83,10 @@ extension QueueMachine {
         /// The end of the wait limit, which starts again whenever the request is sent again.
         private var waitLimit: Moment?
 
-        init(attempt: Attempt, phase: Phase = .creating, askers: [Asker]) {
+        init(attempt: Attempt, phase: Phase = .creating, questions: [Question]) {
             self.attempt = attempt
             self.phase = phase
-            self.askers = askers
+            self.questions = questions
             self.startWait(of: attempt.request, at: attempt.since)
         }
 
@@ -122,7 +122,7 @@ extension QueueMachine {
                 if hold.isUnsettled { return hold.since }
                 if case .due = hold.waitNote { return hold.since }
                 guard hold.successor == nil else { return hold.expires }
-                if let upgrade = hold.upgrade, upgrade.blocker == nil, !upgrade.isLooking {
+                if let upgrade = hold.upgrade, upgrade.blocker == nil, !upgrade.isChecking {
                     return min(hold.expires, self.pause?.end ?? hold.since)
                 }
                 let watchStart = hold.since.advanced(by: QueueMachine.watchAfter)
@@ -134,30 +134,11 @@ extension QueueMachine {
         ///
         /// The upgrading holder waits for all earlier requests that are compatible with its old mode, because it cannot
         /// know which of them were granted. A request that was not granted before the upgrade must therefore give up
-        /// its place.
+        /// its position.
         func mustStepBack(behind name: LockName, created: Int64) -> Bool {
             guard name.standing == .upgrade, let node = self.node else { return false }
             return created > node.created && self.request.mode.isCompatible(with: [name.mode])
         }
-    }
-
-    /// A caller that waits for an answer about a request.
-    struct Asker: Sendable {
-        enum Purpose: Sendable {
-            /// Acquires the lock, and accepts the grant.
-            case acquire
-            /// Only asks for the state of the request.
-            case look
-            /// Asks which node a grant has.
-            case settle
-            /// Asks for the other holders of a grant's lock.
-            case listHolders
-            /// Upgrades a grant to exclusive mode.
-            case upgrade
-        }
-
-        let number: Int
-        let purpose: Purpose
     }
 
     /// A node that a request waits for.
@@ -212,7 +193,7 @@ extension QueueMachine {
         var blocker: String?
         var watch: UInt?
         /// Whether a check for other holders is pending.
-        var isLooking = false
+        var isChecking = false
     }
 
     /// A pause after a failed call, which gets longer with each failure.

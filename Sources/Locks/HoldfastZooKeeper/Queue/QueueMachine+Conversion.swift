@@ -68,12 +68,12 @@ extension QueueMachine {
 
     // MARK: - After a lost answer
 
-    mutating func settle(_ id: RequestID, asker: Int? = nil) {
+    mutating func settle(_ id: RequestID, asker: Asker<ServerCode>? = nil) {
         guard let entry = self.entries[id], let successor = entry.hold?.successor else {
-            if let asker { self.answer(asker, with: .settled(.ok)) }
+            if let asker { self.answer(.settle(asker, .ok)) }
             return
         }
-        if let asker { self.entries[id]?.askers.append(Asker(number: asker, purpose: .settle)) }
+        if let asker { self.conversionAskers[id, default: ConversionAskers()].settle.append(asker) }
         self.entries[id]?.hold?.isUnsettled = false
         self.effects.append(.settle(entry.attempt, successor: successor))
     }
@@ -86,24 +86,24 @@ extension QueueMachine {
         case .noNode: self.convert(attempt, step: .kept(without: successor))
         default: self.convert(attempt, step: .unsettled)
         }
-        self.answerAll(of: id, for: .settle, with: .settled(isKnown ? .ok : reply.code))
+        for asker in self.takeAskers(\.settle, of: id) { self.answer(.settle(asker, isKnown ? .ok : reply.code)) }
     }
 
     // MARK: - Becoming exclusive
 
     /// Lists the other holders of a grant's lock, whose node is an upgrade node.
-    mutating func listHolders(beside id: RequestID, asker: Int? = nil) {
+    mutating func listHolders(beside id: RequestID, asker: Asker<GrantResult<[LockName]>>? = nil) {
         guard let entry = self.entries[id], let hold = entry.hold else {
-            if let asker { self.answer(asker, with: .gone) }
+            if let asker { self.answer(.holders(asker, .lost)) }
             return
         }
         if let asker {
-            self.entries[id]?.askers.append(Asker(number: asker, purpose: .listHolders))
+            self.conversionAskers[id, default: ConversionAskers()].holders.append(asker)
         } else {
             self.unwatch(hold.upgrade?.watch)
             self.entries[id]?.hold?.upgrade?.watch = nil
             self.entries[id]?.hold?.upgrade?.blocker = nil
-            self.entries[id]?.hold?.upgrade?.isLooking = true
+            self.entries[id]?.hold?.upgrade?.isChecking = true
         }
         self.effects.append(.listHolders(entry.attempt))
     }
@@ -111,15 +111,15 @@ extension QueueMachine {
     mutating func listedHolders(_ reply: CallReply, beside attempt: Attempt, at now: Instant) {
         let id = attempt.request.id
         guard let entry = self.entries[id], entry.attempt === attempt else { return }
-        guard reply.code == .ok else { return self.stopLooking(attempt, with: reply.code, at: now) }
+        guard reply.code == .ok else { return self.failHolderCheck(attempt, with: reply.code, at: now) }
         let view = QueueView(reply.children, layout: self.layout)
-        guard let place = entry.node.flatMap({ view.index(of: $0.name.text) }) else {
+        guard let index = entry.node.flatMap({ view.index(of: $0.name.text) }) else {
             // Either the grant has another node by now, or its watch reports that the lock is lost.
             self.watchOwnNode(of: id)
-            return self.stopLooking(attempt, with: .late, at: now)
+            return self.failHolderCheck(attempt, with: .late, at: now)
         }
         // Requests behind the node hold the lock if they are older, so their nodes have to be read.
-        let candidates = view.olderCandidates(behind: place).map { view.contenders[$0].text }
+        let candidates = view.olderCandidates(behind: index).map { view.contenders[$0].text }
         guard !candidates.isEmpty else { return self.found(view, nodes: [], beside: attempt, at: now) }
         self.effects.append(.readHolders(candidates, view, for: attempt))
     }
@@ -133,16 +133,16 @@ extension QueueMachine {
     ) {
         let id = attempt.request.id
         guard let entry = self.entries[id], entry.attempt === attempt else { return }
-        guard let node = entry.node, let place = view.index(of: node.name.text) else {
-            return self.stopLooking(attempt, with: .late, at: now)
+        guard let node = entry.node, let index = view.index(of: node.name.text) else {
+            return self.failHolderCheck(attempt, with: .late, at: now)
         }
         var created = [node.name.text: node.created]
         for (name, reply) in nodes {
             // A node that was deleted in the meantime holds nothing.
             created[name] = reply.code == .noNode ? .max : reply.stat?.created
         }
-        let others = view.others(besides: place, created: created).map { view.contenders[$0] }
-        self.answerAll(of: id, for: .listHolders, with: .holders(others))
+        let others = view.others(besides: index, created: created).map { view.contenders[$0] }
+        for asker in self.takeAskers(\.holders, of: id) { self.answer(.holders(asker, .success(others))) }
         guard entry.hold?.upgrade != nil else { return }
         if let first = others.first {
             self.wait(toUpgrade: id, behind: first.text)
@@ -154,7 +154,7 @@ extension QueueMachine {
     /// Lets a grant wait until the node of another holder is deleted.
     private mutating func wait(toUpgrade id: RequestID, behind node: String) {
         guard let entry = self.entries[id], let upgrade = entry.hold?.upgrade else { return }
-        self.entries[id]?.hold?.upgrade?.isLooking = false
+        self.entries[id]?.hold?.upgrade?.isChecking = false
         self.entries[id]?.pause = nil
         guard upgrade.blocker != node else { return }
         self.unwatch(upgrade.watch)
@@ -175,15 +175,15 @@ extension QueueMachine {
         default:
             self.unwatch(watch)
             self.entries[id]?.hold?.upgrade?.blocker = nil
-            self.stopLooking(attempt, with: reply.code, at: now)
+            self.failHolderCheck(attempt, with: reply.code, at: now)
         }
     }
 
     /// Takes a new fencing token and makes a grant exclusive.
-    mutating func upgrade(_ id: RequestID, asker: Int) {
-        guard let entry = self.entries[id], let hold = entry.hold else { return self.answer(asker, with: .gone) }
-        guard hold.mode != .exclusive else { return self.answer(asker, with: .granted(hold.token)) }
-        self.entries[id]?.askers.append(Asker(number: asker, purpose: .upgrade))
+    mutating func upgrade(_ id: RequestID, asker: Asker<GrantResult<FencingToken>>) {
+        guard let entry = self.entries[id], let hold = entry.hold else { return self.answer(.upgrade(asker, .lost)) }
+        guard hold.mode != .exclusive else { return self.answer(.upgrade(asker, .success(hold.token))) }
+        self.conversionAskers[id, default: ConversionAskers()].upgrade.append(asker)
         self.effects.append(.readLock(entry.attempt))
     }
 
@@ -200,15 +200,15 @@ extension QueueMachine {
             if hold.upgrade != nil { self.effects.append(.signal(.granted(id))) }
         }
         let present = self.entries[id]?.hold?.token ?? token
-        self.answerAll(of: id, for: .upgrade, with: .granted(present))
+        for asker in self.takeAskers(\.upgrade, of: id) { self.answer(.upgrade(asker, .success(present))) }
     }
 
     /// Records that the check for other holders failed; a later tick repeats it.
-    mutating func stopLooking(_ attempt: Attempt, with code: ServerCode, at now: Instant) {
+    mutating func failHolderCheck(_ attempt: Attempt, with code: ServerCode, at now: Instant) {
         let id = attempt.request.id
-        self.entries[id]?.hold?.upgrade?.isLooking = false
+        self.entries[id]?.hold?.upgrade?.isChecking = false
         if !code.isTransient { self.pause(id, at: now) }
-        self.answerAll(of: id, for: .listHolders, with: .notListed(code))
-        self.answerAll(of: id, for: .upgrade, with: .notListed(code))
+        for asker in self.takeAskers(\.holders, of: id) { self.answer(.holders(asker, .failed(code))) }
+        for asker in self.takeAskers(\.upgrade, of: id) { self.answer(.upgrade(asker, .failed(code))) }
     }
 }

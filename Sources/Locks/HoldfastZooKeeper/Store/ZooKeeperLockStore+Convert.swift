@@ -31,7 +31,7 @@ extension ZooKeeperLockStore {
         if known.hold?.successor != nil {
             let code = await self.settle(id, in: context)
             guard code == .ok else {
-                throw code.error(to: "read a lock below \(known.attempt.parent)", at: self.place)
+                throw code.error(to: "read a lock below \(known.attempt.parent)", at: self.address)
             }
         }
         guard let entry = self.entry(of: id), let hold = entry.hold else { return .lost }
@@ -101,19 +101,19 @@ extension ZooKeeperLockStore {
         beside attempt: Attempt,
         in context: CallContext
     ) async throws(LockError) -> [LockName]? {
-        switch await self.ask(in: context, { .listHolders(attempt.request.id, asker: $0) }) {
-        case .holders(let others): return others
-        case .notListed(let code): throw code.error(to: "list \(attempt.parent)", at: self.place)
-        default: return nil
+        switch await self.ask(for: self.askers.holders, in: context, { .listHolders(attempt.request.id, asker: $0) }) {
+        case .success(let others): return others
+        case .failed(let code): throw code.error(to: "list \(attempt.parent)", at: self.address)
+        case .lost: return nil
         }
     }
 
     /// Makes a grant exclusive; there must be no other holder.
     private func upgrade(_ attempt: Attempt, in context: CallContext) async throws(LockError) -> ConvertReply {
-        switch await self.ask(in: context, { .upgrade(attempt.request.id, asker: $0) }) {
-        case .granted(let token): return .converted(token)
-        case .notListed(let code): throw code.error(to: "take a token at \(attempt.parent)", at: self.place)
-        default: return .lost
+        switch await self.ask(for: self.askers.upgrade, in: context, { .upgrade(attempt.request.id, asker: $0) }) {
+        case .success(let token): return .converted(token)
+        case .failed(let code): throw code.error(to: "take a token at \(attempt.parent)", at: self.address)
+        case .lost: return .lost
         }
     }
 
@@ -151,7 +151,7 @@ extension ZooKeeperLockStore {
             self.handle(.read(entry.attempt, node: old.name.text, watch: nil, present), in: context)
             guard present.code != .noNode else { return false }
             guard present.code == .ok, let version = present.stat?.version else {
-                throw present.code.error(to: "read a lock below \(entry.attempt.parent)", at: self.place)
+                throw present.code.error(to: "read a lock below \(entry.attempt.parent)", at: self.address)
             }
             let name = LockName(
                 guid: self.machine.withLock { $0.nextGUID(for: id) },
@@ -200,7 +200,7 @@ extension ZooKeeperLockStore {
             self.handle(.conversion(attempt, reply.code.hadNoEffect ? .kept(without: name) : .unsettled), in: context)
             if reply.code == .badVersion { return nil }
             guard reply.code == .noNode else {
-                throw reply.code.error(to: "change a lock below \(attempt.parent)", at: self.place)
+                throw reply.code.error(to: "change a lock below \(attempt.parent)", at: self.address)
             }
             self.handle(.changed(attempt, node: old.text, isDeleted: true), in: context)
             return false
@@ -208,7 +208,7 @@ extension ZooKeeperLockStore {
         let found = await context.reply(to: .read(path: newPath))
         guard found.code == .ok || found.code == .noNode else {
             self.handle(.conversion(attempt, .unsettled), in: context)
-            throw found.code.error(to: "read a lock below \(attempt.parent)", at: self.place)
+            throw found.code.error(to: "read a lock below \(attempt.parent)", at: self.address)
         }
         self.handle(.conversion(attempt, .replaced(by: name, found)), in: context)
         return self.entry(of: id)?.hold != nil
@@ -218,8 +218,7 @@ extension ZooKeeperLockStore {
     ///
     /// - Returns: `ok`, or the error of the attempt.
     func settle(_ id: RequestID, in context: CallContext) async -> ServerCode {
-        let answer = await self.ask(in: context) { .settle(id, asker: $0) }
-        return if case .settled(let code) = answer { code } else { .ok }
+        await self.ask(for: self.askers.settle, in: context) { .settle(id, asker: $0) }
     }
 
     /// Returns whether the node of a grant exists, and reads it unless it is watched.

@@ -61,7 +61,7 @@ struct VirtualQueue {
     mutating func handle(_ event: QueueMachine.Event, in store: Int = 0) {
         for effect in self.machines[store].handle(event, at: self.now) {
             switch effect {
-            case .answer(let asker, let answer): self.answers[asker] = answer
+            case .answer(let answer): self.answers[answer.asker] = answer
             case .signal(let signal): self.signals[store].append(signal)
             case .unwatch(let number): self.watches.removeAll { $0.number == number }
             default: self.requests[store].append(effect)
@@ -85,10 +85,10 @@ struct VirtualQueue {
     ///
     /// - Returns: The number of the asker.
     @discardableResult
-    mutating func ask(in store: Int, _ event: (Int) -> QueueMachine.Event) -> Int {
+    mutating func ask<Result>(in store: Int, _ event: (QueueMachine.Asker<Result>) -> QueueMachine.Event) -> Int {
         self.lastAsker += 1
         let asker = self.lastAsker
-        self.handle(event(asker), in: store)
+        self.handle(event(QueueMachine.Asker(number: asker)), in: store)
         return asker
     }
 
@@ -142,7 +142,7 @@ struct VirtualQueue {
         case .delete(let path, _, let asker):
             self.count("delete")
             let isThere = self.delete(String(path.dropFirst(Self.parent.count + 1)))
-            if let asker { self.answers[asker] = .deleted(isThere ? .ok : .noNode) }
+            if let asker { self.answers[asker.number] = .removal(asker, .deleted(isThere ? .ok : .noNode)) }
         case .search(let attempt): for name in self.queue where name.contains(attempt.guid) { self.delete(name) }
         case .readLock(let attempt):
             self.events[store].append(.lockRead(attempt, CallReply(code: .ok, stat: self.stat(created: 1))))
@@ -215,24 +215,24 @@ struct VirtualQueue {
 
     /// Puts a node in the place of another, without telling the store that asked for it.
     mutating func rename(_ old: String, to new: String) {
-        guard let place = self.nodes.firstIndex(where: { $0.name == old }) else { return }
+        guard let index = self.nodes.firstIndex(where: { $0.name == old }) else { return }
         self.transaction += 1
-        self.nodes[place] = Node(name: new, created: self.transaction)
+        self.nodes[index] = Node(name: new, created: self.transaction)
         self.fire(old, isDeleted: true)
     }
 
     /// Writes to a node, and tells those who watch it.
     mutating func write(_ data: [UInt8], to name: String) {
-        guard let place = self.nodes.firstIndex(where: { $0.name == name }) else { return }
-        self.nodes[place].data = data
+        guard let index = self.nodes.firstIndex(where: { $0.name == name }) else { return }
+        self.nodes[index].data = data
         self.fire(name, isDeleted: false)
     }
 
     /// Deletes a node, and tells those who watch it.
     @discardableResult
     mutating func delete(_ name: String) -> Bool {
-        guard let place = self.nodes.firstIndex(where: { $0.name == name }) else { return false }
-        self.nodes.remove(at: place)
+        guard let index = self.nodes.firstIndex(where: { $0.name == name }) else { return false }
+        self.nodes.remove(at: index)
         self.fire(name, isDeleted: true)
         return true
     }
@@ -242,5 +242,19 @@ struct VirtualQueue {
             self.events[watch.store].append(.changed(watch.attempt, node: name, isDeleted: isDeleted))
         }
         self.watches.removeAll { $0.node == name }
+    }
+}
+
+extension QueueMachine.Answer {
+    /// The number of the caller that the answer is for.
+    fileprivate var asker: Int {
+        switch self {
+        case .acquire(let asker, _): asker.number
+        case .isGranted(let asker, _): asker.number
+        case .removal(let asker, _): asker.number
+        case .holders(let asker, _): asker.number
+        case .upgrade(let asker, _): asker.number
+        case .settle(let asker, _): asker.number
+        }
     }
 }
