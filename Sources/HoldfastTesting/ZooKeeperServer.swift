@@ -168,8 +168,8 @@ public final class ZooKeeperServer: Sendable {
 
     /// The role of the server: `standalone`, `leader` or `follower`; `nil` when it does not answer.
     public var mode: String? {
-        guard let text = try? self.command("srvr"), let mark = text.firstRange(of: "Mode: ") else { return nil }
-        return String(text[mark.upperBound...].prefix { $0 != "\n" })
+        guard let text = try? self.command("srvr"), let label = text.firstRange(of: "Mode: ") else { return nil }
+        return String(text[label.upperBound...].prefix { $0 != "\n" })
     }
 
     // MARK: - Sessions

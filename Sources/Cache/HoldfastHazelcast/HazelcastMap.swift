@@ -4,12 +4,12 @@ import HoldfastCache
 import HoldfastCore
 import HoldfastKeyValue
 
-/// A map of Hazelcast with texts as keys and byte arrays as values.
+/// A map of Hazelcast with strings as keys and byte arrays as values.
 ///
 /// Hazelcast compares whole values, so the revision of an item is its serialized value.
 struct HazelcastMap: KeyValueStore {
     /// The time to live of the item `clock`, in milliseconds.
-    private static let clockLife: Int64 = 120_000
+    private static let clockTimeToLive: Int64 = 120_000
     /// The number of keys from which a page of a scan ends.
     private static let keysPerPage: Int32 = 256
     /// The iteration pointers at the start of a partition.
@@ -37,7 +37,9 @@ struct HazelcastMap: KeyValueStore {
     /// live of `clock` while another client reads it.
     func time() async throws -> Duration {
         let (key, probe, empty) = (Self.key("clock"), Self.key("probe"), SerializedData.byteArray.encode([]))
-        _ = try await self.send([key, probe].map { self.requests.set($0, value: empty, timeToLive: Self.clockLife) })
+        _ = try await self.send(
+            [key, probe].map { self.requests.set($0, value: empty, timeToLive: Self.clockTimeToLive) }
+        )
         let replies = try await self.send([
             self.requests.getEntryView(key), self.requests.replaceIfSame(probe, expected: empty, value: empty),
         ])
@@ -46,10 +48,12 @@ struct HazelcastMap: KeyValueStore {
             throw self.refusal("cannot compare values; set its in-memory-format to BINARY instead of OBJECT")
         }
         let view = try replies[0].entryView()
-        if view?.timeToLive == Self.clockLife, view?.expiration == -1 {
+        if view?.timeToLive == Self.clockTimeToLive, view?.expiration == -1 {
             throw self.refusal("does not tell when items expire; set its statistics-enabled to true")
         }
-        guard let view, view.timeToLive == Self.clockLife, (Self.clockLife..<Int64.max).contains(view.expiration) else {
+        guard let view, view.timeToLive == Self.clockTimeToLive,
+            (Self.clockTimeToLive..<Int64.max).contains(view.expiration)
+        else {
             throw CacheError(
                 .tierUnavailable,
                 "the Hazelcast map \(self.requests.name) did not keep an item with a time to live"
@@ -60,7 +64,7 @@ struct HazelcastMap: KeyValueStore {
                 "must remember removals for \(CacheLimits.tombstoneLife.brief); raise its max-idle-seconds"
             )
         }
-        return .milliseconds(view.expiration - Self.clockLife)
+        return .milliseconds(view.expiration - Self.clockTimeToLive)
     }
 
     private func refusal(_ reason: String) -> CacheError {
@@ -81,23 +85,23 @@ struct HazelcastMap: KeyValueStore {
         let changes = swaps.map { swap in
             let (key, value) = (Self.key(swap.item.name), SerializedData.byteArray.encode(swap.value))
             return swap.item.revision.map { self.requests.replaceIfSame(key, expected: $0, value: value) }
-                ?? self.requests.putIfAbsent(key, value: value, timeToLive: swap.life.millisecondsRoundedUp)
+                ?? self.requests.putIfAbsent(key, value: value, timeToLive: swap.timeToLive.millisecondsRoundedUp)
         }
         let outcomes = try zip(swaps, try await self.send(changes)).map { swap, reply in
             swap.item.revision == nil ? try reply.data() == nil : try reply.boolean()
         }
-        var lives: [HazelcastRequest] = []
+        var expirations: [HazelcastRequest] = []
         for (swap, isStored) in zip(swaps, outcomes) where isStored && swap.item.revision != nil {
-            let life = max(swap.life, CacheLimits.tombstoneLife).millisecondsRoundedUp
-            lives.append(self.requests.setTimeToLive(Self.key(swap.item.name), to: life))
+            let timeToLive = max(swap.timeToLive, CacheLimits.tombstoneLife).millisecondsRoundedUp
+            expirations.append(self.requests.setTimeToLive(Self.key(swap.item.name), to: timeToLive))
         }
-        _ = try await self.send(lives)
+        _ = try await self.send(expirations)
         return outcomes
     }
 
     /// Goes through the partitions; the cursor is a partition and its iteration pointers, with commas between them.
     func scan(prefix: String, after cursor: String?) async throws -> (items: [KeyValueItem], next: String?) {
-        var (partition, pointers) = try cursor.map(Self.place) ?? (0, Self.firstPointers)
+        var (partition, pointers) = try cursor.map(Self.position) ?? (0, Self.firstPointers)
         var (names, seen, isAtEnd) = ([String](), 0, false)
         while seen < Self.keysPerPage, !isAtEnd {
             let reply = try await self.send([
@@ -117,13 +121,13 @@ struct HazelcastMap: KeyValueStore {
         return (items, isAtEnd ? nil : ([partition] + pointers).map(String.init).joined(separator: ","))
     }
 
-    private static func place(of cursor: String) throws -> (partition: Int32, pointers: [Int32]) {
+    private static func position(of cursor: String) throws -> (partition: Int32, pointers: [Int32]) {
         let parts = cursor.split(separator: ",", omittingEmptySubsequences: false)
         let numbers = parts.compactMap { Int32($0) }
         guard numbers.count == parts.count, numbers.count >= 3, numbers.count % 2 == 1,
             (0 ..< .max).contains(numbers[0])
         else {
-            throw CacheError(.invalidArgument, "the cursor is not a place in the list of keys of the hazelcast tier")
+            throw CacheError(.invalidArgument, "the cursor is not a position in the list of keys of the hazelcast tier")
         }
         return (numbers[0], Array(numbers.dropFirst()))
     }

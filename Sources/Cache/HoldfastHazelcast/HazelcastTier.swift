@@ -60,7 +60,7 @@ public final class HazelcastTier: CacheTier, CountingTier {
     ///   work. Servers that cannot be reached are no error.
     public func run() async throws { try await self.tier.check() }
 
-    /// Reads entries and marks in one round trip, or two after an invalidation.
+    /// Reads entries and generations in one round trip, or two after an invalidation.
     public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
         try await self.tier.read(keys, in: namespace)
     }
@@ -75,12 +75,12 @@ public final class HazelcastTier: CacheTier, CountingTier {
         try await self.tier.remove(keys, in: namespace, keepFor: keepFor)
     }
 
-    /// Invalidates entries by a new mark.
+    /// Invalidates entries by a new generation.
     public func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64 {
         try await self.tier.invalidate(scope, in: namespace, keepFor: keepFor)
     }
 
-    /// Reads the marks of tags.
+    /// Reads the generations of tags.
     public func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {
         try await self.tier.marks(of: tags, in: namespace)
     }

@@ -22,7 +22,7 @@ struct EntryRecord: Sendable {
 
     private(set) var version: UInt64 = 0
     private var origin = EntryOrigin(token: 0, ground: nil)
-    /// The epoch of the mark table under which the entry was written.
+    /// The epoch of the generation table under which the entry was written.
     private(set) var epoch: UInt64 = 0
     private var writtenAt: UInt64 = 0
     private var entryEnd: UInt64 = 0
@@ -76,7 +76,7 @@ struct EntryRecord: Sendable {
     }
 
     /// Returns how long the server has to keep the record.
-    func life(at now: ServerTime) -> Duration {
+    func timeToLive(at now: ServerTime) -> Duration {
         let left = Duration.microseconds(max(self.entryEnd, self.tombstoneEnd, now.earliest) - now.earliest)
         return min(left, CacheLimits.markLife) + Self.grace
     }
@@ -103,9 +103,9 @@ struct EntryRecord: Sendable {
     }
 
     /// Returns the tombstone that replaces the record.
-    func removed(for life: Duration, at now: ServerTime) -> EntryRecord {
+    func removed(for timeToLive: Duration, at now: ServerTime) -> EntryRecord {
         var next = self.successor(at: now)
-        next.tombstoneEnd = max(self.tombstoneEnd, now.end(after: life))
+        next.tombstoneEnd = max(self.tombstoneEnd, now.end(after: timeToLive))
         return next
     }
 

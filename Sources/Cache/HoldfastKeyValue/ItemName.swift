@@ -9,9 +9,9 @@ import HoldfastCore
 struct ItemName: Sendable {
     enum Kind: Sendable, Equatable {
         case entry(key: String)
-        /// The mark table.
-        case marks
-        /// The archive of the marks of tags.
+        /// The generation table.
+        case generations
+        /// The archive of the generations of tags.
         case tags
     }
 
@@ -28,7 +28,7 @@ struct ItemName: Sendable {
         let parts = text.split(separator: ".", omittingEmptySubsequences: false)
         guard parts.count >= 2, let namespace = Self.unescaped(parts[0]) else { return nil }
         switch (parts[1], parts.count) {
-        case ("marks", 2): self.init(.marks, in: namespace)
+        case ("marks", 2): self.init(.generations, in: namespace)
         case ("tags", 2): self.init(.tags, in: namespace)
         case ("e", 3):
             guard let key = parts[2] == "=" ? "" : Self.unescaped(parts[2]) else { return nil }
@@ -40,7 +40,7 @@ struct ItemName: Sendable {
     var text: String {
         switch self.kind {
         case .entry(let key): Self.start(of: self.namespace, keyPrefix: key) + (key.isEmpty ? "=" : "")
-        case .marks: Self.start(of: self.namespace) + "marks"
+        case .generations: Self.start(of: self.namespace) + "marks"
         case .tags: Self.start(of: self.namespace) + "tags"
         }
     }

@@ -70,7 +70,7 @@ package struct KeyValueSwap: Sendable {
     /// The new value.
     package let value: [UInt8]
     /// How long the value is needed; the server may keep it for longer.
-    package let life: Duration
+    package let timeToLive: Duration
 }
 
 /// Repeats a read and a swap while others change the same item.

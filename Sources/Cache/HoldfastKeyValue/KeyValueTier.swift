@@ -9,13 +9,13 @@ package import HoldfastCache
 package struct KeyValueTier: Sendable {
     private let store: any KeyValueStore
     private let clock: ServerClock
-    private let storedMarks: StoredMarks
+    private let generations: StoredGenerations
     private let misses = Misses()
 
     package init(_ store: any KeyValueStore, clock: ServerClock) {
         self.store = store
         self.clock = clock
-        self.storedMarks = StoredMarks(in: store)
+        self.generations = StoredGenerations(in: store)
     }
 
     private func now() async throws -> ServerTime { try await self.clock.now(on: self.store) }
@@ -29,8 +29,8 @@ package struct KeyValueTier: Sendable {
         try CacheLimits.check(keys, in: namespace)
         let names = keys.map { ItemName(.entry(key: $0), in: namespace).text }
         let start = try await self.now()
-        let reading = try await self.storedMarks.read(namespace, with: names, at: start)
-        // The items of one call are read in any order, so they can be older than marks that have just changed.
+        let reading = try await self.generations.read(namespace, with: names, at: start)
+        // The items of one call are read in any order, so they can be older than generations that have just changed.
         let items = reading.wasKnown ? reading.items : try await self.store.get(names)
         let now = try await self.now()
         let entries = items.map { item in
@@ -47,8 +47,8 @@ package struct KeyValueTier: Sendable {
         guard !writes.isEmpty else { return [] }
         let names = writes.map { ItemName(.entry(key: $0.key), in: namespace).text }
         let now = try await self.now()
-        let reading = try await self.storedMarks.read(namespace, with: names, at: now)
-        try await self.storedMarks.refresh(reading, at: now)
+        let reading = try await self.generations.read(namespace, with: names, at: now)
+        try await self.generations.refresh(reading, at: now)
         // A server that evicts in the order of the writes still has all tombstones that are newer than the table.
         let missedAt = names.map(self.misses.take).map { $0?.tableRevision == reading.tableRevision ? nil : $0?.time }
         let keptSince = missedAt.contains { $0 != nil } ? try await self.store.keptSince() : .zero
@@ -93,7 +93,9 @@ package struct KeyValueTier: Sendable {
                 case .store(let record):
                     replies[index] = .written(version: record.version)
                     swapped.append(index)
-                    swaps.append(KeyValueSwap(item: item, value: record.encoded, life: record.life(at: now)))
+                    swaps.append(
+                        KeyValueSwap(item: item, value: record.encoded, timeToLive: record.timeToLive(at: now))
+                    )
                 }
             }
             let outcomes = try await self.store.swap(swaps)
@@ -107,12 +109,12 @@ package struct KeyValueTier: Sendable {
     package func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64
     {
         try CacheLimits.check(scope, in: namespace)
-        return try await self.storedMarks.invalidate(scope, in: namespace, keepFor: keepFor, at: self.now())
+        return try await self.generations.invalidate(scope, in: namespace, keepFor: keepFor, at: self.now())
     }
 
     package func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {
         try CacheLimits.check(tags: tags, in: namespace)
-        return tags.isEmpty ? [] : try await self.storedMarks.marks(of: tags, in: namespace, at: self.now())
+        return tags.isEmpty ? [] : try await self.generations.generations(of: tags, in: namespace, at: self.now())
     }
 
     // MARK: - For operators
@@ -141,7 +143,7 @@ package struct KeyValueTier: Sendable {
                 } else if record.hasTombstone(at: now) {
                     one.tombstones = 1
                 }
-            } else if let table = StoredMarks.Record(item.value)?.table {
+            } else if let table = StoredGenerations.Record(item.value)?.table {
                 one.marks = Int64(name.kind == .tags ? table.tagCount : table.count)
             } else {
                 one.foreign = 1

@@ -11,7 +11,7 @@ final class Misses: Sendable {
     struct Miss: Sendable {
         /// The time of the server before the read.
         let time: Duration
-        /// The revision of the mark table that was read with the key.
+        /// The revision of the generation table that was read with the key.
         let tableRevision: [UInt8]?
     }
 

@@ -11,9 +11,9 @@ struct ServerTime: Sendable {
     /// Times to live up to this one cannot be measured.
     let resolution: Duration
 
-    /// Returns a time by which a life that begins now has certainly passed; 0 for one that is too short to measure.
-    func end(after life: Duration) -> UInt64 {
-        life <= self.resolution ? 0 : self.latest + min(life, CacheLimits.markLife).microseconds
+    /// Returns a time by which a TTL that begins now has certainly passed; 0 for one that is too short to measure.
+    func end(after timeToLive: Duration) -> UInt64 {
+        timeToLive <= self.resolution ? 0 : self.latest + min(timeToLive, CacheLimits.markLife).microseconds
     }
 }
 

@@ -13,16 +13,16 @@ import NIOCore
 struct ItemChange: Sendable {
     /// What is changed.
     enum Purpose: Sendable {
-        /// An entry is written, under an epoch of the mark table.
+        /// An entry is written, under an epoch of the generation table.
         case write(TierWrite, epoch: UInt64)
         /// An entry is removed, and the tombstone stays for a number of seconds.
-        case remove(life: UInt32)
+        case remove(timeToLive: UInt32)
     }
 
     /// What comes next.
     enum Step: Sendable {
         /// Read the item.
-        case look
+        case read
         /// Write the item, if it still is what was read.
         case write(StoredItem.Content, MetaSet.Condition, over: UInt32)
         /// Nothing is there. Find out whether the server has ever lost an item; see ``confirm(hasLostNothing:)``.
@@ -34,15 +34,15 @@ struct ItemChange: Sendable {
     /// The number of attempts after which a removal, or a write without a condition, no longer depends on the item.
     private static let politeAttempts = 5
     /// How long a placeholder stays that is made to refuse a write, in seconds.
-    private static let shortLife: UInt32 = 60
+    private static let refusalTimeToLive: UInt32 = 60
 
     let name: ItemNames.Name
     private let purpose: Purpose
-    private(set) var step = Step.look
+    private(set) var step = Step.read
     /// The process whose CAS value the next write depends on.
     private(set) var process: MemcachedProcess?
     /// Whether the write is based on a read that this process remembers.
-    private let hasLooked: Bool
+    private let followsMiss: Bool
     private var attempts = 0
 
     /// Prepares a change.
@@ -50,18 +50,18 @@ struct ItemChange: Sendable {
     /// - Parameters:
     ///   - name: The name of the item.
     ///   - purpose: What is changed.
-    ///   - look: The read on which the write is based, if it is remembered.
+    ///   - miss: The read on which the write is based, if it is remembered.
     ///   - now: The current time.
-    init(_ name: ItemNames.Name, purpose: Purpose, look: Looks.Look? = nil, now: ContinuousClock.Instant) {
+    init(_ name: ItemNames.Name, purpose: Purpose, miss: RecentMisses.Miss? = nil, now: ContinuousClock.Instant) {
         self.name = name
         self.purpose = purpose
-        self.hasLooked = look != nil
-        guard let look, case .write(let write, let epoch) = purpose else { return }
-        let left = now.duration(to: look.tombstoneEnd).components.seconds
-        self.process = look.process
+        self.followsMiss = miss != nil
+        guard let miss, case .write(let write, let epoch) = purpose else { return }
+        let left = now.duration(to: miss.tombstoneEnd).components.seconds
+        self.process = miss.process
         self.step = .write(
-            .entry(write, ground: look.version, epoch: epoch),
-            .unchanged(look.cas),
+            .entry(write, ground: miss.version, epoch: epoch),
+            .unchanged(miss.cas),
             over: left < 0 ? 0 : UInt32(clamping: left + 1)
         )
     }
@@ -72,11 +72,11 @@ struct ItemChange: Sendable {
     /// The next command; `nil` if none is needed.
     var command: MemcachedCommand? {
         switch self.step {
-        case .look:
+        case .read:
             guard case .write(let write, _) = self.purpose, case .version = write.condition else {
                 return .get(MetaGet(self.name.text, returnsValue: false))
             }
-            return .get(MetaGet(self.name.text, placeholderLife: Self.shortLife))
+            return .get(MetaGet(self.name.text, placeholderLife: Self.refusalTimeToLive))
         case .write(let content, let condition, let left):
             return .set(StoredItem.command(content, name: self.name, over: left, if: condition))
         case .confirm, .done: return nil
@@ -86,7 +86,7 @@ struct ItemChange: Sendable {
     /// Begins anew, because the server was restarted.
     mutating func restart() {
         self.attempts += 1
-        (self.process, self.step) = (nil, .look)
+        (self.process, self.step) = (nil, .read)
     }
 
     /// Processes the answer to the last command.
@@ -98,7 +98,7 @@ struct ItemChange: Sendable {
     mutating func receive(_ reply: MemcachedReply, from process: MemcachedProcess) throws(MemcachedError) {
         if reply.status == .failed { throw reply.failure }
         switch self.step {
-        case .look: self.decide(StoredItem(reply, long: self.name.long), process: process)
+        case .read: self.decide(StoredItem(reply, long: self.name.long), process: process)
         case .write:
             if reply.status == .done {
                 self.step = .done(.written(version: process.version(of: reply.cas)))
@@ -129,8 +129,8 @@ struct ItemChange: Sendable {
         let isPolite = self.attempts < Self.politeAttempts
         let condition: MetaSet.Condition = isPolite ? item.exists ? .unchanged(item.cas) : .absent : .always
         guard case .write(let write, let epoch) = self.purpose else {
-            guard case .remove(let life) = self.purpose else { return }
-            self.step = .write(.tombstone(life: life), condition, over: item.tombstoneLeft)
+            guard case .remove(let timeToLive) = self.purpose else { return }
+            self.step = .write(.tombstone(timeToLive: timeToLive), condition, over: item.tombstoneLeft)
             return
         }
         guard case .version(let seen) = write.condition else {
@@ -141,7 +141,7 @@ struct ItemChange: Sendable {
         let version = process.version(of: item.cas)
         if item.kind == .nothing {
             // Somebody removed or deleted what this process has read, or the server evicted it.
-            self.step = self.hasLooked ? .done(.refused(version: version)) : .confirm(item)
+            self.step = self.followsMiss ? .done(.refused(version: version)) : .confirm(item)
         } else if let ground = item.ground(for: write.token, seen: seen, version: version) {
             self.step = .write(
                 .entry(write, ground: ground, epoch: epoch),

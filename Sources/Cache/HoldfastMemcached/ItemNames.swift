@@ -5,7 +5,7 @@ import HoldfastMemcachedClient
 
 /// The keys of one namespace on the servers.
 ///
-/// An entry is stored at `<prefix><namespace>:<key>`, and the mark table of the namespace at `<prefix><namespace>%m`. Bytes
+/// An entry is stored at `<prefix><namespace>:<key>`, and the generation table of the namespace at `<prefix><namespace>%m`. Bytes
 /// that a key of Memcached cannot have, `%`, and `:` in a namespace are written as `%` and two hexadecimal digits.
 ///
 /// A name that is too long ends in `%h` and the SHA-256 of the whole name. The item then contains the key as well, and
@@ -14,7 +14,7 @@ struct ItemNames: Sendable {
     /// The key of one entry on the servers.
     struct Name: Sendable, Hashable {
         let text: String
-        /// The key of the user, if the text contains only its digest.
+        /// The key of the user, if the name contains only its digest.
         let long: String?
     }
 
@@ -24,7 +24,7 @@ struct ItemNames: Sendable {
 
     /// The start of the keys of all entries.
     let start: String
-    /// The key of the mark table.
+    /// The key of the generation table.
     let table: String
 
     init(prefix: String, namespace: String) {
@@ -52,8 +52,8 @@ struct ItemNames: Sendable {
         return Self.unescaped(rest).map { ($0, text) }
     }
 
-    /// Returns the namespace of an item, or its digest, and whether the item is the mark table; `nil` for other items.
-    static func place(of text: String, prefix: String) -> (namespace: String, isTable: Bool)? {
+    /// Returns the namespace of an item, or its digest, and whether the item is the generation table; `nil` for other items.
+    static func namespace(of text: String, prefix: String) -> (name: String, isTable: Bool)? {
         let rest = text.utf8.dropFirst(prefix.utf8.count)
         let colon = rest.firstIndex(of: UInt8(ascii: ":"))
         guard colon != nil || text.hasSuffix("%m") else { return nil }

@@ -47,9 +47,11 @@ extension MemcachedTier: CountingTier {
         }
         var counts: [[UInt8]: KeyCounts] = [:]
         try await self.read(page.names.map { MetaGet($0) }) { name, reply in
-            guard let value = reply.value, let place = ItemNames.place(of: name, prefix: self.prefix) else { return }
+            guard let value = reply.value, let owner = ItemNames.namespace(of: name, prefix: self.prefix) else {
+                return
+            }
             var one = KeyCounts()
-            if place.isTable {
+            if owner.isTable {
                 one.marks = Int64(MarkTable(ArraySlice(value.readableBytesView), age: 0, now: .now)?.count ?? 0)
             } else {
                 switch StoredItem(reply).kind {
@@ -59,7 +61,7 @@ extension MemcachedTier: CountingTier {
                 case .entry: (one.entries, one.bytes) = (1, Int64(value.readableBytes))
                 }
             }
-            counts[Array((namespace ?? place.namespace).utf8), default: KeyCounts()].add(one)
+            counts[Array((namespace ?? owner.name).utf8), default: KeyCounts()].add(one)
         }
         return KeyCountPage(counts: counts, next: page.next)
     }
@@ -112,7 +114,7 @@ private struct KeyPage: Sendable {
         guard parts.count == 2, let number = parts[0], let classes = parts[1], number > 0, number < classes,
             classes <= Self.mostClasses
         else {
-            throw CacheError(.invalidArgument, "the cursor is not a place in the list of keys of the memcached tier")
+            throw CacheError(.invalidArgument, "the cursor is not a position in the list of keys of the memcached tier")
         }
         (self.number, self.classes) = (number, classes)
     }

@@ -9,18 +9,18 @@ import Synchronization
 /// Reading entries.
 extension MemcachedTier {
     /// How long a placeholder waits for the value that is loaded: as long as a tombstone would.
-    private static let placeholderLife = StoredItem.seconds(CacheLimits.tombstoneLife)
+    private static let placeholderTimeToLive = StoredItem.seconds(CacheLimits.tombstoneLife)
 
-    /// Reads entries and marks; see ``CacheTier/read(_:in:)``.
+    /// Reads entries and generations; see ``CacheTier/read(_:in:)``.
     ///
-    /// Needs one round trip, in which the server of the marks usually only confirms that they are the same as before.
+    /// Needs one round trip, in which the server of the generations usually only confirms that they are the same as before.
     /// After an invalidation it needs a second one with servers before 1.6.40, and up to two more with several servers.
     ///
     /// - Parameters:
     ///   - keys: The keys. Those on a server that is down have no entry, if other keys do.
     ///   - namespace: The namespace.
-    /// - Returns: An entry for each key, in order, and marks that are not newer than the entries.
-    /// - Throws: `CacheError` if the server of the marks is down, or all those with the keys.
+    /// - Returns: An entry for each key, in order, and generations that are not newer than the entries.
+    /// - Throws: `CacheError` if the server of the generations is down, or all those with the keys.
     public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
         try CacheLimits.check(keys, in: namespace)
         let names = self.names(namespace)
@@ -32,31 +32,31 @@ extension MemcachedTier {
             parts[server, default: Part(server: server)].add(name, at: index)
         }
         let isOnOneServer = parts.keys.allSatisfy { $0 == home }
-        var known = self.known(namespace)
-        for _ in 0..<2 where known != nil || isOnOneServer {
-            // The mark table is read before the entries on its server, so that no entry is older than the marks.
+        var cached = self.cachedGenerations(of: namespace)
+        for _ in 0..<2 where cached != nil || isOnOneServer {
+            // The generation table is read before the entries on its server, so that no entry is older than the generations.
             var asked = parts
-            asked[home, default: Part(server: home)].table = self.tableCommand(names, known: known)
+            asked[home, default: Part(server: home)].table = self.tableCommand(names, cached: cached)
             let results = try await self.ask(Array(asked.values), home: home)
             if let result = results.first(where: { $0.part.server == home }),
                 case .success(let answer) = result.answer,
                 let reply = answer.replies.first,
-                let table = self.table(reply, from: answer.process, known: known, in: namespace),
-                // Entries of other servers may be older than marks that have just changed.
-                isOnOneServer || table.cas == known?.cas
+                let table = self.table(reply, from: answer.process, cached: cached, in: namespace),
+                // Entries of other servers may be older than generations that have just changed.
+                isOnOneServer || table.cas == cached?.cas
             {
                 return self.reading(results, of: items, table: table.table)
             }
-            known = nil
+            cached = nil
         }
-        let table = try await self.freshTable(namespace, names: names).table
+        let table = try await self.refreshGenerations(namespace, names: names).table
         return self.reading(try await self.ask(Array(parts.values), home: home), of: items, table: table)
     }
 
     /// The reads on one server.
     private struct Part: Sendable {
         let server: Int
-        /// Reads the mark table first.
+        /// Reads the generation table first.
         var table: MetaGet?
         private var entries: [MemcachedCommand] = []
         private(set) var indices: [Int] = []
@@ -66,7 +66,7 @@ extension MemcachedTier {
         var commands: [MemcachedCommand] { (self.table.map { [.get($0)] } ?? []) + self.entries }
 
         mutating func add(_ name: ItemNames.Name, at index: Int) {
-            self.entries.append(.get(MetaGet(name.text, placeholderLife: MemcachedTier.placeholderLife)))
+            self.entries.append(.get(MetaGet(name.text, placeholderLife: MemcachedTier.placeholderTimeToLive)))
             self.indices.append(index)
         }
     }
@@ -80,9 +80,9 @@ extension MemcachedTier {
     ///
     /// - Parameters:
     ///   - parts: The reads on each server.
-    ///   - home: The server of the mark table, which must answer.
+    ///   - home: The server of the generation table, which must answer.
     /// - Returns: The answers.
-    /// - Throws: `CacheError` if the server of the mark table has failed, or all those with keys.
+    /// - Throws: `CacheError` if the server of the generation table has failed, or all those with keys.
     private func ask(_ parts: [Part], home: Int) async throws(CacheError) -> [PartResult] {
         let results: [PartResult]
         if let part = parts.first, parts.count == 1 {
@@ -107,7 +107,7 @@ extension MemcachedTier {
         }
     }
 
-    /// Returns the entries that belong to a mark table.
+    /// Returns the entries that belong to a generation table.
     private func reading(_ results: [PartResult], of items: [ItemNames.Name], table: MarkTable) -> TierReading {
         var entries = [TierEntry](repeating: .absent, count: items.count)
         for result in results {
@@ -131,7 +131,7 @@ extension MemcachedTier {
         // A server without memory for a placeholder leaves nothing that a write could be based on.
         guard item.exists else { return .absent }
         if item.kind == .entry, item.epoch == epoch, let payload = item.payload {
-            self.looks.withLock { $0.forget(name.text) }
+            self.recentMisses.withLock { $0.forget(name.text) }
             return TierEntry(
                 payload: Array(payload.readableBytesView),
                 version: process.version(of: item.cas),
@@ -140,8 +140,8 @@ extension MemcachedTier {
         }
         let version = item.kind == .nothing ? 0 : process.version(of: item.cas)
         let end = self.clock.now.advanced(by: .seconds(Int64(item.tombstoneLeft)))
-        let look = Looks.Look(process: process, cas: item.cas, version: version, tombstoneEnd: end)
-        self.looks.withLock { $0.note(look, at: name.text) }
+        let miss = RecentMisses.Miss(process: process, cas: item.cas, version: version, tombstoneEnd: end)
+        self.recentMisses.withLock { $0.note(miss, at: name.text) }
         return TierEntry(payload: nil, version: version, age: item.age)
     }
 }

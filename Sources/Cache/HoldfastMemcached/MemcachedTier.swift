@@ -14,16 +14,16 @@ import Synchronization
 ///
 /// **Evictions and restarts** cost loads, and never make a removed or invalidated value valid again:
 ///
-/// - Versions and marks are made of the start time of the server and its CAS values, so they always grow.
+/// - Versions and generations are made of the start time of the server and its CAS values, so they always grow.
 /// - A read at a key without an entry leaves a placeholder. The value that is loaded then is written only if the
 ///   placeholder is still there.
-/// - All marks of a namespace are in one item. If it is lost, all entries of the namespace are invalid.
+/// - All generations of a namespace are in one item. If it is lost, all entries of the namespace are invalid.
 ///
 /// If nothing is at a key, and this process does not remember a read there, a conditional write is accepted only by a
 /// server that has never evicted an item.
 ///
 /// **Several servers** have the keys that ``MemcachedConfiguration/placement`` gives them. All processes need the same
-/// list. While a server is down, calls for its keys fail, and the other keys are not affected. The marks of a namespace
+/// list. While a server is down, calls for its keys fail, and the other keys are not affected. The generations of a namespace
 /// are on one server; without it, keys of the namespace can only be removed.
 ///
 /// **Times** have the resolution of the server, one second. An entry that should live for less than a second is not
@@ -38,15 +38,15 @@ public final class MemcachedTier: CacheTier {
 
     /// How often a change of an item is tried.
     private static let maximumAttempts = 100
-    /// The number of namespaces whose mark tables are remembered.
+    /// The number of namespaces whose generation tables are remembered.
     static let maximumNamespaces = 1024
 
     struct State: Sendable {
-        /// The mark tables as of their last read.
-        var tables: [[UInt8]: KnownTable] = [:]
-        /// Whether mark tables were forgotten because there were too many.
+        /// The generation tables as of their last read.
+        var tables: [[UInt8]: CachedGenerations] = [:]
+        /// Whether generation tables were forgotten because there were too many.
         var hasForgotten = false
-        /// The first process of each server that answered, by the place of the server.
+        /// The first process of each server that answered, by the index of the server.
         var first: [Int: MemcachedProcess] = [:]
         /// The servers that have lost items since then.
         var lossy: Set<Int> = []
@@ -69,7 +69,7 @@ public final class MemcachedTier: CacheTier {
 
     let clock = ContinuousClock()
     let state = Mutex(State())
-    let looks = Mutex(Looks())
+    let recentMisses = Mutex(RecentMisses())
     /// Which servers are down; `nil` with one server, which the cache itself watches over.
     let breakers: ShardBreakers?
 
@@ -136,11 +136,11 @@ public final class MemcachedTier: CacheTier {
         let now = self.clock.now
         let changes = writes.map { write in
             let name = names.entry(write.key)
-            var look: Looks.Look?
+            var miss: RecentMisses.Miss?
             if case .version(let version) = write.condition {
-                look = self.looks.withLock { $0.take(name.text, version: version) }
+                miss = self.recentMisses.withLock { $0.take(name.text, version: version) }
             }
-            return ItemChange(name, purpose: .write(write, epoch: epoch), look: look, now: now)
+            return ItemChange(name, purpose: .write(write, epoch: epoch), miss: miss, now: now)
         }
         return try await self.carryOut(changes)
     }
@@ -158,8 +158,8 @@ public final class MemcachedTier: CacheTier {
     public func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
         try CacheLimits.check(keys, in: namespace)
         let names = self.names(namespace)
-        let (life, now) = (StoredItem.seconds(keepFor), self.clock.now)
-        let changes = keys.map { ItemChange(names.entry($0), purpose: .remove(life: life), now: now) }
+        let (timeToLive, now) = (StoredItem.seconds(keepFor), self.clock.now)
+        let changes = keys.map { ItemChange(names.entry($0), purpose: .remove(timeToLive: timeToLive), now: now) }
         return try await self.carryOut(changes).map { reply in
             switch reply {
             case .written(let version), .refused(let version): version
@@ -276,7 +276,7 @@ public final class MemcachedTier: CacheTier {
     /// Whether a server has kept all its items since this tier knows it.
     ///
     /// - Parameters:
-    ///   - server: The place of the server.
+    ///   - server: The index of the server.
     ///   - process: The process that reported that there is no item.
     /// - Returns: Whether it has.
     /// - Throws: `CacheError` if the server does not answer.

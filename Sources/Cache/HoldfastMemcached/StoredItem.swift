@@ -11,15 +11,15 @@ import NIOCore
 ///
 /// | bits | meaning |
 /// |---|---|
-/// | 24–31 | the ``Mark`` |
-/// | 0–23 | how many seconds before the item the entry ends (``Mark/ending``), or the tombstone (``Mark/over``) |
+/// | 24–31 | the ``Marker`` |
+/// | 0–23 | how many seconds before the item the entry ends (``Marker/ending``), or the tombstone (``Marker/over``) |
 ///
 /// The value of an entry is `HFM1`, token, ground, epoch (8 bytes each), the time to live of the item in seconds (4),
 /// the length of the key if the name of the item has only its digest (2), that key, and the envelope. Numbers are
 /// big-endian. An item without value and number is a placeholder: somebody has looked for the entry, and there was none.
 struct StoredItem: Sendable {
     /// What an item is.
-    enum Mark: UInt32, Sendable {
+    enum Marker: UInt32, Sendable {
         /// An entry.
         case entry = 0xE0
         /// An entry that was written over a tombstone and outlives it.
@@ -49,7 +49,7 @@ struct StoredItem: Sendable {
     let cas: UInt64
     private(set) var token: UInt64 = 0
     private(set) var ground = StoredItem.noGround
-    /// The epoch of the mark table under which the entry was written.
+    /// The epoch of the generation table under which the entry was written.
     private(set) var epoch: UInt64 = 0
     private(set) var age = Duration.zero
     /// For how many seconds the item must still refuse values that were loaded before the last removal.
@@ -68,13 +68,13 @@ struct StoredItem: Sendable {
         self.cas = reply.cas
         self.exists = reply.status == .done
         guard self.exists else { return }
-        guard let mark = Mark(rawValue: reply.clientFlags >> 24) else {
+        guard let marker = Marker(rawValue: reply.clientFlags >> 24) else {
             self.kind = reply.clientFlags == 0 && reply.value?.readableBytes == 0 ? .nothing : .foreign
             return
         }
         let (left, gap) = (reply.secondsLeft ?? MetaSet.Life.longest, reply.clientFlags & 0xFF_FFFF)
         let rest = left > gap ? left - gap : 0
-        switch mark {
+        switch marker {
         case .entry: self.kind = .entry
         case .over: (self.kind, self.tombstoneLeft) = (.entry, rest)
         case .ending: (self.kind, self.tombstoneLeft) = (rest > 0 ? .entry : .tombstone, left)
@@ -86,7 +86,7 @@ struct StoredItem: Sendable {
     private mutating func read(_ value: ByteBuffer, left: UInt32, long: String?) {
         var value = value
         guard let (magic, token, ground, epoch) = value.readMultipleIntegers(as: (UInt32, UInt64, UInt64, UInt64).self),
-            magic == Self.magic, let (life, length) = value.readMultipleIntegers(as: (UInt32, UInt16).self),
+            magic == Self.magic, let (timeToLive, length) = value.readMultipleIntegers(as: (UInt32, UInt16).self),
             let key = value.readString(length: Int(length)), long == nil || key.utf8.elementsEqual((long ?? "").utf8)
         else {
             self.kind = .foreign
@@ -94,7 +94,7 @@ struct StoredItem: Sendable {
         }
         self.longKey = length > 0 ? key : nil
         // The server counts whole seconds.
-        self.age = .seconds(Int64(life > left ? life - left : 0) + 1)
+        self.age = .seconds(Int64(timeToLive > left ? timeToLive - left : 0) + 1)
         guard self.kind == .entry else { return }
         (self.token, self.ground, self.epoch, self.payload) = (token, ground, epoch, value)
     }
@@ -119,7 +119,7 @@ struct StoredItem: Sendable {
 
     /// What is written into an item.
     enum Content: Sendable {
-        case tombstone(life: UInt32)
+        case tombstone(timeToLive: UInt32)
         /// An entry: its write, base version and epoch.
         case entry(TierWrite, ground: UInt64, epoch: UInt64)
     }
@@ -138,14 +138,14 @@ struct StoredItem: Sendable {
         over left: UInt32,
         if condition: MetaSet.Condition
     ) -> MetaSet {
-        let (mark, life, gap): (Mark, UInt32, UInt32)
+        let (marker, timeToLive, gap): (Marker, UInt32, UInt32)
         var command = MetaSet(name.text, value: [], condition: condition)
         var numbers: (token: UInt64, ground: UInt64, epoch: UInt64) = (0, Self.noGround, 0)
         switch content {
-        case .tombstone(let own): (mark, life, gap) = (.tombstone, max(own, left, 1), 0)
+        case .tombstone(let own): (marker, timeToLive, gap) = (.tombstone, max(own, left, 1), 0)
         case .entry(let write, let ground, let epoch):
             let own = self.seconds(write.timeToLive)
-            (mark, life, gap) =
+            (marker, timeToLive, gap) =
                 left == 0 ? (.entry, own, 0) : own >= left ? (.over, own, own - left) : (.ending, left, left - own)
             numbers = (write.token, ground, epoch)
             command.value = write.payload
@@ -153,19 +153,19 @@ struct StoredItem: Sendable {
         var head = ByteBuffer()
         let key = name.long ?? ""
         head.writeMultipleIntegers(self.magic, numbers.token, numbers.ground, numbers.epoch)
-        head.writeMultipleIntegers(life, UInt16(clamping: key.utf8.count))
+        head.writeMultipleIntegers(timeToLive, UInt16(clamping: key.utf8.count))
         head.writeString(key)
         command.head = Array(head.readableBytesView)
-        command.life = life == 0 ? .none : .seconds(life)
-        command.clientFlags = mark.rawValue << 24 | gap
+        command.life = timeToLive == 0 ? .none : .seconds(timeToLive)
+        command.clientFlags = marker.rawValue << 24 | gap
         return command
     }
 
     /// Returns a time to live in the seconds of the server, which may end up to one second early; 0 for less than one.
-    static func seconds(_ life: Duration) -> UInt32 {
-        guard life >= .seconds(1) else { return 0 }
-        guard life < .seconds(Int64(MetaSet.Life.longest) - 1) else { return MetaSet.Life.longest }
-        return UInt32(life.components.seconds) + (life.components.attoseconds > 0 ? 2 : 1)
+    static func seconds(_ timeToLive: Duration) -> UInt32 {
+        guard timeToLive >= .seconds(1) else { return 0 }
+        guard timeToLive < .seconds(Int64(MetaSet.Life.longest) - 1) else { return MetaSet.Life.longest }
+        return UInt32(timeToLive.components.seconds) + (timeToLive.components.attoseconds > 0 ? 2 : 1)
     }
 }
 
@@ -173,7 +173,7 @@ extension MemcachedProcess {
     /// The CAS values that a server gives in a second, at most.
     private static let rate: UInt64 = 1_000_000
 
-    /// Returns the version or mark of an item with a CAS value.
+    /// Returns the version or generation of an item with a CAS value.
     ///
     /// Each write of a process gets a higher CAS value than all before, and each process starts later than the one before.
     /// Versions therefore grow on each server, whatever it evicts or forgets.

@@ -79,7 +79,7 @@ final class NATSBucket: KeyValueStore {
         let requests = swaps.map { swap in
             let revision = swap.item.revision.map { String(decoding: $0, as: UTF8.self) } ?? "0"
             var headers = ["Nats-Expected-Last-Subject-Sequence: \(revision)"]
-            if expires { headers.append("Nats-TTL: \(swap.life.components.seconds + 1)s") }
+            if expires { headers.append("Nats-TTL: \(swap.timeToLive.components.seconds + 1)s") }
             return Request(subject: self.start + swap.item.name, headers: headers, payload: swap.value)
         }
         return try await self.send(requests).map { reply in
@@ -95,7 +95,7 @@ final class NATSBucket: KeyValueStore {
         let text = if let cursor { cursor } else { "1:\(try await self.open().lastSequence)" }
         let numbers = text.split(separator: ":", omittingEmptySubsequences: false).map { UInt64($0) }
         guard numbers.count == 2, var next = numbers[0], let last = numbers[1], last < CacheLimits.highestVersion else {
-            throw CacheError(.invalidArgument, "the cursor is not a place in the list of keys of the nats tier")
+            throw CacheError(.invalidArgument, "the cursor is not a position in the list of keys of the nats tier")
         }
         var items: [KeyValueItem] = []
         var (seen, width) = (0, 1)

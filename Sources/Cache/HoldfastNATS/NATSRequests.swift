@@ -14,7 +14,7 @@ struct NATSRequests: ClientProtocol {
         var payload: [UInt8] = []
     }
 
-    /// None, because the server asks for signs of life.
+    /// None, because the server sends pings.
     static var heartbeat: Request? { nil }
 
     private let inbox = "_INBOX.\(Hex.text(of: .random(in: 0 ... .max), .random(in: 0 ... .max)))."

@@ -15,9 +15,9 @@ struct NATSMessage: Sendable {
 
 /// The protocol of one connection to a NATS server, as a machine without I/O.
 ///
-/// The server sends a line with its properties. The client answers with its login and a subscription, and asks for a
-/// sign of life; the reply means that the login was accepted. A message counts as sent when the server has answered such
-/// a question after it. Source: the NATS client protocol.
+/// The server sends a line with its properties. The client answers with its login and a subscription, and sends a
+/// `PING`; the `PONG` means that the login was accepted. A message counts as sent when the server has answered a `PING`
+/// after it. Source: the NATS client protocol.
 struct NATSSession<Promise: Sendable>: Sendable {
     /// What the machine is told.
     enum Event: Sendable {
@@ -81,8 +81,8 @@ struct NATSSession<Promise: Sendable>: Sendable {
         var token: String?
     }
 
-    /// A question for a sign of life that the server has not answered.
-    private struct Question: Sendable {
+    /// A `PING` that the server has not answered.
+    private struct Ping: Sendable {
         let deadline: NIODeadline
         /// The caller whose message was sent before it; `nil` for none.
         var promise: Promise?
@@ -96,13 +96,13 @@ struct NATSSession<Promise: Sendable>: Sendable {
     private static var longestLine: Int { 256 * 1024 }
     /// The longest message: the largest value of a cache in Base64, and some room.
     private static var longestMessage: Int { 2 * CacheLimits.largestValue }
-    /// The pause between questions on a silent connection.
+    /// The pause between pings on a silent connection.
     private static var heartbeat: TimeAmount { .seconds(5) }
 
     private let configuration: NATSConfiguration
     private var phase = Phase.greeting
     private var buffer = ByteBuffer()
-    private var questions: Deque<Question> = []
+    private var pings: Deque<Ping> = []
     private var nextHeartbeat: NIODeadline
     /// The largest message that the server accepts, with its headers.
     private(set) var maximumPayload = Int.max
@@ -112,7 +112,7 @@ struct NATSSession<Promise: Sendable>: Sendable {
         self.configuration = configuration
         self.nextHeartbeat = now + Self.heartbeat
         // The greeting of the server has a deadline too.
-        self.questions = [Question(deadline: now + .nanoseconds((loginLimit ?? configuration.timeout).nanoseconds))]
+        self.pings = [Ping(deadline: now + .nanoseconds((loginLimit ?? configuration.timeout).nanoseconds))]
     }
 
     /// Whether the subscription works.
@@ -131,8 +131,8 @@ struct NATSSession<Promise: Sendable>: Sendable {
         case .time(let now): return self.check(now)
         case .lost(let error):
             self.phase = .closed
-            defer { self.questions = [] }
-            return self.questions.compactMap { $0.promise.map { .resume($0, .failure(error)) } }
+            defer { self.pings = [] }
+            return self.pings.compactMap { $0.promise.map { .resume($0, .failure(error)) } }
         }
     }
 
@@ -157,18 +157,18 @@ struct NATSSession<Promise: Sendable>: Sendable {
         var bytes = ByteBuffer(string: "PUB \(self.configuration.subject) \(message.count)\r\n")
         bytes.writeBytes(message)
         bytes.writeString("\r\nPING\r\n")
-        self.questions.append(Question(deadline: deadline, promise: promise))
+        self.pings.append(Ping(deadline: deadline, promise: promise))
         return [.write(bytes)]
     }
 
     private mutating func check(_ now: NIODeadline) -> [Effect] {
         guard self.phase != .closed else { return [] }
-        if self.questions.contains(where: { $0.deadline <= now }) {
+        if self.pings.contains(where: { $0.deadline <= now }) {
             return [self.close(as: .tierUnavailable, message: "the NATS server did not answer in time")]
         }
         guard self.phase == .listening, now >= self.nextHeartbeat else { return [] }
         self.nextHeartbeat = now + Self.heartbeat
-        self.questions.append(Question(deadline: now + Self.heartbeat))
+        self.pings.append(Ping(deadline: now + Self.heartbeat))
         return [.write(ByteBuffer(string: "PING\r\n"))]
     }
 
@@ -256,8 +256,8 @@ struct NATSSession<Promise: Sendable>: Sendable {
     }
 
     private mutating func answered() -> [Effect] {
-        guard let question = self.questions.popFirst() else { return [self.unreadable()] }
-        if let promise = question.promise { return [.resume(promise, .success(()))] }
+        guard let ping = self.pings.popFirst() else { return [self.unreadable()] }
+        if let promise = ping.promise { return [.resume(promise, .success(()))] }
         guard self.phase == .login else { return [] }
         self.phase = .listening
         return [.listen]
@@ -267,9 +267,9 @@ struct NATSSession<Promise: Sendable>: Sendable {
     private mutating func refused(_ line: String) -> Effect {
         let reason = line.dropFirst(5).trimmingPrefix("'").prefix { $0 != "'" }
         let (words, message) = (reason.lowercased(), "the NATS server refuses: \(reason)")
-        // The subscription still works. The server has answered all questions before that of the message.
-        if words.contains("violation for publish"), let promise = self.questions.first?.promise {
-            self.questions[0].promise = nil
+        // The subscription still works. The server has answered all pings before that of the message.
+        if words.contains("violation for publish"), let promise = self.pings.first?.promise {
+            self.pings[0].promise = nil
             return .resume(promise, .failure(CacheError(.tierRefused, "\(message) (\(self.configuration))")))
         }
         // "Authentication Timeout" is about a slow network, and not about the login.

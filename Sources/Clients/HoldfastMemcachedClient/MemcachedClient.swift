@@ -63,7 +63,7 @@ public final class MemcachedClient: Sendable {
     /// - Parameters:
     ///   - key: The key.
     ///   - value: The value.
-    ///   - life: How long the item lives.
+    ///   - life: The TTL of the item.
     ///   - condition: When the write takes effect.
     /// - Returns: Whether it took effect.
     /// - Throws: ``MemcachedError``.

@@ -49,7 +49,9 @@ extension Fuzzer {
     static let memcachedItem = Fuzzer(
         name: "hfm1",
         seeds: {
-            let contents: [StoredItem.Content] = [.tombstone(life: 30), .entry(write([1, 2]), ground: 3, epoch: 4)]
+            let contents: [StoredItem.Content] = [
+                .tombstone(timeToLive: 30), .entry(write([1, 2]), ground: 3, epoch: 4),
+            ]
             return contents.flatMap { content in
                 [0, 10, 100].map { (left: UInt32) in
                     let (command, _) = stored(content, over: left)
@@ -90,7 +92,10 @@ extension Fuzzer {
             bytes += input[68...]
             guard let record = EntryRecord(bytes[...]) else { return }
             require(record.encoded == bytes, "\(record) has changed")
-            require(record.life(at: now) > .zero && record.entry(in: record.epoch, at: now).age >= .zero, "\(record)")
+            require(
+                record.timeToLive(at: now) > .zero && record.entry(in: record.epoch, at: now).age >= .zero,
+                "\(record)"
+            )
             let removed = record.removed(for: .seconds(60), at: now)
             require(removed.version > record.version, "the version has not grown")
             require(removed.entry(in: record.epoch, at: now).payload == nil, "a removed entry has a value")

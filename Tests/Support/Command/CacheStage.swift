@@ -44,7 +44,7 @@ package struct CacheStage: Sendable {
         return try await self.run(arguments.map { $0 == "@" ? file : $0 })
     }
 
-    /// Creates a file with a text.
+    /// Creates a file with a string.
     package func file(_ text: String) throws -> String {
         let file = self.directory.fresh("input")
         try SecretFile.write(text, to: file)

@@ -52,7 +52,7 @@ package final class TestTerminal: Sendable {
         try await eventually("no prompt", sourceLocation: sourceLocation) { self.text.hasSuffix("ready> ") }
     }
 
-    /// Waits until the output contains a text.
+    /// Waits until the output contains a string.
     package func wait(for text: String, sourceLocation: SourceLocation = #_sourceLocation) async throws {
         try await eventually("'\(text)' was not shown", sourceLocation: sourceLocation) { self.text.contains(text) }
     }

@@ -40,7 +40,7 @@ package final class TmuxScreen: Sendable {
 
     deinit { self.server.setDeadline(0) }
 
-    /// Presses keys, each a text or a name that tmux knows, such as `Enter` and `C-c`.
+    /// Presses keys, each a string or a name that tmux knows, such as `Enter` and `C-c`.
     package func press(_ keys: String...) async throws {
         let quoted = keys.map { "'\($0.replacing("'", with: #"'\''"#))'" }
         try await self.tmux("send-keys \(quoted.joined(separator: " "))")
@@ -62,7 +62,7 @@ package final class TmuxScreen: Sendable {
         }
     }
 
-    /// Waits until the screen shows a text.
+    /// Waits until the screen shows a string.
     package func wait(for text: String, sourceLocation: SourceLocation = #_sourceLocation) async throws {
         try await eventually("'\(text)' is not on the screen", sourceLocation: sourceLocation) {
             try await self.text.contains(text)

@@ -75,13 +75,13 @@ class Map:
         value, _, expiration = self.entries.get(slot, (None, 0, 0))
         return value if expiration > time.time() * 1000 else None
 
-    def put(self, slot, value, life):
+    def put(self, slot, value, ttl):
         """A negative time to live stands for that of the map, and 0 for none."""
-        life = life if life >= 0 else self.options.time_to_live * 1000
+        ttl = ttl if ttl >= 0 else self.options.time_to_live * 1000
         self.entries.pop(slot, None)
         self.partitions[slot[0]][slot[1]] = True
-        expiration = int(time.time() + life / 1000) * 1000
-        self.entries[slot] = (value, life // 1000 * 1000, expiration) if life > 0 else (value, FOREVER, FOREVER)
+        expiration = int(time.time() + ttl / 1000) * 1000
+        self.entries[slot] = (value, ttl // 1000 * 1000, expiration) if ttl > 0 else (value, FOREVER, FOREVER)
         if len(self.entries) > self.options.capacity:
             del self.entries[next(iter(self.entries))]
 
@@ -104,7 +104,7 @@ class Map:
         if self.options.silent_key and partition == partition_of(bytes(8) + text(self.options.silent_key)):
             raise NoAnswer
         slot = partition, key
-        old, (life,) = self.get(slot), struct.unpack("<q", fixed[-8:])
+        old, (ttl,) = self.get(slot), struct.unpack("<q", fixed[-8:])
         match method:
             case 0x02:  # get
                 return b"", plain(old)
@@ -115,22 +115,22 @@ class Map:
                 return bytes([is_same]), []
             case 0x0E:  # putIfAbsent
                 if old is None:
-                    self.put(slot, values[0], life)
+                    self.put(slot, values[0], ttl)
                 return b"", plain(old)
             case 0x0F:  # set
-                self.put(slot, values[0], life)
+                self.put(slot, values[0], ttl)
                 return b"", []
             case 0x1D if old is None:  # getEntryView
                 return bytes(8), plain(None)
             case 0x1D:
-                _, life, expiration = self.entries[slot]
+                _, ttl, expiration = self.entries[slot]
                 expiration = -1 if self.options.no_statistics else expiration
                 idle = self.options.max_idle * 1000 or FOREVER
-                numbers = struct.pack("<10q", 0, -1, expiration, -1, -1, -1, -1, 0, life, idle)
+                numbers = struct.pack("<10q", 0, -1, expiration, -1, -1, -1, -1, 0, ttl, idle)
                 return struct.pack("<q", idle), structure(plain(numbers, key, old))
             case 0x43:  # setTtl
                 if old is not None:
-                    self.put(slot, old, life)
+                    self.put(slot, old, ttl)
                 return bytes([old is not None]), []
         raise JavaError("java.lang.UnsupportedOperationException")
 

@@ -64,8 +64,8 @@ struct HazelcastReply: Sendable {
 
     /// Reads the reply to ``MapRequests/fetchKeys(of:pointers:count:)``.
     func fetchedKeys() throws(CacheError) -> (pointers: [Int32], keys: [[UInt8]]) {
-        var (place, pointers) = (try self.frame(1).content, [Int32]())
-        while let (index, size) = place.readMultipleIntegers(endianness: .little, as: (Int32, Int32).self) {
+        var (position, pointers) = (try self.frame(1).content, [Int32]())
+        while let (index, size) = position.readMultipleIntegers(endianness: .little, as: (Int32, Int32).self) {
             pointers += [index, size]
         }
         guard !pointers.isEmpty else { throw MessageReader.unreadable }

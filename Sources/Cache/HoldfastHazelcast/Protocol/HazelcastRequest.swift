@@ -70,8 +70,8 @@ struct Authentication: Sendable {
             self.serializationVersion,
             endianness: .little
         )
-        let texts = [self.cluster, self.user, self.password, self.clientType, self.clientVersion, self.clientName]
-        request.frames = texts.map(Frame.text) + [Frame(flags: .beginStructure)]
+        let strings = [self.cluster, self.user, self.password, self.clientType, self.clientVersion, self.clientName]
+        request.frames = strings.map(Frame.text) + [Frame(flags: .beginStructure)]
         request.frames += self.labels.map(Frame.text) + [Frame(flags: .endStructure)]
         return request
     }
@@ -107,13 +107,13 @@ struct MapRequests: Sendable {
 
     /// Returns the request for the next keys of a partition; the pointers are pairs of an index and a size.
     func fetchKeys(of partition: Int32, pointers: [Int32], count: Int32) -> HazelcastRequest {
-        var place = Frame()
-        for number in pointers { place.content.writeInteger(number, endianness: .little) }
+        var position = Frame()
+        for number in pointers { position.content.writeInteger(number, endianness: .little) }
         return HazelcastRequest(
             type: Self.type(of: 0x37),
             target: .partition(partition),
             fixed: ByteBuffer(integer: count, endianness: .little),
-            frames: [.text(self.name), place]
+            frames: [.text(self.name), position]
         )
     }
 

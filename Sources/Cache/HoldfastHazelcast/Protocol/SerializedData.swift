@@ -2,7 +2,7 @@
 
 import HoldfastCache
 
-/// Hazelcast's serialization of texts and byte arrays: partition hash (0), type and length as big-endian numbers of 4
+/// Hazelcast's serialization of strings and byte arrays: partition hash (0), type and length as big-endian numbers of 4
 /// bytes, and the content.
 enum SerializedData: Int32 {
     case text = -11

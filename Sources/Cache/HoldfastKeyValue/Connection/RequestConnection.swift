@@ -27,7 +27,7 @@ final class RequestConnection<Machine: ClientProtocol> {
     private var arrivals = 0
     /// Whether the server has accepted the login.
     private(set) var wasReady = false
-    /// The place of the server in the options.
+    /// The index of the server in the options.
     let server: Int
 
     private static var heartbeatInterval: TimeAmount { .seconds(10) }

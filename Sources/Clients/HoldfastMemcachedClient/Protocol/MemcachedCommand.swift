@@ -64,7 +64,7 @@ public struct MetaGet: Sendable, Hashable {
     public var key: String
     /// Whether the answer has the value.
     public var returnsValue: Bool
-    /// Creates an empty item when there is none, which lives for this number of seconds.
+    /// Creates an empty item when there is none, with this TTL in seconds.
     ///
     /// The answer tells one client that it created the item, see ``MemcachedReply/isWon``.
     public var placeholderLife: UInt32?
@@ -82,7 +82,7 @@ public struct MetaGet: Sendable, Hashable {
     /// - Parameters:
     ///   - key: The key.
     ///   - returnsValue: Whether the answer has the value.
-    ///   - placeholderLife: Creates an empty item when there is none, which lives for this number of seconds.
+    ///   - placeholderLife: Creates an empty item when there is none, with this TTL in seconds.
     public init(_ key: String, returnsValue: Bool = true, placeholderLife: UInt32? = nil) {
         self.key = key
         self.returnsValue = returnsValue
@@ -107,7 +107,7 @@ public struct MetaSet: Sendable, Hashable {
         case unchanged(UInt64)
     }
 
-    /// How long an item lives.
+    /// The TTL of an item.
     public enum Life: Sendable, Hashable {
         /// Until the server needs the memory.
         case unlimited
@@ -130,7 +130,7 @@ public struct MetaSet: Sendable, Hashable {
     public var value: [UInt8]
     /// A number that the server stores with the value, and gives to every client that reads it.
     public var clientFlags: UInt32
-    /// How long the item lives.
+    /// The TTL of the item.
     public var life: Life
     /// When the write takes effect.
     public var condition: Condition
@@ -141,7 +141,7 @@ public struct MetaSet: Sendable, Hashable {
     ///   - key: The key.
     ///   - value: The value.
     ///   - clientFlags: A number that is stored with the value.
-    ///   - life: How long the item lives.
+    ///   - life: The TTL of the item.
     ///   - condition: When the write takes effect.
     public init(
         _ key: String,

@@ -15,7 +15,7 @@ public struct MemcachedProcess: Sendable, Hashable {
 
         /// Parses a version such as `1.6.18`; other text after the numbers is ignored.
         ///
-        /// - Parameter text: The text.
+        /// - Parameter text: The version string.
         public init?(_ text: String) {
             let parts = text.split(separator: ".", maxSplits: 2).map { Int($0.prefix { $0.isASCII && $0.isNumber }) }
             let numbers = parts.compactMap(\.self)

@@ -26,7 +26,7 @@ public struct MemcachedReply: Sendable, Hashable {
     public var cas: UInt64 = 0
     /// The number that was stored with the value.
     public var clientFlags: UInt32 = 0
-    /// How many seconds the item still lives; `nil` if it has no end.
+    /// The remaining TTL of the item in seconds; `nil` if it does not expire.
     public var secondsLeft: UInt32?
     /// Whether this client, and no other, should load the value.
     public var isWon = false

@@ -15,9 +15,9 @@ package enum StoreURL: Sendable, Hashable {
     case memory
     /// A SQLite file; `nil` stands for the default file of the user.
     case sqlite(path: String?)
-    /// One Redis server, a majority of several servers, or a cluster. The text is the whole URL with its credentials.
+    /// One Redis server, a majority of several servers, or a cluster. The string is the whole URL with its credentials.
     case redis(url: String)
-    /// A ZooKeeper ensemble; the text is the whole URL with its credentials.
+    /// A ZooKeeper ensemble; the string is the whole URL with its credentials.
     case zookeeper(url: String)
     /// A directory with the entries of caches; no locks.
     case directory(path: String)
@@ -148,8 +148,8 @@ package enum StoreURL: Sendable, Hashable {
 
     /// The path without options such as `?mode=rwc`, which other programs use and which change nothing here.
     private static func withoutSettings(_ text: String) throws(Problem) -> String {
-        guard let mark = text.lastIndex(of: "?") else { return text }
-        let settings = text[text.index(after: mark)...].split(separator: "&")
+        guard let question = text.lastIndex(of: "?") else { return text }
+        let settings = text[text.index(after: question)...].split(separator: "&")
         // A question mark that is not followed by options is a part of the file name.
         guard settings.allSatisfy({ $0.contains("=") && !$0.contains("/") }) else { return text }
         for setting in settings {
@@ -159,7 +159,7 @@ package enum StoreURL: Sendable, Hashable {
                 )
             }
         }
-        return String(text[..<mark])
+        return String(text[..<question])
     }
 
     private static func server(_ url: String, after rest: Substring) throws(Problem) -> String {

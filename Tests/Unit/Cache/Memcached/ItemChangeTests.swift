@@ -70,7 +70,7 @@ import Testing
         }
 
         var work = Work.none
-        var looks = Looks()
+        var recentMisses = RecentMisses()
         var first: MemcachedProcess?
     }
 
@@ -95,16 +95,19 @@ import Testing
             case .none where Int.random(in: 0..<4, using: &generator) == 0:
                 source &+= 1
                 removals += 1
-                client.work = .changing(ItemChange(Self.name, purpose: .remove(life: 600), now: now), isRemoval: true)
+                client.work = .changing(
+                    ItemChange(Self.name, purpose: .remove(timeToLive: 600), now: now),
+                    isRemoval: true
+                )
             case .none:
                 client.first = client.first ?? process
                 let item = StoredItem(server.answer(.get(MetaGet("x", placeholderLife: 600))))
                 let version = item.kind == .nothing ? 0 : process.version(of: item.cas)
                 if item.kind == .entry {
-                    client.looks.forget("x")
+                    client.recentMisses.forget("x")
                 } else {
-                    client.looks.note(
-                        Looks.Look(process: process, cas: item.cas, version: version, tombstoneEnd: now),
+                    client.recentMisses.note(
+                        RecentMisses.Miss(process: process, cas: item.cas, version: version, tombstoneEnd: now),
                         at: "x"
                     )
                 }
@@ -116,11 +119,11 @@ import Testing
                     timeToLive: .seconds(600),
                     condition: .version(version)
                 )
-                let look = client.looks.take("x", version: version)
+                let miss = client.recentMisses.take("x", version: version)
                 let change = ItemChange(
                     Self.name,
                     purpose: .write(write, epoch: 1),
-                    look: isCareful ? look : nil,
+                    miss: isCareful ? miss : nil,
                     now: now
                 )
                 client.work = .changing(change, isRemoval: false)

@@ -86,16 +86,18 @@ import Testing
 
     /// What a server answers to a read of an item, a number of seconds after it was written.
     private func reply(_ command: MetaSet, after seconds: UInt32) -> MemcachedReply {
-        guard case .seconds(let life) = command.life, life > seconds else { return MemcachedReply(.notFound) }
+        guard case .seconds(let timeToLive) = command.life, timeToLive > seconds else {
+            return MemcachedReply(.notFound)
+        }
         var reply = MemcachedReply(.done)
-        (reply.cas, reply.clientFlags, reply.secondsLeft) = (7, command.clientFlags, life - seconds)
+        (reply.cas, reply.clientFlags, reply.secondsLeft) = (7, command.clientFlags, timeToLive - seconds)
         reply.value = ByteBuffer(bytes: command.head + command.value)
         return reply
     }
 
     @Test(arguments: [(10, 30), (30, 10), (30, 30), (0, 20), (20, 0), (0, 0)] as [(Int, UInt32)])
-    func `an entry and the tombstone below it end on their own`(life: Int, tombstone: UInt32) {
-        let write = TierWrite(key: "x", payload: [1, 2], timeToLive: .seconds(life), token: 5)
+    func `an entry and the tombstone below it end on their own`(timeToLive: Int, tombstone: UInt32) {
+        let write = TierWrite(key: "x", payload: [1, 2], timeToLive: .seconds(timeToLive), token: 5)
         let command = StoredItem.command(
             .entry(write, ground: 3, epoch: 9),
             name: ItemNames.Name(text: "x", long: nil),
@@ -105,7 +107,7 @@ import Testing
         for second in 0..<UInt32(40) {
             let item = StoredItem(self.reply(command, after: second))
             // The server ends items up to one second late.
-            let (lives, refuses) = (life > 0 && second <= life, second < tombstone)
+            let (lives, refuses) = (timeToLive > 0 && second <= timeToLive, second < tombstone)
             #expect(item.kind == (lives ? .entry : refuses ? .tombstone : .nothing))
             #expect(item.tombstoneLeft == (refuses ? tombstone - second : 0))
             guard lives else { continue }

@@ -6,8 +6,8 @@ import HoldfastMemcachedClient
 import NIOCore
 import Synchronization
 
-/// A mark table as of its last read.
-struct KnownTable: Sendable {
+/// A generation table as of its last read.
+struct CachedGenerations: Sendable {
     var table: MarkTable
     /// The state of the item that had it.
     let cas: UInt64
@@ -21,25 +21,25 @@ struct KnownTable: Sendable {
     }
 }
 
-/// Marks.
+/// The generation tables of namespaces.
 extension MemcachedTier {
     /// How long writes trust the epoch of the last read.
     ///
     /// An entry that is written under an earlier epoch is invalid.
-    private static let trust: Duration = .seconds(1)
-    /// How often a mark table is written when others change it at the same time.
+    private static let epochValidity: Duration = .seconds(1)
+    /// How often a generation table is written when others change it at the same time.
     private static let tableAttempts = 200
 
-    /// Invalidates entries by a new mark; see ``CacheTier/invalidate(_:in:keepFor:)``.
+    /// Invalidates entries by a new generation; see ``CacheTier/invalidate(_:in:keepFor:)``.
     ///
-    /// Needs one round trip, and two more each time that another client has changed the marks meanwhile.
+    /// Needs one round trip, and two more each time that another client has changed the generations meanwhile.
     ///
     /// - Parameters:
     ///   - scope: The entries.
     ///   - namespace: The namespace.
-    ///   - keepFor: How long the mark stays.
-    /// - Returns: The new mark.
-    /// - Throws: `CacheError`; the mark may have been set then.
+    ///   - keepFor: How long the generation stays.
+    /// - Returns: The new generation.
+    /// - Throws: `CacheError`; the generation may have been set then.
     public func invalidate(
         _ scope: InvalidationScope,
         in namespace: String,
@@ -51,29 +51,29 @@ extension MemcachedTier {
         var generator = SystemRandomNumberGenerator()
         for attempt in 0..<Self.tableAttempts {
             if attempt > 2 { try await self.clock.sleep(for: pauses.next(using: &generator)) }
-            var known: KnownTable
-            if attempt == 0, let last = self.known(namespace) {
-                known = last
+            var cached: CachedGenerations
+            if attempt == 0, let last = self.cachedGenerations(of: namespace) {
+                cached = last
             } else {
-                known = try await self.freshTable(namespace, names: names)
+                cached = try await self.refreshGenerations(namespace, names: names)
             }
-            let mark = known.table.invalidate(scope, keepFor: keepFor, now: self.clock.now)
-            if let new = try await self.write(known, names: names) {
+            let generation = cached.table.invalidate(scope, keepFor: keepFor, now: self.clock.now)
+            if let new = try await self.write(cached, names: names) {
                 _ = self.adopt(new, for: namespace)
-                return mark
+                return generation
             }
         }
-        throw CacheError(.conflict, "others changed the marks during each attempt to add one")
+        throw CacheError(.conflict, "others changed the generations during each attempt to add one")
     }
 
-    /// Reads the marks of tags; see ``CacheTier/marks(of:in:)``.
+    /// Reads the generations of tags; see ``CacheTier/marks(of:in:)``.
     ///
-    /// Needs one round trip, and another one if the marks have changed.
+    /// Needs one round trip, and another one if the generations have changed.
     ///
     /// - Parameters:
     ///   - tags: The tags.
     ///   - namespace: The namespace.
-    /// - Returns: The mark of each tag, in order.
+    /// - Returns: The generation of each tag, in order.
     /// - Throws: `CacheError`.
     public func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {
         try CacheLimits.check(tags: tags, in: namespace)
@@ -82,61 +82,65 @@ extension MemcachedTier {
         return tags.map { table.mark(of: $0) }
     }
 
-    // MARK: - Mark tables
+    // MARK: - Generation tables
 
-    /// The mark table of a namespace as of its last read.
-    func known(_ namespace: String) -> KnownTable? { self.state.withLock { $0.tables[Array(namespace.utf8)] } }
+    /// The generation table of a namespace as of its last read.
+    func cachedGenerations(of namespace: String) -> CachedGenerations? {
+        self.state.withLock { $0.tables[Array(namespace.utf8)] }
+    }
 
-    /// Remembers that the server confirmed a mark table.
+    /// Remembers that the server confirmed a generation table.
     func confirm(_ namespace: String) {
         let now = self.clock.now
         self.state.withLock { $0.tables[Array(namespace.utf8)]?.seenAt = now }
     }
 
-    /// Remembers a mark table, unless this process knows an earlier one that it does not cover.
+    /// Remembers a generation table, unless this process knows an earlier one that it does not cover.
     ///
     /// The process may still have entries and loads from the time of that one.
     ///
     /// - Parameters:
-    ///   - known: The mark table.
+    ///   - cached: The generation table.
     ///   - namespace: The namespace.
-    /// - Returns: Whether the mark table can be used.
-    private func adopt(_ known: KnownTable, for namespace: String) -> Bool {
+    /// - Returns: Whether the generation table can be used.
+    private func adopt(_ cached: CachedGenerations, for namespace: String) -> Bool {
         self.state.withLock { state in
             let key = Array(namespace.utf8)
-            let isOther = state.tables[key].map { $0.table.epoch != known.table.epoch } ?? state.hasForgotten
-            guard !isOther || known.table.coversEarlierOnes else { return false }
+            let isOther = state.tables[key].map { $0.table.epoch != cached.table.epoch } ?? state.hasForgotten
+            guard !isOther || cached.table.coversEarlierOnes else { return false }
             if state.tables[key] == nil, state.tables.count >= Self.maximumNamespaces {
                 state.tables = [:]
                 state.hasForgotten = true
             }
-            state.tables[key] = known
+            state.tables[key] = cached
             return true
         }
     }
 
-    /// Returns a mark table that was valid a moment ago.
+    /// Returns a generation table that was valid a moment ago.
     func recentTable(_ namespace: String, names: ItemNames) async throws(CacheError) -> MarkTable {
-        if let known = self.known(namespace), known.seenAt.duration(to: self.clock.now) < Self.trust {
-            return known.table
+        if let cached = self.cachedGenerations(of: namespace),
+            cached.seenAt.duration(to: self.clock.now) < Self.epochValidity
+        {
+            return cached.table
         }
         return try await self.currentTable(namespace, names: names)
     }
 
-    /// Returns the mark table as it is on the server.
+    /// Returns the generation table as it is on the server.
     private func currentTable(_ namespace: String, names: ItemNames) async throws(CacheError) -> MarkTable {
-        if let known = self.known(namespace) {
+        if let cached = self.cachedGenerations(of: namespace) {
             let answer = try await self.ask(.get(MetaGet(names.table, returnsValue: false)), about: names.table)
-            if let reply = answer.replies.first, known.isStill(reply, of: answer.process) {
+            if let reply = answer.replies.first, cached.isStill(reply, of: answer.process) {
                 self.confirm(namespace)
-                return known.table
+                return cached.table
             }
         }
-        return try await self.freshTable(namespace, names: names).table
+        return try await self.refreshGenerations(namespace, names: names).table
     }
 
-    /// Reads the mark table from the server, and makes one if there is none.
-    func freshTable(_ namespace: String, names: ItemNames) async throws(CacheError) -> KnownTable {
+    /// Reads the generation table from the server, and makes one if there is none.
+    func refreshGenerations(_ namespace: String, names: ItemNames) async throws(CacheError) -> CachedGenerations {
         for _ in 0..<Self.tableAttempts {
             let get = MetaGet(names.table, placeholderLife: MetaSet.Life.longest)
             let answer = try await self.ask(.get(get), about: names.table)
@@ -149,18 +153,18 @@ extension MemcachedTier {
                 table = read.table
                 if !isUsable { _ = table.invalidate(.all, keepFor: CacheLimits.markLife, now: self.clock.now) }
             } else {
-                // Nobody can tell which invalidations a damaged mark table had.
-                let isFirst = value.readableBytes == 0 && self.known(namespace) == nil
+                // Nobody can tell which invalidations a damaged generation table had.
+                let isFirst = value.readableBytes == 0 && self.cachedGenerations(of: namespace) == nil
                 table = MarkTable(epoch: answer.process.version(of: reply.cas), isFirst: isFirst)
             }
-            let item = KnownTable(table: table, cas: reply.cas, process: answer.process, seenAt: self.clock.now)
+            let item = CachedGenerations(table: table, cas: reply.cas, process: answer.process, seenAt: self.clock.now)
             if let new = try await self.write(item, names: names), self.adopt(new, for: namespace) { return new }
         }
-        throw CacheError(.conflict, "others changed the marks during each attempt to read them")
+        throw CacheError(.conflict, "others changed the generations during each attempt to read them")
     }
 
-    /// Reads the mark table in an answer; `nil` if there is none or a damaged one.
-    private func decoded(_ reply: MemcachedReply, from process: MemcachedProcess) -> KnownTable? {
+    /// Reads the generation table in an answer; `nil` if there is none or a damaged one.
+    private func decoded(_ reply: MemcachedReply, from process: MemcachedProcess) -> CachedGenerations? {
         let now = self.clock.now
         let left = min(reply.secondsLeft ?? MetaSet.Life.longest, MetaSet.Life.longest)
         guard let value = reply.value,
@@ -168,69 +172,69 @@ extension MemcachedTier {
         else {
             return nil
         }
-        return KnownTable(table: table, cas: reply.cas, process: process, seenAt: now)
+        return CachedGenerations(table: table, cas: reply.cas, process: process, seenAt: now)
     }
 
-    /// Returns the command that reads a mark table beside entries.
+    /// Returns the command that reads a generation table beside entries.
     ///
     /// - Parameters:
     ///   - names: The names of the namespace.
-    ///   - known: The mark table that this process knows; the server then only confirms it, if it can.
+    ///   - cached: The generation table that this process knows; the server then only confirms it, if it can.
     /// - Returns: The command.
-    func tableCommand(_ names: ItemNames, known: KnownTable?) -> MetaGet {
-        guard let known else { return MetaGet(names.table, placeholderLife: MetaSet.Life.longest) }
-        var command = MetaGet(names.table, returnsValue: known.process.version.leavesOutKnownValues)
-        if command.returnsValue { command.knownCAS = known.cas }
+    func tableCommand(_ names: ItemNames, cached: CachedGenerations?) -> MetaGet {
+        guard let cached else { return MetaGet(names.table, placeholderLife: MetaSet.Life.longest) }
+        var command = MetaGet(names.table, returnsValue: cached.process.version.leavesOutKnownValues)
+        if command.returnsValue { command.knownCAS = cached.cas }
         return command
     }
 
-    /// Returns the mark table that an answer to ``tableCommand(_:known:)`` confirms or contains.
+    /// Returns the generation table that an answer to ``tableCommand(_:cached:)`` confirms or contains.
     ///
     /// - Parameters:
     ///   - reply: The answer.
     ///   - process: The process that gave it.
-    ///   - known: The mark table that this process knows.
+    ///   - cached: The generation table that this process knows.
     ///   - namespace: The namespace.
-    /// - Returns: The mark table; `nil` if ``freshTable(_:names:)`` must read it.
+    /// - Returns: The generation table; `nil` if ``refreshGenerations(_:names:)`` must read it.
     func table(
         _ reply: MemcachedReply,
         from process: MemcachedProcess,
-        known: KnownTable?,
+        cached: CachedGenerations?,
         in namespace: String
-    ) -> KnownTable? {
-        if let known, known.isStill(reply, of: process) {
+    ) -> CachedGenerations? {
+        if let cached, cached.isStill(reply, of: process) {
             self.confirm(namespace)
-            return known
+            return cached
         }
         return self.decoded(reply, from: process).flatMap { self.adopt($0, for: namespace) ? $0 : nil }
     }
 
-    /// Writes a mark table if the item is still the one that was read.
+    /// Writes a generation table if the item is still the one that was read.
     ///
     /// - Parameters:
-    ///   - known: The new mark table, and the item that was read.
+    ///   - cached: The new generation table, and the item that was read.
     ///   - names: The names of the namespace.
-    /// - Returns: The mark table with its new item; `nil` if it was not written.
-    /// - Throws: `CacheError`; the mark table may have been written then.
-    private func write(_ known: KnownTable, names: ItemNames) async throws(CacheError) -> KnownTable? {
+    /// - Returns: The generation table with its new item; `nil` if it was not written.
+    /// - Throws: `CacheError`; the generation table may have been written then.
+    private func write(_ cached: CachedGenerations, names: ItemNames) async throws(CacheError) -> CachedGenerations? {
         let now = self.clock.now
         let command = MetaSet(
             names.table,
-            value: known.table.encoded(now: now),
+            value: cached.table.encoded(now: now),
             clientFlags: Self.tableFlags,
             life: .seconds(MetaSet.Life.longest),
-            condition: .unchanged(known.cas)
+            condition: .unchanged(cached.cas)
         )
         let server = self.client.ring.index(of: names.table)
-        guard let answer = try await self.send([.set(command)], to: server, only: known.process),
+        guard let answer = try await self.send([.set(command)], to: server, only: cached.process),
             let reply = answer.replies.first
         else { return nil }
         if reply.status == .failed { throw self.failure(ofCommand: reply.failure) }
         guard reply.status == .done else { return nil }
-        return KnownTable(table: known.table, cas: reply.cas, process: answer.process, seenAt: now)
+        return CachedGenerations(table: cached.table, cas: reply.cas, process: answer.process, seenAt: now)
     }
 
-    /// Marks the item of a mark table for programs that list items.
+    /// Identifies the item of a generation table for programs that list items.
     private static let tableFlags: UInt32 = 0xEF << 24
 
     private func ask(_ command: MemcachedCommand, about name: String) async throws(CacheError) -> MemcachedAnswer {

@@ -4,18 +4,18 @@ import HoldfastCache
 import HoldfastCore
 import Synchronization
 
-/// The marks of all namespaces in a key-value store.
+/// The generations of all namespaces in a key-value store.
 ///
-/// Each read of entries also reads the mark table of their namespace, so the table has only the most recent tags. The
+/// Each read of entries also reads the generation table of their namespace, so the table has only the most recent tags. The
 /// others are in an archive, which a process reads once after each change. The server may lose either item:
 ///
-/// - A new table has another epoch, which ends all entries. A process that knew the old one may still have loads under
-///   way, and invalidates everything once more.
-/// - Without the archive, every tag has the highest mark that was moved there.
+/// - A new table has another epoch, which ends all entries. A process that knew the old one may still have loads in
+///   flight, and invalidates everything once more.
+/// - Without the archive, every tag has the highest generation that was moved there.
 ///
 /// A process that finds older data on the server than it has seen also invalidates everything.
-final class StoredMarks: Sendable {
-    /// An item with a mark table: the time of its write (8 bytes), and the table with the seconds since 1970 as lives.
+final class StoredGenerations: Sendable {
+    /// An item with a generation table: the time of its write (8 bytes), and the table with the seconds since 1970 as TTLs.
     struct Record: Sendable {
         /// Stands for 1970, because a table counts in instants.
         private static let origin = ContinuousClock.now
@@ -75,7 +75,7 @@ final class StoredMarks: Sendable {
 
     /// Reads the table of a namespace and other items, usually in one round trip.
     func read(_ namespace: String, with names: [String] = [], at now: ServerTime) async throws -> Reading {
-        let name = ItemName(.marks, in: namespace).text
+        let name = ItemName(.generations, in: namespace).text
         var attempts = SwapAttempts()
         while true {
             let before = self.known.withLock { $0[name] }
@@ -108,7 +108,7 @@ final class StoredMarks: Sendable {
         _ = try await self.replace(reading.item, with: reading.table, at: now)
     }
 
-    /// Adds an invalidation, and returns its mark.
+    /// Adds an invalidation, and returns its generation.
     func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration, at now: ServerTime)
         async throws -> UInt64
     {
@@ -116,18 +116,18 @@ final class StoredMarks: Sendable {
         while true {
             let reading = try await self.read(namespace, at: now)
             if var table = try await self.makeRoom(in: reading.table, of: namespace, at: now) {
-                let mark = table.invalidate(scope, keepFor: keepFor, now: Record.instant(of: now))
+                let generation = table.invalidate(scope, keepFor: keepFor, now: Record.instant(of: now))
                 if try await self.replace(reading.item, with: table, at: now) {
                     self.remember(table, as: reading.item.name)
-                    return mark
+                    return generation
                 }
             }
             try await attempts.pause()
         }
     }
 
-    /// Returns the marks of tags.
-    func marks(of tags: [String], in namespace: String, at now: ServerTime) async throws -> [UInt64] {
+    /// Returns the generations of tags.
+    func generations(of tags: [String], in namespace: String, at now: ServerTime) async throws -> [UInt64] {
         let table = try await self.read(namespace, at: now).table
         let needsArchive = table.otherTags > 0 && !tags.allSatisfy(table.lists)
         let archive = needsArchive ? try await self.archive(of: table, in: namespace) : nil
@@ -155,7 +155,7 @@ final class StoredMarks: Sendable {
     }
 
     private func replace(_ item: KeyValueItem, with table: MarkTable, at now: ServerTime) async throws -> Bool {
-        let swap = KeyValueSwap(item: item, value: Record(table, at: now).encoded, life: CacheLimits.markLife)
+        let swap = KeyValueSwap(item: item, value: Record(table, at: now).encoded, timeToLive: CacheLimits.markLife)
         return try await self.store.swap([swap]) == [true]
     }
 

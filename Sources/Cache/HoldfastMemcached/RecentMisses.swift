@@ -9,9 +9,9 @@ import HoldfastMemcachedClient
 /// then. Memcached evicts tombstones like all items, so their absence proves nothing.
 ///
 /// Of many reads, only the last ones are remembered.
-struct Looks: Sendable {
+struct RecentMisses: Sendable {
     /// A read.
-    struct Look: Sendable, Hashable {
+    struct Miss: Sendable, Hashable {
         let process: MemcachedProcess
         let cas: UInt64
         /// The version that was reported; 0 for a placeholder.
@@ -23,8 +23,8 @@ struct Looks: Sendable {
     /// The number of reads after which the older half is forgotten.
     private static let half = 32_768
 
-    private var young: [UInt64: Look] = [:]
-    private var old: [UInt64: Look] = [:]
+    private var young: [UInt64: Miss] = [:]
+    private var old: [UInt64: Miss] = [:]
 
     private static func hash(_ name: String) -> UInt64 { PlacementHash.mixed(FNV1a.hash(name.utf8)) }
 
@@ -32,23 +32,23 @@ struct Looks: Sendable {
     ///
     /// Two loads that have both read a placeholder, but not the same one, cannot be told apart later. Neither is
     /// remembered then.
-    mutating func note(_ look: Look, at name: String) {
+    mutating func note(_ miss: Miss, at name: String) {
         let hash = Self.hash(name)
         let before = self.young[hash] ?? self.old[hash]
-        if let before, before.version == 0, look.version == 0, before.cas != look.cas || before.process != look.process
+        if let before, before.version == 0, miss.version == 0, before.cas != miss.cas || before.process != miss.process
         {
             return self.forget(hash)
         }
         if self.young.count >= Self.half { (self.old, self.young) = (self.young, [:]) }
-        self.young[hash] = look
+        self.young[hash] = miss
     }
 
     /// Returns the read on which a write is based, and forgets it.
-    mutating func take(_ name: String, version: UInt64) -> Look? {
+    mutating func take(_ name: String, version: UInt64) -> Miss? {
         let hash = Self.hash(name)
-        guard let look = self.young[hash] ?? self.old[hash], look.version == version else { return nil }
+        guard let miss = self.young[hash] ?? self.old[hash], miss.version == version else { return nil }
         self.forget(hash)
-        return look
+        return miss
     }
 
     /// Forgets a read, because the key has an entry now.
