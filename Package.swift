@@ -198,6 +198,7 @@ support("CommandTestSupport", in: "Command", uses: ["HoldfastTestSupport", "Hold
 support("WebTestSupport", in: "Web", uses: ["HoldfastTestSupport", "HoldfastHummingbird"] + web)
 
 tests("Base/Core", .unit)
+tests("Base/Text", .unit, uses: ["HoldfastMemcachedClient", "HoldfastRedis", "HoldfastZooKeeper"])
 tests("Locks/Engine", .unit, uses: recorders)
 tests("Locks/Stores", .integration, .fault, uses: stores + ["HoldfastSQLite", "HoldfastViews", "RedisTestSupport"])
 tests("Locks/SQLite", .integration, .fault, uses: ["HoldfastSQLite"] + commands)

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Text forms of bytes and numbers, without Foundation.
+/// Hexadecimal forms of bytes and numbers, without Foundation.
 package enum Hex {
     /// Returns the upper-case digit of a number below 16.
-    static func digit(_ value: UInt8) -> UInt8 {
+    package static func digit(_ value: UInt8) -> UInt8 {
         value < 10 ? UInt8(ascii: "0") + value : UInt8(ascii: "A") + value - 10
     }
 
@@ -43,14 +43,15 @@ package enum Hex {
         return 16
     }
 
-    /// Parses two digits for each byte, in upper or lower case; `nil` if the text is anything else.
+    /// Parses two digits for each byte, in upper or lower case; `nil` if the string is anything else.
     package static func bytes(of text: some StringProtocol) -> [UInt8]? {
         let digits = text.utf8.compactMap { Self.value(of: $0) }
         guard digits.count == text.utf8.count, digits.count % 2 == 0 else { return nil }
         return digits.chunked(by: 2).map { $0[0] << 4 | $0[1] }
     }
 
-    private static func value(of digit: UInt8) -> UInt8? {
+    /// Returns the value of a digit in upper or lower case; `nil` for any other byte.
+    package static func value(of digit: UInt8) -> UInt8? {
         switch digit {
         case UInt8(ascii: "0")...UInt8(ascii: "9"): digit - UInt8(ascii: "0")
         case UInt8(ascii: "a")...UInt8(ascii: "f"): digit - UInt8(ascii: "a") + 10

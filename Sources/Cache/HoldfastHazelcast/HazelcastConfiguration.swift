@@ -57,15 +57,14 @@ public struct HazelcastConfiguration: Sendable {
     /// - Throws: `CacheError` with code `invalidArgument` if the URL is invalid.
     public init(url: String) throws(CacheError) {
         let form = "write hazelcast://[user:password@]host[:port][,host[:port]…][?cluster=NAME&map=NAME]"
-        let parts: ServerURL
-        do throws(ServerURL.Problem) { parts = try ServerURL(url) } catch {
-            throw Self.invalid("\(error.reason); \(form)")
-        }
+        let parts = try ServerURL(url) { Self.invalid("\($0); \(form)") }
+        let (path, login) = try (parts.path(), parts.login())
+        let (servers, settings) = try (parts.servers(defaultPort: Member.defaultPort), parts.settings())
         guard parts.scheme == "hazelcast" else { throw Self.invalid("its scheme is unknown; \(form)") }
-        guard parts.path.isEmpty || parts.path == "/" else { throw Self.invalid("it has a path; \(form)") }
-        self.init(members: parts.hosts.map { Member(host: $0.name, port: $0.port ?? Member.defaultPort) })
-        (self.user, self.password) = (parts.user, parts.password)
-        for setting in parts.settings {
+        guard path.isEmpty || path == "/" else { throw Self.invalid("it has a path; \(form)") }
+        self.init(members: servers.map { Member(host: $0.host, port: $0.port) })
+        (self.user, self.password) = (login.user, login.password)
+        for setting in settings {
             switch setting.name {
             case "cluster": self.cluster = setting.value
             case "map": self.map = setting.value

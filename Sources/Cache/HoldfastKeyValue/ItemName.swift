@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCore
+import HoldfastSupport
 
 /// The name of an item: `NAMESPACE.e.KEY`, `NAMESPACE.marks` or `NAMESPACE.tags`.
 ///
@@ -52,7 +52,7 @@ struct ItemName: Sendable {
 
     private static func escaped(_ text: String) -> String {
         if text.utf8.allSatisfy(self.isPlain) { return text }
-        return text.utf8.map { self.isPlain($0) ? String(Unicode.Scalar($0)) : "=" + Hex.text(of: $0) }.joined()
+        return PercentEncoding.encode(text, escape: UInt8(ascii: "="), keeping: self.isPlain)
     }
 
     private static func isPlain(_ byte: UInt8) -> Bool {
@@ -63,13 +63,6 @@ struct ItemName: Sendable {
     }
 
     private static func unescaped(_ text: Substring) -> String? {
-        let parts = text.split(separator: "=", omittingEmptySubsequences: false)
-        var bytes = Array(parts[0].utf8)
-        for part in parts.dropFirst() {
-            guard part.count >= 2, let byte = UInt8(part.prefix(2), radix: 16) else { return nil }
-            bytes.append(byte)
-            bytes += part.dropFirst(2).utf8
-        }
-        return String(validating: bytes, as: UTF8.self)
+        PercentEncoding.decode(text, escape: UInt8(ascii: "="))
     }
 }

@@ -2,6 +2,7 @@
 
 import HoldfastCore
 import HoldfastMemcachedClient
+import HoldfastSupport
 
 /// The keys of one namespace on the servers.
 ///
@@ -20,7 +21,6 @@ struct ItemNames: Sendable {
 
     /// The maximum length of a namespace that is written out, in bytes.
     private static let longestNamespace = 100
-    private static let digits = Array("0123456789ABCDEF".utf8)
 
     /// The start of the keys of all entries.
     let start: String
@@ -48,8 +48,7 @@ struct ItemNames: Sendable {
         guard text.utf8.starts(with: self.start.utf8) else { return nil }
         let rest = String(decoding: text.utf8.dropFirst(self.start.utf8.count), as: UTF8.self)
         if rest.hasPrefix("%h") { return (nil, text) }
-        // URLText refuses NUL, which a key may contain.
-        return Self.unescaped(rest).map { ($0, text) }
+        return PercentEncoding.decode(rest[...]).map { ($0, text) }
     }
 
     /// Returns the namespace of an item, or its digest, and whether the item is the generation table; `nil` for other items.
@@ -58,7 +57,7 @@ struct ItemNames: Sendable {
         let colon = rest.firstIndex(of: UInt8(ascii: ":"))
         guard colon != nil || text.hasSuffix("%m") else { return nil }
         let name = String(decoding: colon.map { rest[..<$0] } ?? rest.dropLast(2), as: UTF8.self)
-        return (self.unescaped(name) ?? name, colon == nil)
+        return (PercentEncoding.decode(name[...]) ?? name, colon == nil)
     }
 
     private static func digest(_ text: String) -> String {
@@ -71,32 +70,6 @@ struct ItemNames: Sendable {
 
     private static func escaped(_ text: String, besides other: UInt8 = 0) -> String {
         if text.utf8.allSatisfy({ self.isPlain($0) && $0 != other }) { return text }
-        var bytes: [UInt8] = []
-        for byte in text.utf8 {
-            if self.isPlain(byte), byte != other {
-                bytes.append(byte)
-            } else {
-                bytes += [UInt8(ascii: "%"), self.digits[Int(byte >> 4)], self.digits[Int(byte & 15)]]
-            }
-        }
-        return String(decoding: bytes, as: UTF8.self)
-    }
-
-    /// Reverses ``escaped(_:besides:)``, or the percent-encoding of a server; `nil` for any other text.
-    static func unescaped(_ text: some StringProtocol) -> String? {
-        var bytes: [UInt8] = []
-        var rest = Array(text.utf8)[...]
-        while let byte = rest.popFirst() {
-            guard byte == UInt8(ascii: "%") else {
-                bytes.append(byte)
-                continue
-            }
-            guard let number = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16), rest.count >= 2 else {
-                return nil
-            }
-            bytes.append(number)
-            rest = rest.dropFirst(2)
-        }
-        return String(validating: bytes, as: UTF8.self)
+        return PercentEncoding.encode(text) { self.isPlain($0) && $0 != other }
     }
 }

@@ -3,6 +3,7 @@
 public import HoldfastCache
 import HoldfastCore
 import HoldfastMemcachedClient
+import HoldfastSupport
 import NIOCore
 import Synchronization
 
@@ -75,7 +76,7 @@ extension MemcachedTier: CountingTier {
         for pool in self.client.pools {
             try await CacheFailure.converted { () async throws(MemcachedError) in
                 try await pool.listKeys { text in
-                    if let name = ItemNames.unescaped(text), isIncluded(name) { found.withLock { $0.add(name) } }
+                    if let name = PercentEncoding.decode(text), isIncluded(name) { found.withLock { $0.add(name) } }
                 }
             }
         }

@@ -91,23 +91,22 @@ public struct NATSConfiguration: Sendable {
     /// - Throws: `CacheError` with code `invalidArgument` if the URL is invalid.
     public init(url: String) throws(CacheError) {
         let form = "write nats://[user:password@]host[:port][,host[:port]…]"
-        let parts: ServerURL
-        do throws(ServerURL.Problem) { parts = try ServerURL(url) } catch {
-            throw Self.invalid("\(error.reason); \(form)")
-        }
+        let parts = try ServerURL(url) { Self.invalid("\($0); \(form)") }
+        let (path, login) = try (parts.path(), parts.login())
+        let (servers, settings) = try (parts.servers(defaultPort: Server.defaultPort), parts.settings())
         guard parts.scheme == "nats" else {
             let isTLS = parts.scheme == "tls"
             throw Self.invalid(isTLS ? "write nats:// and set `secure` for TLS" : "its scheme is unknown; \(form)")
         }
-        guard !parts.hosts.isEmpty else { throw Self.invalid("it has no host; \(form)") }
-        guard parts.path.isEmpty || parts.path == "/" else {
+        guard !servers.isEmpty else { throw Self.invalid("it has no host; \(form)") }
+        guard path.isEmpty || path == "/" else {
             throw Self.invalid("NATS has no databases; write ?subject= and ?bucket= to keep applications apart")
         }
-        self.init(servers: parts.hosts.map { Server(host: $0.name, port: $0.port ?? Server.defaultPort) })
-        if let user = parts.user {
-            self.login = parts.password.map { .password(user: user, password: $0) } ?? .token(user)
+        self.init(servers: servers.map { Server(host: $0.host, port: $0.port) })
+        if let user = login.user {
+            self.login = login.password.map { .password(user: user, password: $0) } ?? .token(user)
         }
-        for setting in parts.settings {
+        for setting in settings {
             switch setting.name {
             case "subject": self.subject = setting.value
             case "bucket": self.bucket = setting.value

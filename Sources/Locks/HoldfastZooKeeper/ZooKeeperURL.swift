@@ -20,9 +20,8 @@ extension ZooKeeperConfiguration {
     /// - Throws: ``LockError`` with code ``LockError/Code/invalidArgument`` if the URL is invalid, and
     ///   ``LockError/Code/unsupported`` if it asks for TLS.
     public init(url: String) throws(LockError) {
-        let url = URLText.trimmed(url)
-        guard let schemeEnd = url.firstRange(of: "://") else { throw Self.invalid("it has no scheme") }
-        switch url[..<schemeEnd.lowerBound].lowercased() {
+        let url = try ServerURL(url, invalid: Self.invalid)
+        switch url.scheme {
         case "zookeeper", "zk": break
         case "zookeepers", "zks":
             throw LockError(
@@ -32,34 +31,17 @@ extension ZooKeeperConfiguration {
             )
         default: throw Self.invalid("its scheme is not zookeeper://")
         }
-        var rest = url[schemeEnd.upperBound...]
-        guard !rest.contains("#") else { throw Self.invalid("a # must be written as %23") }
-        var query: Substring = ""
-        if let mark = rest.firstIndex(of: "?") {
-            query = rest[rest.index(after: mark)...]
-            rest = rest[..<mark]
-        }
-        var path: Substring = ""
-        // A slash in a password must be escaped, so the first slash starts the path.
-        if let slash = rest.firstIndex(of: "/") {
-            path = rest[slash...]
-            rest = rest[..<slash]
-        }
-        guard !path.contains("@"), !query.contains("@") else {
+        guard !url.parts.hasAtAfterHosts else {
             throw Self.invalid(
                 "it has an @ after its host; in a user name or password, write @ as %40, / as %2F and ? as %3F"
             )
         }
         self.init()
-        if let at = URLText.endOfLogin(in: rest) {
-            try self.read(user: rest[..<at.lowerBound])
-            rest = rest[at.upperBound...]
-        }
-        var servers = rest.split(separator: ",", omittingEmptySubsequences: false)
-        (path, servers) = try Self.path(path, after: servers)
-        self.servers = try servers.map(Self.server)
-        self.root = try Self.decoded(path, of: "the path")
-        for setting in query.split(separator: "&") { try self.read(setting: setting) }
+        try self.read(loginOf: url)
+        let (path, servers) = try Self.path(url.parts.path, after: url.parts.hosts)
+        self.servers = try servers.map { text throws(LockError) in try Self.server(text, in: url) }
+        self.root = try url.decoded(path, as: "the path")
+        for (name, value) in try url.settings() { try self.read(setting: name, value: value) }
         try self.check()
     }
 
@@ -86,38 +68,25 @@ extension ZooKeeperConfiguration {
         return (path, servers)
     }
 
-    private mutating func read(user info: Substring) throws(LockError) {
+    private mutating func read(loginOf url: ServerURL<LockError>) throws(LockError) {
         // A URL template whose user and password are empty gives `:`, which means no authentication.
-        if info == ":" { return }
-        guard let colon = info.firstIndex(of: ":") else {
-            throw Self.invalid("it has a user without a password; write user:password@")
-        }
-        self.user = try Self.decoded(info[..<colon], of: "the user name")
-        self.password = try Self.decoded(info[info.index(after: colon)...], of: "the password")
+        guard let login = url.parts.login, login != ":" else { return }
+        (self.user, self.password) = try url.login()
+        guard self.password != nil else { throw Self.invalid("it has a user without a password; write user:password@") }
         self.access = .creator
     }
 
-    private static func server(_ text: Substring) throws(LockError) -> String {
+    /// Returns `host:port` as it is written, without decoding, because the `%` of an IPv6 zone is not escaped.
+    private static func server(_ text: Substring, in url: ServerURL<LockError>) throws(LockError) -> String {
         guard !text.isEmpty else { throw Self.invalid("it names no host, or ends with a comma") }
-        if text.first == "[" {
-            guard let end = text.firstIndex(of: "]") else { throw Self.invalid("an IPv6 address lacks its ]") }
-            let tail = text[text.index(after: end)...]
-            guard tail.isEmpty || tail.first == ":" else { throw Self.invalid("text follows an IPv6 address") }
-            return tail.isEmpty ? "\(text):\(Self.defaultPort)" : String(text)
-        }
-        guard let colon = text.lastIndex(of: ":") else { return "\(text):\(Self.defaultPort)" }
-        guard !text[..<colon].contains(":") else { throw Self.invalid("an IPv6 address must be in brackets") }
-        let port = text[text.index(after: colon)...]
-        guard Int(port) != nil, port.utf8.allSatisfy({ (0x30...0x39).contains($0) }) else {
-            throw Self.invalid("a port is not a number")
-        }
+        guard let port = try url.split(server: text).port else { return "\(text):\(Self.defaultPort)" }
+        // `check()` reports the port of an IPv6 address.
+        if text.first != "[" { _ = try url.port(port) }
         return String(text)
     }
 
-    private mutating func read(setting: Substring) throws(LockError) {
-        let parts = setting.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-        let value = try parts.count == 2 ? Self.decoded(parts[1], of: "a setting") : ""
-        switch parts[0] {
+    private mutating func read(setting name: String, value: String) throws(LockError) {
+        switch name {
         case "session": self.sessionTimeout = try Self.duration(value, of: "the session")
         case "tick": self.tick = try Self.duration(value, of: "the tick")
         case "timeout": self.timeout = try Self.duration(value, of: "the timeout")
@@ -148,12 +117,5 @@ extension ZooKeeperConfiguration {
     private static func duration(_ text: String, of what: String) throws(LockError) -> Duration {
         guard let duration = URLText.duration(text) else { throw Self.invalid("\(what) must be like 500ms or 10s") }
         return duration
-    }
-
-    private static func decoded(_ text: Substring, of what: String) throws(LockError) -> String {
-        guard let decoded = URLText.decoded(text) else {
-            throw Self.invalid("\(what) is not percent-encoded UTF-8 text")
-        }
-        return decoded
     }
 }

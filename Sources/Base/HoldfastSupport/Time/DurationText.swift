@@ -2,14 +2,16 @@
 
 import HoldfastCore
 
-/// Durations as the user writes them: `1.5s`, `500ms`, `2m`, `1h`, `1m30s`, `0`.
+/// Durations as the user writes them, in URLs, flags, variables and files: `1.5s`, `500ms`, `2m`, `1m30s`, `1d`.
+///
+/// A number alone is in seconds.
 package enum DurationText {
     private static let units: [(name: String, nanoseconds: Int64)] = [
         ("ns", 1), ("us", 1000), ("ms", 1_000_000), ("s", 1_000_000_000), ("m", 60_000_000_000),
         ("h", 3_600_000_000_000), ("d", 86_400_000_000_000),
     ]
 
-    /// The problem with a text that is not a duration.
+    /// The problem with a string that is not a duration.
     package struct Problem: Error, CustomStringConvertible {
         /// One sentence for the user.
         package let description: String
@@ -17,53 +19,50 @@ package enum DurationText {
 
     /// Reads a duration.
     ///
-    /// - Parameter text: Numbers with units, such as `1.5s` or `1m30s`; only `0` needs no unit.
+    /// - Parameter text: Numbers with units, such as `1.5s` or `1m30s`, or a number of seconds.
     /// - Returns: The duration, never negative.
-    /// - Throws: ``Problem`` for any other text, including negative durations.
+    /// - Throws: ``Problem`` for any other string, including negative durations.
     package static func parse(_ text: String) throws(Problem) -> Duration {
-        if text == "0" { return .zero }
-        var rest = Substring(text)
-        var total: Int64 = 0
-        guard !rest.isEmpty else { throw Problem(description: "the duration is empty; write 1.5s, 500ms, 2m or 0") }
-        while !rest.isEmpty {
-            let number = rest.prefix { ("0"..."9").contains($0) || $0 == "." }
-            rest = rest.dropFirst(number.count)
-            let name = rest.prefix { !("0"..."9").contains($0) && $0 != "." }
-            rest = rest.dropFirst(name.count)
-            let part = try Self.nanoseconds(number: number, unit: name, of: text)
-            let (sum, overflow) = total.addingReportingOverflow(part)
-            guard !overflow else { throw Self.tooLong(text) }
-            total = sum
+        var total: Int128 = 0
+        for (number, scale) in try Self.terms(of: text) {
+            let digits = number.prefix { $0 != "." }
+            guard let whole = Int64("0\(digits)") else { throw Self.tooLong(text) }
+            let fraction = Double("0\(number[digits.endIndex...])") ?? 0
+            total += Int128(whole) * Int128(scale) + Int128(Int64((fraction * Double(scale)).rounded()))
+            guard total <= Int128(Int64.max) else { throw Self.tooLong(text) }
         }
-        return .nanoseconds(total)
+        return .nanoseconds(Int64(total))
     }
 
-    private static func nanoseconds(
-        number: Substring,
-        unit: Substring,
-        of text: String
-    ) throws(Problem) -> Int64 {
-        let shown = TerminalText.escaped(text)
-        let parts = number.split(separator: ".", maxSplits: 2, omittingEmptySubsequences: false)
-        guard !number.isEmpty, number != ".", parts.count <= 2 else {
-            throw Problem(description: "'\(shown)' is not a duration; write 1.5s, 500ms, 2m or 0")
+    /// Reads a duration as a number of milliseconds, which has no upper limit.
+    static func milliseconds(_ text: String) throws(Problem) -> Double {
+        try Self.terms(of: text).reduce(0) { $0 + (Double($1.number) ?? .infinity) * (Double($1.scale) / 1e6) }
+    }
+
+    /// Splits a duration into decimal numbers, each with the nanoseconds of its unit.
+    private static func terms(of text: String) throws(Problem) -> [(number: Substring, scale: Int64)] {
+        guard !text.isEmpty else { throw Problem(description: "the duration is empty; write 1.5s, 500ms, 2m or 0") }
+        let isNumeric: (Character) -> Bool = { ("0"..."9").contains($0) || $0 == "." }
+        var shown: String { TerminalText.escaped(text) }
+        var rest = Substring(text.allSatisfy(isNumeric) ? text + "s" : text)
+        var terms: [(number: Substring, scale: Int64)] = []
+        while !rest.isEmpty {
+            let number = rest.prefix(while: isNumeric)
+            let unit = rest[number.endIndex...].prefix { !isNumeric($0) }
+            rest = rest[unit.endIndex...]
+            guard !number.isEmpty, number != ".", number.count(where: { $0 == "." }) <= 1 else {
+                throw Problem(description: "'\(shown)' is not a duration; write 1.5s, 500ms, 2m or 0")
+            }
+            guard !unit.isEmpty else {
+                throw Problem(description: "the duration '\(shown)' has no unit; write \(shown)s or \(shown)ms")
+            }
+            guard let scale = Self.units.first(where: { $0.name == unit })?.nanoseconds else {
+                let unit = TerminalText.escaped(String(unit))
+                throw Problem(description: "'\(unit)' in '\(shown)' is not a unit; use ms, s, m, h or d")
+            }
+            terms.append((number, scale))
         }
-        guard !unit.isEmpty else {
-            throw Problem(description: "the duration '\(shown)' has no unit; write \(shown)s or \(shown)ms")
-        }
-        guard let scale = Self.units.first(where: { $0.name == unit })?.nanoseconds else {
-            let unit = TerminalText.escaped(String(unit))
-            throw Problem(description: "'\(unit)' in '\(shown)' is not a unit; use ms, s, m, h or d")
-        }
-        let (whole, overflow) = (Int64(parts[0].isEmpty ? "0" : parts[0]) ?? .max).multipliedReportingOverflow(
-            by: scale
-        )
-        guard !overflow else { throw Self.tooLong(text) }
-        var fraction = 0.0
-        if parts.count == 2, !parts[1].isEmpty { fraction = Double("0.\(parts[1])") ?? 0 }
-        let (sum, carried) = whole.addingReportingOverflow(Int64((fraction * Double(scale)).rounded()))
-        guard !carried else { throw Self.tooLong(text) }
-        return sum
+        return terms
     }
 
     private static func tooLong(_ text: String) -> Problem {

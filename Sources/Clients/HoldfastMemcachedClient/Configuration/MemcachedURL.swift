@@ -23,38 +23,35 @@ extension MemcachedConfiguration {
     /// - Parameter text: The URL. Errors never quote it, because it may contain a password.
     /// - Throws: ``MemcachedError`` with code ``MemcachedError/Code/invalidArgument`` if the URL is invalid.
     public init(url text: String) throws(MemcachedError) {
-        let url: ServerURL
-        do throws(ServerURL.Problem) { url = try ServerURL(text) } catch {
-            throw Self.invalid("\(error.reason); \(Self.form)")
-        }
+        let url = try ServerURL(text) { Self.invalid("\($0); \(Self.form)") }
+        let (path, login) = try (url.path(), url.login())
+        let (servers, settings) = try (url.servers(defaultPort: MemcachedAddress.defaultPort), url.settings())
         self.init(servers: [])
         switch url.scheme {
         case "memcached+unix":
-            guard url.hosts.isEmpty else {
+            guard servers.isEmpty else {
                 throw Self.invalid("a Unix socket has no host; write memcached+unix:///path")
             }
-            self.servers = [MemcachedServer(.socket(url.path))]
+            self.servers = [MemcachedServer(.socket(path))]
         case "memcached":
-            guard !url.hosts.isEmpty else { throw Self.invalid("it has no host; \(Self.form)") }
-            guard url.path.isEmpty || url.path == "/" else {
+            guard !servers.isEmpty else { throw Self.invalid("it has no host; \(Self.form)") }
+            guard path.isEmpty || path == "/" else {
                 throw Self.invalid("Memcached has no databases; write ?prefix= to keep applications apart")
             }
-            self.servers = url.hosts.map {
-                MemcachedServer(.host($0.name, port: $0.port ?? MemcachedAddress.defaultPort))
-            }
+            self.servers = servers.map { MemcachedServer(.host($0.host, port: $0.port)) }
         default: throw Self.invalid("its scheme is unknown; \(Self.form)")
         }
-        guard (url.user == nil) == (url.password == nil), url.user != "" else {
+        guard (login.user == nil) == (login.password == nil), login.user != "" else {
             throw Self.invalid("Memcached needs a user and a password: write user:password@")
         }
-        (self.user, self.password) = (url.user, url.password)
-        for setting in url.settings { try self.read(setting) }
+        (self.user, self.password) = (login.user, login.password)
+        for setting in settings { try self.read(setting) }
         try self.check()
     }
 
     private static let form = "write memcached://[user:password@]host[:port][,host[:port]…]"
 
-    private mutating func read(_ setting: ServerURL.Setting) throws(MemcachedError) {
+    private mutating func read(_ setting: URLSetting) throws(MemcachedError) {
         let (name, value) = (setting.name, setting.value)
         switch name {
         case "prefix": self.prefix = value

@@ -28,44 +28,13 @@ extension RedisConfiguration {
     /// - Throws: ``LockError`` with code ``LockError/Code/invalidArgument`` if the URL is invalid, or
     ///   ``LockError/Code/unsupported`` if `redis://` or `rediss://` has several hosts.
     public init(url: String) throws(LockError) {
-        let url = URLText.trimmed(url)
-        guard let schemeEnd = url.firstRange(of: "://") else { throw Self.invalid("it has no scheme; \(Self.form)") }
-        let scheme = url[..<schemeEnd.lowerBound].lowercased()
-        try Self.check(scheme: scheme)
-        let isSocket = Self.socketSchemes.contains(scheme)
-        var rest = url[schemeEnd.upperBound...]
-        guard !rest.contains("#") else { throw Self.invalid("a # must be written as %23") }
-
-        var query: Substring = ""
-        if let mark = rest.firstIndex(of: "?") {
-            query = rest[rest.index(after: mark)...]
-            rest = rest[..<mark]
-        }
-        var path: Substring = ""
-        // A slash in a password must be escaped, so the first slash starts the path.
-        if let slash = rest.firstIndex(of: "/") {
-            path = rest[rest.index(after: slash)...]
-            rest = rest[..<slash]
-        }
+        try Self.check(scheme: Self.parts(of: URLText.trimmed(url)).scheme)
+        let server = try ServerURL(url, invalid: Self.invalid)
         self.init()
-        if scheme.hasPrefix("rediss") { self.tls = RedisTLS() }
-        if let at = URLText.endOfLogin(in: rest) {
-            try self.read(user: rest[..<at.lowerBound])
-            rest = rest[at.upperBound...]
-        }
-        if isSocket {
-            guard rest.isEmpty else { throw Self.invalid("a Unix socket has no host; write redis+unix:///path") }
-            self.socketPath = try "/" + Self.decoded(path, as: "the path")
-        } else if scheme.contains("sentinel") {
-            try self.read(sentinels: rest, path: path)
-        } else if scheme.contains("cluster") {
-            self.cluster = try Self.addresses(rest, defaultPort: Self.defaultPort)
-            if !path.isEmpty { self.database = try Self.database(path) }
-        } else {
-            try self.read(address: rest)
-            if !path.isEmpty { self.database = try Self.database(path) }
-        }
-        for setting in query.split(separator: "&") { try self.read(setting: setting) }
+        if server.scheme.hasPrefix("rediss") { self.tls = RedisTLS() }
+        try self.read(loginOf: server)
+        try self.read(endpointOf: server)
+        for (name, value) in try server.settings() { try self.read(setting: name, value: value) }
         // Without `replica-timeout`, the timeout of a call limits its default. `check()` reports a timeout that is too
         // short.
         if !Self.sets("replica-timeout", in: url), self.timeout >= Self.timeouts.lowerBound {
@@ -76,31 +45,26 @@ extension RedisConfiguration {
 
     /// Returns whether a URL contains a setting, whatever its value.
     package static func sets(_ name: String, in url: String) -> Bool {
-        guard let mark = url.firstIndex(of: "?") else { return false }
-        return url[url.index(after: mark)...].split(separator: "&").contains { $0.prefix { $0 != "=" } == name }
+        URLParts(url)?.settings.contains { $0.name == name } ?? false
     }
 
     /// Returns whether a URL lists several independent masters, which need a quorum store.
     package static func namesSeveralMasters(_ url: String) -> Bool {
         // Sentinels and cluster nodes are several hosts too, but belong to one store.
-        guard let parts = try? Self.split(url), ["redis", "rediss"].contains(url.prefix { $0 != ":" }.lowercased())
-        else {
-            return false
-        }
-        return parts.hosts.count > 1
+        URLParts(url).map { ["redis", "rediss"].contains($0.scheme) && $0.hosts.count > 1 } ?? false
     }
 
-    /// Returns the hosts of a URL, and the text before and after them.
+    /// Returns the hosts of a URL, and what stands before and after them.
     package static func split(
         _ url: String
     ) throws(LockError) -> (hosts: [Substring], before: Substring, after: Substring) {
-        guard let scheme = url.firstRange(of: "://") else { throw Self.invalid("it has no scheme; \(Self.form)") }
-        let rest = url[scheme.upperBound...]
-        let end = rest.firstIndex { $0 == "/" || $0 == "?" } ?? rest.endIndex
-        let authority = rest[..<end]
-        let start = URLText.endOfLogin(in: authority)?.upperBound ?? authority.startIndex
-        let hosts = url[start..<end].split(separator: ",", omittingEmptySubsequences: false)
-        return (hosts, url[..<start], url[end...])
+        let parts = try Self.parts(of: url)
+        return (parts.hosts, url[..<parts.hostList.startIndex], url[parts.hostList.endIndex...])
+    }
+
+    private static func parts(of url: String) throws(LockError) -> URLParts {
+        guard let parts = URLParts(url) else { throw Self.invalid("it has no scheme; \(Self.form)") }
+        return parts
     }
 
     private static let socketSchemes = ["redis+unix", "unix"]
@@ -121,74 +85,59 @@ extension RedisConfiguration {
         return database
     }
 
-    private mutating func read(user info: Substring) throws(LockError) {
-        let parts = info.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-        let user = try Self.decoded(parts[0], as: "the user name")
-        self.user = user.isEmpty ? nil : user
+    private mutating func read(loginOf url: ServerURL<LockError>) throws(LockError) {
+        let (user, password) = try url.login()
+        self.user = user == "" ? nil : user
         // `:@` is what remains of `:${PASSWORD}@` if the variable is empty: no password.
-        if parts.count == 2, self.user != nil || !parts[1].isEmpty {
-            self.password = try Self.decoded(parts[1], as: "the password")
-        }
+        self.password = self.user == nil && password == "" ? nil : password
         if self.user != nil, self.password == nil {
             throw Self.invalid("it has a user without a password; a password alone is written :password@")
         }
     }
 
-    private mutating func read(address: Substring) throws(LockError) {
-        guard !address.contains(",") else {
-            throw LockError(.unsupported, "several hosts are for RedisQuorumLockStore; give one")
+    /// Reads the hosts and the path, whose meaning depends on the scheme.
+    private mutating func read(endpointOf url: ServerURL<LockError>) throws(LockError) {
+        let path = url.parts.path.dropFirst()
+        if Self.socketSchemes.contains(url.scheme) {
+            guard url.parts.hostList.isEmpty else {
+                throw Self.invalid("a Unix socket has no host; write redis+unix:///path")
+            }
+            self.socketPath = try "/" + url.decoded(path, as: "the path")
+            return
         }
-        let address = try Self.address(address, defaultPort: Self.defaultPort)
-        self.host = address.host
-        self.port = address.port
+        if url.scheme.contains("sentinel") { return try self.read(sentinelsOf: url) }
+        if url.scheme.contains("cluster") {
+            self.cluster = try Self.addresses(in: url, defaultPort: Self.defaultPort)
+        } else {
+            guard url.parts.hosts.count == 1 else {
+                throw LockError(.unsupported, "several hosts are for RedisQuorumLockStore; give one")
+            }
+            let address = try Self.addresses(in: url, defaultPort: Self.defaultPort)[0]
+            self.host = address.host
+            self.port = address.port
+        }
+        if !path.isEmpty { self.database = try Self.database(path) }
     }
 
-    private mutating func read(sentinels hosts: Substring, path: Substring) throws(LockError) {
-        let parts = path.split(separator: "/", omittingEmptySubsequences: false)
-        guard let name = parts.first, parts.count <= 2 else {
+    private mutating func read(sentinelsOf url: ServerURL<LockError>) throws(LockError) {
+        let path = url.parts.path.dropFirst().split(separator: "/", omittingEmptySubsequences: false)
+        guard let name = path.first, path.count <= 2 else {
             throw Self.invalid("it does not name the master; write redis+sentinel://host,host,host/NAME")
         }
-        let addresses = try Self.addresses(hosts, defaultPort: RedisSentinels.defaultPort)
-        self.sentinels = RedisSentinels(addresses: addresses, name: try Self.decoded(name, as: "the master's name"))
-        if parts.count == 2 { self.database = try Self.database(parts[1]) }
+        let addresses = try Self.addresses(in: url, defaultPort: RedisSentinels.defaultPort)
+        self.sentinels = RedisSentinels(addresses: addresses, name: try url.decoded(name, as: "the master's name"))
+        if path.count == 2 { self.database = try Self.database(path[1]) }
     }
 
-    private static func addresses(_ hosts: Substring, defaultPort: Int) throws(LockError) -> [RedisAddress] {
-        var addresses: [RedisAddress] = []
-        for host in hosts.split(separator: ",", omittingEmptySubsequences: false) {
-            addresses.append(try Self.address(host, defaultPort: defaultPort))
+    /// Returns at least one address; as in redis-cli, an empty host is this machine.
+    private static func addresses(in url: ServerURL<LockError>, defaultPort: Int) throws(LockError) -> [RedisAddress] {
+        try url.parts.hosts.map { text throws(LockError) in
+            let (host, port) = try url.server(text, defaultPort: defaultPort)
+            return RedisAddress(host: host.isEmpty ? "127.0.0.1" : host, port: port)
         }
-        return addresses
     }
 
-    private static func address(_ text: Substring, defaultPort: Int) throws(LockError) -> RedisAddress {
-        var host = text
-        var port: Substring?
-        if text.first == "[" {
-            guard let end = text.firstIndex(of: "]") else { throw Self.invalid("an IPv6 address lacks its ]") }
-            host = text[text.index(after: text.startIndex)..<end]
-            let tail = text[text.index(after: end)...]
-            guard tail.isEmpty || tail.first == ":" else { throw Self.invalid("text follows the IPv6 address") }
-            port = tail.isEmpty ? nil : tail.dropFirst()
-        } else if let colon = text.lastIndex(of: ":") {
-            host = text[..<colon]
-            port = text[text.index(after: colon)...]
-            guard !host.contains(":") else { throw Self.invalid("an IPv6 address must be in brackets") }
-        }
-        var address = RedisAddress(host: try Self.decoded(host, as: "the host"), port: defaultPort)
-        if address.host.isEmpty { address.host = "127.0.0.1" }
-        guard let port else { return address }
-        guard let number = Int(port), port.utf8.allSatisfy({ (0x30...0x39).contains($0) }) else {
-            throw Self.invalid("the port is not a number")
-        }
-        address.port = number
-        return address
-    }
-
-    private mutating func read(setting: Substring) throws(LockError) {
-        let parts = setting.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-        let name = String(parts[0])
-        let value = try parts.count == 2 ? Self.decoded(parts[1], as: "a setting") : ""
+    private mutating func read(setting name: String, value: String) throws(LockError) {
         switch name {
         case "prefix": self.prefix = value
         case "name": self.clientName = value
@@ -252,12 +201,5 @@ extension RedisConfiguration {
     private static func duration(_ text: String) throws(LockError) -> Duration {
         guard let duration = URLText.duration(text) else { throw Self.invalid("the timeout must be like 500ms or 2s") }
         return duration
-    }
-
-    private static func decoded(_ text: Substring, as what: String) throws(LockError) -> String {
-        guard let decoded = URLText.decoded(text) else {
-            throw Self.invalid("\(what) is not percent-encoded UTF-8 text")
-        }
-        return decoded
     }
 }

@@ -52,7 +52,9 @@ package struct CacheServerURL: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    private var settings: [ServerURL.Setting] { (try? ServerURL(self.text).settings) ?? [] }
+    private var settings: [URLSetting] {
+        (try? ServerURL(self.text, invalid: StoreURL.Problem.init(description:)).settings()) ?? []
+    }
 
     private mutating func separateTLS() throws(LockError) {
         var tls = RedisTLS()

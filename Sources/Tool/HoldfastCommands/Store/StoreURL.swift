@@ -186,8 +186,7 @@ package enum StoreURL: Sendable, Hashable {
 
     /// The path after the host, without the options; empty if it can contain an unescaped password.
     private static func path(after url: String) -> Substring {
-        guard let authority = Self.authority(of: url) else { return "" }
-        let path = url[authority.endIndex...].prefix { $0 != "?" && $0 != "#" }
+        let path = URLParts(url)?.path ?? ""
         return path.contains("@") ? "" : path
     }
 
@@ -206,11 +205,7 @@ package enum StoreURL: Sendable, Hashable {
     }
 
     /// The host and the port, without the user and the password.
-    private static func authority(of url: String) -> Substring? {
-        guard let start = url.firstRange(of: "//")?.upperBound else { return nil }
-        let authority = url[start...].prefix { $0 != "/" && $0 != "?" && $0 != "#" }
-        return URLText.endOfLogin(in: authority).map { authority[$0.upperBound...] } ?? authority
-    }
+    private static func authority(of url: String) -> Substring? { URLParts(url)?.hostList }
 }
 
 extension StoreURL: CustomStringConvertible {

@@ -213,7 +213,7 @@ struct CacheCommandTests {
         let refusals: [(words: [String], status: Int32)] = [
             (["set", name, "42", "{\"a\":"], 65), (["set", name, "42", ""], 65),
             (["set", name, "42", "1 2"], 65), (["set", name, "42", "2", "--ttl", "0"], 78),
-            (["set", name, "42", "2", "--ttl", "5"], 64), (["set", name, "42", "2", "--tag", ""], 78),
+            (["set", name, "42", "2", "--ttl", "5x"], 64), (["set", name, "42", "2", "--tag", ""], 78),
             (["set", name, long, "2"], 78), (["set", "pro ducts", "42", "2"], 78), (["get", "a:b", "42"], 78),
             (["invalidate", name], 64), (["invalidate", name, "--tag", "a", "--key", "42"], 64),
             (["invalidate", name, "--prefix", ""], 64), (["invalidate", name, "--all"], 78),

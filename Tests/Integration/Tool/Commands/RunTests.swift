@@ -58,7 +58,7 @@ struct RunTests {
             (["run", "--lease", "1ms", "x", "--", "true"], 78),
             (["run", "--kill-margin", "10s", "x", "--", "true"], 78),
             (["run", "x"], 64),
-            (["run", "--lease", "30", "x", "--", "true"], 64),
+            (["run", "--lease", "1m30", "x", "--", "true"], 64),
             (["run", "--store", "sqlite:/proc/no/canary.db", "x", "--", "true"], 69),
         ] as [([String], Int32)]
     )

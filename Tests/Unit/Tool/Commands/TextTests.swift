@@ -8,40 +8,6 @@ import HoldfastTestSupport
 import Testing
 
 @Suite
-struct DurationTextTests {
-    @Test(arguments: [
-        ("0", Duration.zero), ("0s", .zero), ("1.5s", .milliseconds(1500)), ("500ms", .milliseconds(500)),
-        ("2m", .seconds(120)), ("1h", .seconds(3600)), ("1m30s", .seconds(90)), ("1d", .seconds(86_400)),
-        (".5s", .milliseconds(500)), ("5.s", .seconds(5)), ("250us", .microseconds(250)), ("7ns", .nanoseconds(7)),
-    ])
-    func `durations are read with their units`(text: String, duration: Duration) throws {
-        #expect(try DurationText.parse(text) == duration)
-    }
-
-    @Test(arguments: [
-        "", "5", "s", "-1s", "1x", "1 s", "1.2.3s", ".s", "1e3s", "99999999999999999999s", "300000000h", "1s5", "٣s",
-    ])
-    func `an invalid duration is rejected with a message`(text: String) {
-        #expect(throws: DurationText.Problem.self) { try DurationText.parse(text) }
-    }
-
-    @Test
-    func `the message for a number without a unit contains the correct form`() {
-        let problem = #expect(throws: DurationText.Problem.self) { try DurationText.parse("30") }
-        #expect(problem?.description == "the duration '30' has no unit; write 30s or 30ms")
-    }
-
-    @Test(arguments: [
-        (Duration.milliseconds(0), "0ms"), (.milliseconds(350), "350ms"), (.milliseconds(1250), "1.2s"),
-        (.seconds(12), "12s"), (.seconds(185), "3m05s"), (.seconds(7800), "2h10m"), (.seconds(97 * 3600), "4d1h"),
-        (.milliseconds(-350), "-350ms"),
-    ])
-    func `durations are formatted in a few characters`(duration: Duration, text: String) {
-        #expect(DurationText.short(duration) == text)
-    }
-}
-
-@Suite
 struct TerminalTextTests {
     @Test(arguments: [
         ("plain", "plain"), ("é 漢字", "é 漢字"), ("a\u{1B}[31mb", "a\\u{1B}[31mb"), ("a\nb", "a\\u{A}b"),
