@@ -122,7 +122,8 @@ area("Base") {
 }
 area("Clients") {
     module("HoldfastRedisClient", uses: ["CHiredisReader"] + deque + nio + tls + metrics, marksUnsafeCode: true)
-    module("HoldfastMemcachedClient", uses: deque + nio)
+    module("HoldfastConnection", uses: nio)
+    module("HoldfastMemcachedClient", uses: ["HoldfastConnection"] + deque + nio)
 }
 area("Locks") {
     module("Holdfast", uses: deque + telemetry)
@@ -136,9 +137,9 @@ area("Cache") {
     module("HoldfastRedisCache", uses: cache + ["HoldfastRedisClient"] + nio, embeds: "Scripts")
     module("HoldfastFileCache", uses: cache + ["HoldfastSQLiteLocks"])
     module("HoldfastMemcached", uses: cache + ["HoldfastMemcachedClient"] + nio)
-    module("HoldfastKeyValue", uses: cache + nio)
-    module("HoldfastNATS", uses: cache + ["HoldfastKeyValue"] + deque + nio)
-    module("HoldfastHazelcast", uses: cache + ["HoldfastKeyValue"] + nio)
+    module("HoldfastKeyValue", uses: cache + ["HoldfastConnection"] + nio)
+    module("HoldfastNATS", uses: cache + ["HoldfastConnection", "HoldfastKeyValue"] + deque + nio)
+    module("HoldfastHazelcast", uses: cache + ["HoldfastConnection", "HoldfastKeyValue"] + nio)
 }
 area("Values") {
     module("HoldfastCodec", uses: cache + protobuf + yams)
@@ -199,6 +200,7 @@ support("WebTestSupport", in: "Web", uses: ["HoldfastTestSupport", "HoldfastHumm
 
 tests("Base/Core", .unit)
 tests("Base/Text", .unit, uses: ["HoldfastMemcachedClient", "HoldfastRedis", "HoldfastZooKeeper"])
+tests("Clients/Connection", .unit, .integration, uses: ["HoldfastConnection"] + nio)
 tests("Locks/Engine", .unit, uses: recorders)
 tests("Locks/Stores", .integration, .fault, uses: stores + ["HoldfastSQLite", "HoldfastViews", "RedisTestSupport"])
 tests("Locks/SQLite", .integration, .fault, uses: ["HoldfastSQLite"] + commands)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastConnection
 import HoldfastCore
 import HoldfastKeyValue
 
@@ -22,13 +23,12 @@ struct HazelcastMap: KeyValueStore {
 
     init(_ configuration: HazelcastConfiguration) {
         self.requests = MapRequests(name: configuration.map)
-        let options = ClientOptions(
-            product: "Hazelcast",
-            servers: configuration.members.map { ($0.host, $0.port) },
+        let options = ConnectionOptions(
+            servers: configuration.members.map { .host($0.host, port: $0.port) },
             timeout: configuration.timeout,
             secure: configuration.secure
         )
-        self.client = RequestClient(options) { HazelcastSession(configuration) }
+        self.client = RequestClient(of: "Hazelcast", options: options) { HazelcastSession(configuration) }
     }
 
     /// Writes the item `clock` and reads when it expires, because members keep the time of a write only on request.

@@ -1,10 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 import HoldfastCache
+import HoldfastConnection
 import HoldfastCore
 import HoldfastKeyValue
 import Synchronization
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// A key-value bucket of JetStream: the stream `KV_BUCKET`, with the subject `$KV.BUCKET.NAME` for each item.
 ///
@@ -40,13 +46,9 @@ final class NATSBucket: KeyValueStore {
     init(_ configuration: NATSConfiguration) {
         self.configuration = configuration
         self.start = "$KV.\(configuration.bucket)."
-        let options = ClientOptions(
-            product: "NATS",
-            servers: configuration.servers.map { ($0.host, $0.port) },
-            timeout: configuration.timeout,
-            secure: configuration.secure
-        )
-        self.client = RequestClient(options) { NATSRequests(configuration) }
+        self.client = RequestClient(of: "NATS", options: configuration.connectionOptions) {
+            NATSRequests(configuration)
+        }
     }
 
     /// Writes the item `clock`, and reads when it was stored.

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCache
+import HoldfastConnection
 public import HoldfastCore
-import HoldfastKeyValue
 import NIOCore
-import NIOPosix
 import Synchronization
 
 /// A bus for caches on NATS.
@@ -21,30 +20,31 @@ public final class NATSCacheBus: CacheBus {
     private typealias Promise = CheckedContinuation<Result<Void, CacheError>, Never>
     private typealias Session = NATSSession<Promise>
 
+    /// How a connection has ended.
+    private struct Outcome: Sendable {
+        let reason: CacheError
+        /// Whether the subscription has worked on it.
+        let hasListened: Bool
+    }
+
     private struct State {
         var session: Session
-        /// The number of the connection; events of earlier ones are ignored.
-        var attempt = 0
-        var channel: (any Channel)?
-        var host = ""
-        /// Whether the subscription has worked on this connection.
-        var hasListened = false
-        /// Why the connection was closed.
-        var reason: CacheError?
+        /// Completed when the connection ends; `nil` while there is none.
+        var outcome: EventLoopPromise<Outcome>?
         /// Why the last connection that has ended was closed.
         var lastReason: CacheError?
         /// The error with which ``NATSCacheBus/run()`` has ended, until it is called again.
         var refusal: CacheError?
     }
 
-    /// How often to look for messages without an answer.
+    /// How often to check for messages without an answer.
     private static let tick: TimeAmount = .milliseconds(500)
-    /// How often a caller looks whether there is a connection again.
-    private static let look: Duration = .milliseconds(20)
+    /// How often a caller checks whether there is a connection again.
+    private static let pollInterval: Duration = .milliseconds(20)
 
     /// The address and options of the servers.
     public let configuration: NATSConfiguration
-    private let loop: any EventLoop
+    private let connection: Connection
     private let subscribers = BusSubscribers()
     private let state: Mutex<State>
 
@@ -55,7 +55,9 @@ public final class NATSCacheBus: CacheBus {
     public init(_ configuration: NATSConfiguration) throws(CacheError) {
         try configuration.check()
         self.configuration = configuration
-        self.loop = MultiThreadedEventLoopGroup.singleton.next()
+        var options = configuration.connectionOptions
+        options.pauses = RetrySchedule(base: .milliseconds(50), cap: .seconds(2))
+        self.connection = Connection(options)
         self.state = Mutex(State(session: Session(configuration, now: .now())))
     }
 
@@ -72,80 +74,32 @@ public final class NATSCacheBus: CacheBus {
     /// - Throws: `CacheError` with code `tierRefused` if one server refuses the client and no other accepts it, for
     ///   example for a wrong password or a user without permission to subscribe to the subject.
     public func run() async throws {
-        var pauses = RetrySchedule(base: .milliseconds(50), cap: .seconds(2))
-        var generator = SystemRandomNumberGenerator()
-        var servers = self.configuration.servers.shuffled()
-        var limit = LoginLimit(timeout: self.configuration.timeout, servers: servers.count)
         // The outcomes since the last subscription or pause.
         var failures: [CacheError] = []
         self.state.withLock { $0.refusal = nil }
         while !Task.isCancelled {
-            let reason = await self.serve(servers[0], loginLimit: limit.next())
-            servers.append(servers.removeFirst())
-            let hasListened = self.state.withLock { state in
-                state.lastReason = reason
-                return state.hasListened
-            }
-            if hasListened {
-                pauses.reset()
-                limit.reset()
-            } else {
-                failures.append(reason)
-                guard failures.count == servers.count else { continue }
+            let outcome = try await self.serveNextServer()
+            if !outcome.hasListened {
+                failures.append(outcome.reason)
+                guard failures.count == self.configuration.servers.count else { continue }
                 if let refusal = failures.first(where: { $0.code == .tierRefused }) {
                     self.state.withLock { $0.refusal = refusal }
                     throw refusal
                 }
             }
             failures = []
-            try? await Task.sleep(for: pauses.next(using: &generator))
+            try? await Task.sleep(for: self.connection.nextPause())
         }
     }
 
-    /// Connects to a server, and returns when the connection has ended.
-    ///
-    /// - Returns: Why it has ended.
-    private func serve(_ server: NATSConfiguration.Server, loginLimit: Duration) async -> CacheError {
-        let start = NIODeadline.now()
-        let attempt = self.state.withLock { state in
-            state.attempt += 1
-            state.session = Session(self.configuration, now: start, loginLimit: loginLimit)
-            (state.host, state.hasListened, state.reason) = (server.host, false, nil)
-            return state.attempt
-        }
-        let bootstrap = ClientBootstrap(group: self.loop)
-            .connectTimeout(.nanoseconds(loginLimit.nanoseconds))
-            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(self.handler(of: attempt))
-                }
-            }
-        guard let channel = try? await bootstrap.connect(host: server.host, port: server.port).get() else {
-            return CacheError(.tierUnavailable, "there is no connection to NATS at \(server)")
-        }
-        self.state.withLock { $0.channel = channel }
-        let firstTick = min(Self.tick, start + .nanoseconds(loginLimit.nanoseconds) - .now())
-        let timer = self.loop.scheduleRepeatedTask(initialDelay: firstTick, delay: Self.tick) { _ in
-            self.handle(.time(.now()), attempt: attempt)
-        }
-        await withTaskCancellationHandler {
-            try? await channel.closeFuture.get()
+    /// Connects to the next server, and returns when the connection has ended or the task is cancelled.
+    private func serveNextServer() async throws -> Outcome {
+        let outcome = self.connection.loop.flatSubmit { self.open() }
+        return try await withTaskCancellationHandler {
+            try await outcome.get()
         } onCancel: {
-            channel.close(promise: nil)
+            self.connection.loop.execute { self.end(because: self.error(for: .closedByServer)) }
         }
-        timer.cancel()
-        let lost = CacheError(.tierUnavailable, "the connection to \(self.configuration) was lost")
-        let end = self.loop.submit {
-            let reason = self.state.withLock { state in
-                state.channel = nil
-                return state.reason ?? lost
-            }
-            self.handle(.lost(reason), attempt: attempt)
-            self.subscribers.tell(.interrupted)
-            return reason
-        }
-        return (try? await end.get()) ?? lost
     }
 
     /// Sends a message to all subscribers; see `CacheBus.publish(_:)`.
@@ -163,10 +117,10 @@ public final class NATSCacheBus: CacheBus {
             let isLate = NIODeadline.now() >= end
             if let error = self.state.withLock({ $0.refusal ?? (isLate ? $0.lastReason : nil) }) { throw error }
             if isLate { break }
-            try await Task.sleep(for: Self.look)
+            try await Task.sleep(for: Self.pollInterval)
         }
         try await withCheckedContinuation { (promise: Promise) in
-            self.loop.execute { self.handle(.publish(message, promise, deadline: .now() + timeout)) }
+            self.connection.loop.execute { self.advance(.publish(message, promise, deadline: .now() + timeout)) }
         }.get()
     }
 
@@ -176,7 +130,7 @@ public final class NATSCacheBus: CacheBus {
     /// - Returns: The subscription, which can be cancelled.
     public func subscribe(_ onEvent: @escaping @Sendable (CacheBusEvent) -> Void) -> SignalSubscription {
         let subscription = self.subscribers.add(onEvent)
-        self.loop.execute {
+        self.connection.loop.execute {
             if self.state.withLock({ $0.session.isListening }) { self.subscribers.welcome(everybody: false) }
         }
         return subscription
@@ -184,44 +138,68 @@ public final class NATSCacheBus: CacheBus {
 
     // MARK: - On the event loop
 
-    private func handler(of attempt: Int) -> ByteHandler {
-        ByteHandler { bytes, channel in
-            // A host name can have several addresses, and only the first channel that connects gets bytes.
-            self.state.withLock { state in if state.attempt == attempt { state.channel = channel } }
-            self.handle(.received(bytes), attempt: attempt)
+    /// Opens the connection, unless another call of ``run()`` has done so.
+    private func open() -> EventLoopFuture<Outcome> {
+        if let outcome = self.state.withLock({ $0.outcome }) { return outcome.futureResult }
+        let outcome = self.connection.loop.makePromise(of: Outcome.self)
+        self.connection.open { self.handle($0) }
+        self.state.withLock { state in
+            state.session = Session(self.configuration, now: .now())
+            state.outcome = outcome
+        }
+        return outcome.futureResult
+    }
+
+    private func handle(_ event: Connection.Event) {
+        switch event {
+        case .connected: self.connection.wake(at: .now() + Self.tick)
+        case .received(let bytes): self.advance(.received(bytes))
+        case .time(let now):
+            self.connection.wake(at: now + Self.tick)
+            self.advance(.time(now))
+        case .failed(let failure): self.end(because: self.error(for: failure))
         }
     }
 
-    /// Handles an event of a connection, or of the present one.
-    private func handle(_ event: Session.Event, attempt: Int? = nil) {
-        let (effects, channel) = self.state.withLock { state in
-            (attempt ?? state.attempt) == state.attempt ? (state.session.handle(event), state.channel) : ([], nil)
-        }
-        for effect in effects {
+    private func advance(_ event: Session.Event) {
+        for effect in self.state.withLock({ $0.session.handle(event) }) {
             switch effect {
-            case .secure: self.secure(channel)
-            case .write(let bytes): channel?.writeAndFlush(bytes, promise: nil)
+            case .secure: self.connection.startTLS()
+            case .write(let bytes): self.connection.writeAndFlush(bytes)
+            // A write among these effects can have ended the connection.
+            case .listen where self.connection.isClosed: break
             case .listen:
-                self.state.withLock { $0.hasListened = true }
+                self.connection.didLogIn()
                 self.subscribers.welcome(everybody: true)
             case .deliver(let message): self.subscribers.tell(.message(message.payload))
             case .resume(let promise, let result): promise.resume(returning: result)
-            case .close(let error):
-                self.state.withLock { $0.reason = error }
-                channel?.close(promise: nil)
+            case .close(let error): self.end(because: error)
             }
         }
     }
 
-    /// Puts the handlers for TLS between the socket and the protocol, after the first line of the server.
-    private func secure(_ channel: (any Channel)?) {
-        guard let channel else { return }
-        let host = self.state.withLock { $0.host }
-        do {
-            try ByteHandler.secure(channel) { try self.configuration.secure?(channel, host) }
-        } catch {
-            self.state.withLock { $0.reason = CacheError(.tierRefused, "TLS cannot be used for NATS: \(error)") }
-            channel.close(promise: nil)
+    /// Closes the connection, fails the messages in flight, and tells the subscribers and ``run()``.
+    private func end(because reason: CacheError) {
+        guard let outcome = self.state.withLock({ $0.outcome.take() }) else { return }
+        self.connection.close()
+        self.state.withLock { $0.lastReason = reason }
+        self.advance(.lost(reason))
+        let attempt = self.connection.attempt
+        if attempt.hasConnected { self.subscribers.tell(.interrupted) }
+        outcome.succeed(Outcome(reason: reason, hasListened: attempt.hasLoggedIn))
+    }
+
+    private func error(for failure: ConnectionFailure) -> CacheError {
+        let attempt = self.connection.attempt
+        guard attempt.hasConnected else {
+            let server = self.configuration.servers[attempt.server]
+            return CacheError(.tierUnavailable, "there is no connection to NATS at \(server)")
+        }
+        return switch failure {
+        case .tls(let error): CacheError(.tierRefused, "TLS cannot be used for NATS: \(error)")
+        case .loginTimeout:
+            CacheError(.tierUnavailable, "the NATS server did not answer in time (\(self.configuration))")
+        case .network, .closedByServer: CacheError(.tierUnavailable, "the connection to \(self.configuration) was lost")
         }
     }
 }

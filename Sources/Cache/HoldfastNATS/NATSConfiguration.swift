@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCache
+import HoldfastConnection
 import HoldfastCore
 import HoldfastSupport
 public import NIOCore
@@ -153,6 +154,11 @@ public struct NATSConfiguration: Sendable {
         else { throw Self.invalid("the name of a bucket has 1 to 64 letters, digits, - and _") }
         guard self.bucketSize >= 1 << 20 else { throw Self.invalid("size must be 1MB or more, such as 512MB or 2GB") }
         guard (1...5).contains(self.replicas) else { throw Self.invalid("replicas must be from 1 to 5") }
+    }
+
+    var connectionOptions: ConnectionOptions {
+        let servers: [ConnectionOptions.Address] = self.servers.map { .host($0.host, port: $0.port) }
+        return ConnectionOptions(servers: servers, timeout: self.timeout, secure: self.secure)
     }
 
     /// Reads a size; its units are powers of two, as in the configuration of NATS.

@@ -1,9 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import DequeModule
-import FoundationEssentials
 import HoldfastCache
 import NIOCore
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// A message from a NATS server.
 struct NATSMessage: Sendable {
@@ -107,12 +112,12 @@ struct NATSSession<Promise: Sendable>: Sendable {
     /// The largest message that the server accepts, with its headers.
     private(set) var maximumPayload = Int.max
 
-    /// Creates the session of a new connection, whose login may take the timeout unless there is another limit.
-    init(_ configuration: NATSConfiguration, now: NIODeadline, loginLimit: Duration? = nil) {
+    /// Creates the session of a new connection.
+    init(_ configuration: NATSConfiguration, now: NIODeadline) {
         self.configuration = configuration
         self.nextHeartbeat = now + Self.heartbeat
         // The greeting of the server has a deadline too.
-        self.pings = [Ping(deadline: now + .nanoseconds((loginLimit ?? configuration.timeout).nanoseconds))]
+        self.pings = [Ping(deadline: now + TimeAmount(configuration.timeout))]
     }
 
     /// Whether the subscription works.

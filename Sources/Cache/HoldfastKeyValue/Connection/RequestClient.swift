@@ -1,57 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+package import HoldfastConnection
 import HoldfastCore
-package import NIOCore
-import NIOPosix
+import NIOCore
 import Synchronization
 
-/// Where a ``RequestClient`` connects to, and how.
-package struct ClientOptions: Sendable {
-    /// The kind of server, for messages.
-    let product: String
-    /// The servers of one cluster, at least one.
-    let servers: [(host: String, port: Int)]
-    /// The timeout of a call, including a new connection.
-    let timeout: Duration
-    /// Adds handlers for TLS to a channel, with the host name of its server.
-    let secure: (@Sendable (any Channel, String) throws -> Void)?
-
-    package init(
-        product: String,
-        servers: [(host: String, port: Int)],
-        timeout: Duration,
-        secure: (@Sendable (any Channel, String) throws -> Void)?
-    ) {
-        self.product = product
-        self.servers = servers.shuffled()
-        self.timeout = timeout
-        self.secure = secure
-    }
-}
-
 /// Sends requests to a cluster over one connection, which opens at its first use and moves to the next server after a loss.
-package final class RequestClient<Machine: ClientProtocol>: Sendable {
-    private let options: ClientOptions
-    private let makeMachine: @Sendable () -> Machine
-    private let loop: any EventLoop
-    private let connection: NIOLoopBoundBox<RequestConnection<Machine>?>
-    private let loginLimit: Mutex<LoginLimit>
-    private let opened = Atomic(0)
+package final class RequestClient<Session: ClientProtocol>: Sendable {
+    private typealias Promise = CheckedContinuation<[Session.Reply], any Error>
+    private typealias Pipeline = RequestPipeline<Session, Promise>
+
+    /// The kind of server, for messages.
+    private let product: String
+    private let makeSession: @Sendable () -> Session
+    private let connection: Connection
+    private let pipeline = Mutex<Pipeline?>(nil)
 
     /// The number of connections that were opened so far.
-    package var connections: Int { self.opened.load(ordering: .relaxed) }
+    package var connections: Int { self.connection.attempts }
 
-    /// Creates a client without connecting yet.
-    package init(_ options: ClientOptions, makeMachine: @escaping @Sendable () -> Machine) {
-        self.options = options
-        self.makeMachine = makeMachine
-        self.loop = MultiThreadedEventLoopGroup.singleton.next()
-        self.connection = .makeEmptyBox(eventLoop: self.loop)
-        self.loginLimit = Mutex(LoginLimit(timeout: options.timeout, servers: options.servers.count))
+    /// Creates a client without connecting yet; the timeout of the options is also that of a call.
+    package init(of product: String, options: ConnectionOptions, makeSession: @escaping @Sendable () -> Session) {
+        self.product = product
+        self.makeSession = makeSession
+        self.connection = Connection(options)
     }
 
-    deinit { self.loop.execute { [connection] in connection.value?.close(because: "the client was released") } }
+    deinit { self.connection.loop.execute { [connection] in connection.close() } }
 
     /// Sends requests together, and waits for all replies, also if the task is cancelled.
     ///
@@ -59,14 +35,19 @@ package final class RequestClient<Machine: ClientProtocol>: Sendable {
     /// - Returns: A reply for each request, in order.
     /// - Throws: `CacheError`; any of the requests may have taken effect then.
     @concurrent
-    package func send(_ requests: [Machine.Request]) async throws -> [Machine.Reply] {
+    package func send(_ requests: [Session.Request]) async throws -> [Session.Reply] {
         guard !requests.isEmpty else { return [] }
-        let deadline = NIODeadline.now() + .nanoseconds(self.options.timeout.nanoseconds)
-        var untried = self.options.servers.count
+        let deadline = NIODeadline.now() + TimeAmount(self.connection.options.timeout)
+        var untried = self.connection.options.servers.count
         var refusal: CacheError?
         while true {
             do {
-                return try await self.loop.flatSubmit { self.openConnection().send(requests, by: deadline) }.get()
+                return try await withCheckedThrowingContinuation { (promise: Promise) in
+                    self.connection.loop.execute {
+                        if self.connection.isClosed { self.open() }
+                        self.advance(.send(requests, promise, deadline: deadline))
+                    }
+                }
             } catch let unsent as UnsentCall {
                 untried -= 1
                 // Another server may accept the login, for example while a password is being replaced.
@@ -76,17 +57,44 @@ package final class RequestClient<Machine: ClientProtocol>: Sendable {
         }
     }
 
-    private func openConnection() -> RequestConnection<Machine> {
-        if let connection = self.connection.value, !connection.isClosed { return connection }
-        let server = self.connection.value.map { ($0.server + 1) % self.options.servers.count } ?? 0
-        let limit = self.loginLimit.withLock { limit in
-            if self.connection.value?.wasReady == true { limit.reset() }
-            return limit.next()
+    // MARK: - On the event loop
+
+    private func open() {
+        self.connection.open { [weak self] in self?.handle($0) }
+        let timeout = self.connection.options.timeout
+        let error = self.error(because: "it did not answer within \(timeout.brief)")
+        let pipeline = Pipeline(self.makeSession(), timeout: timeout, timeoutError: error, now: .now())
+        self.pipeline.withLock { $0 = pipeline }
+    }
+
+    private func handle(_ event: Connection.Event) {
+        switch event {
+        case .connected: self.advance(.connected)
+        case .received(let bytes): self.advance(.received(bytes))
+        case .time(let now): self.advance(.time(now))
+        case .failed(.tls(let error)):
+            self.advance(.lost(CacheError(.tierRefused, "TLS cannot be used for \(self.product): \(error)")))
+        case .failed(let failure): self.advance(.lost(self.error(because: failure.reason())))
         }
-        let connection = RequestConnection(self.makeMachine(), to: server, options: self.options, on: self.loop)
-        self.connection.value = connection
-        self.opened.add(1, ordering: .relaxed)
-        connection.open(within: limit)
-        return connection
+    }
+
+    private func advance(_ event: Pipeline.Event) {
+        for effect in self.pipeline.withLock({ $0?.handle(event) ?? [] }) {
+            switch effect {
+            case .secure: self.connection.startTLS()
+            case .write(let bytes): self.connection.writeAndFlush(bytes)
+            case .ready: self.connection.didLogIn()
+            case .wake(let deadline): self.connection.wake(at: deadline)
+            case .resume(let promise, let result): promise.resume(with: result)
+            case .close(let error):
+                self.connection.close()
+                self.advance(.lost(error))
+            }
+        }
+    }
+
+    private func error(because reason: String) -> CacheError {
+        let server = self.connection.options.servers[self.connection.attempt.server]
+        return CacheError(.tierUnavailable, "no connection to \(self.product) at \(server): \(reason)")
     }
 }

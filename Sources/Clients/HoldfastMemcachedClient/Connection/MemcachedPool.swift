@@ -52,7 +52,7 @@ public final class MemcachedPool: Sendable {
         return try await self.nextConnection().send(commands, only: process)
     }
 
-    /// Returns the next connection that does not pause, or any one if all do.
+    /// Returns the next connection that is not backing off, or any one if all are.
     ///
     /// The connections end their pauses at different times. As soon as one has found that the server is back, no call
     /// should fail with the old error of another.
@@ -60,7 +60,7 @@ public final class MemcachedPool: Sendable {
         let count = self.connections.count
         let first = Int(UInt(bitPattern: self.next.wrappingAdd(1, ordering: .relaxed).oldValue) % UInt(count))
         let inTurn = (first..<first + count).lazy.map { self.connections[$0 % count] }
-        return inTurn.first { !$0.isPausing } ?? self.connections[first]
+        return inTurn.first { !$0.isBackingOff } ?? self.connections[first]
     }
 
     /// Lists the keys of all items, on a connection of its own.
