@@ -1,126 +1,152 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
+import HoldfastCache
 import HoldfastCore
 import HoldfastMemcachedClient
 import NIOCore
 import Synchronization
 
-/// Reading entries.
-extension MemcachedTier {
+/// One read of entries, together with the generations that say whether they are valid.
+///
+/// The generations of a namespace are in one item, its generation table. Each process caches that table. The rule of a
+/// read is that **no entry may be older than the generations it is returned with**, so the table is read first. A server
+/// answers in order, so the table and the entries on its server fit into one round trip. Different servers answer in any
+/// order. There are three ways, and the first that works is taken:
+///
+/// 1. ``readWithCachedGenerations(_:)``, the usual one: ask all servers at once, and let the table's server confirm the
+///    cached table. If it has not changed, the order of the answers does not matter.
+/// 2. ``readWithWholeTable()``: if all keys are on the table's server, fetch the table and the entries together.
+/// 3. ``readAfterRefresh()``: fetch the table, create or repair it if need be, and only then ask for the entries.
+///
+/// A key without an item gets a placeholder. Each miss goes to ``RecentMisses``, for the write that follows the load.
+struct MemcachedRead: Sendable {
+    /// The keys on one server.
+    private struct Batch: Sendable {
+        var commands: [MemcachedCommand] = []
+        /// The index of each key among the keys of the read.
+        var indices: [Int] = []
+    }
+
+    /// What the servers have answered, by the index of the server.
+    private typealias Answers = [Int: MemcachedAnswer]
+
     /// How long a placeholder waits for the value that is loaded: as long as a tombstone would.
     private static let placeholderTimeToLive = StoredItem.seconds(CacheLimits.tombstoneLife)
 
-    /// Reads entries and generations; see ``CacheTier/read(_:in:)``.
+    private let tier: MemcachedTier
+    private let namespace: String
+    private let names: ItemNames
+    private let items: [ItemNames.Name]
+    /// The index of the server that has the generation table.
+    private let tableServer: Int
+    /// The keys by the index of their server.
+    private var batches: [Int: Batch] = [:]
+
+    private var isOnTableServer: Bool { self.batches.keys.allSatisfy { $0 == self.tableServer } }
+
+    init(of keys: [String], in namespace: String, on tier: MemcachedTier) {
+        let names = tier.names(namespace)
+        self.tier = tier
+        self.namespace = namespace
+        self.names = names
+        self.items = keys.map { names.entry($0) }
+        self.tableServer = tier.client.ring.index(of: names.table)
+        for (index, item) in self.items.enumerated() {
+            let server = tier.client.ring.index(of: item.text)
+            let get = MetaGet(item.text, placeholderLife: Self.placeholderTimeToLive)
+            self.batches[server, default: Batch()].commands.append(.get(get))
+            self.batches[server, default: Batch()].indices.append(index)
+        }
+    }
+
+    func run() async throws(CacheError) -> TierReading {
+        if let cached = self.tier.cachedGenerations(of: self.namespace),
+            let reading = try await self.readWithCachedGenerations(cached)
+        {
+            return reading
+        }
+        if self.isOnTableServer, let reading = try await self.readWithWholeTable() { return reading }
+        return try await self.readAfterRefresh()
+    }
+
+    /// Reads in one round trip; `nil` if the table has changed and the answers cannot be used.
+    private func readWithCachedGenerations(_ cached: CachedGenerations) async throws(CacheError) -> TierReading? {
+        let answers = try await self.askServers(tableCommand: self.tier.tableCommand(self.names, cached: cached))
+        guard let current = self.generations(in: answers, cached: cached) else { return nil }
+        // From 1.6.40, a server sends a changed table at once. Entries of other servers can be older than that table.
+        guard current.cas == cached.cas || self.isOnTableServer else { return nil }
+        return self.reading(of: answers, with: current.table)
+    }
+
+    /// Reads the table and the entries of its server in one round trip; `nil` if the table is missing or unusable.
+    private func readWithWholeTable() async throws(CacheError) -> TierReading? {
+        let answers = try await self.askServers(tableCommand: self.tier.tableCommand(self.names, cached: nil))
+        return self.generations(in: answers, cached: nil).map { self.reading(of: answers, with: $0.table) }
+    }
+
+    /// Reads the table, and then the entries.
+    private func readAfterRefresh() async throws(CacheError) -> TierReading {
+        let table = try await self.tier.refreshGenerations(self.namespace, names: self.names).table
+        return self.reading(of: try await self.askServers(tableCommand: nil), with: table)
+    }
+
+    // MARK: - Asking the servers
+
+    /// Asks all servers for their entries at the same time.
     ///
-    /// Needs one round trip, in which the server of the generations usually only confirms that they are the same as before.
-    /// After an invalidation it needs a second one with servers before 1.6.40, and up to two more with several servers.
-    ///
-    /// - Parameters:
-    ///   - keys: The keys. Those on a server that is down have no entry, if other keys do.
-    ///   - namespace: The namespace.
-    /// - Returns: An entry for each key, in order, and generations that are not newer than the entries.
-    /// - Throws: `CacheError` if the server of the generations is down, or all those with the keys.
-    public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
-        try CacheLimits.check(keys, in: namespace)
-        let names = self.names(namespace)
-        let items = keys.map { names.entry($0) }
-        let home = self.client.ring.index(of: names.table)
-        var parts: [Int: Part] = [:]
-        for (index, name) in items.enumerated() {
-            let server = self.client.ring.index(of: name.text)
-            parts[server, default: Part(server: server)].add(name, at: index)
+    /// - Parameter tableCommand: What the table's server is asked before its entries.
+    /// - Returns: The answers of the servers that are up.
+    /// - Throws: `CacheError` if the table's server has failed, or all servers with keys.
+    private func askServers(tableCommand: MetaGet?) async throws(CacheError) -> Answers {
+        var requests = self.batches.mapValues(\.commands)
+        if let tableCommand { requests[self.tableServer, default: []].insert(.get(tableCommand), at: 0) }
+        if requests.count == 1, let (server, commands) = requests.first {
+            return [server: try await self.tier.send(commands, to: server)]
         }
-        let isOnOneServer = parts.keys.allSatisfy { $0 == home }
-        var cached = self.cachedGenerations(of: namespace)
-        for _ in 0..<2 where cached != nil || isOnOneServer {
-            // The generation table is read before the entries on its server, so that no entry is older than the generations.
-            var asked = parts
-            asked[home, default: Part(server: home)].table = self.tableCommand(names, cached: cached)
-            let results = try await self.ask(Array(asked.values), home: home)
-            if let result = results.first(where: { $0.part.server == home }),
-                case .success(let answer) = result.answer,
-                let reply = answer.replies.first,
-                let table = self.table(reply, from: answer.process, cached: cached, in: namespace),
-                // Entries of other servers may be older than generations that have just changed.
-                isOnOneServer || table.cas == cached?.cas
-            {
-                return self.reading(results, of: items, table: table.table)
-            }
-            cached = nil
+        let results = await withTaskGroup(of: (Int, Result<MemcachedAnswer, CacheError>).self) { group in
+            for (server, commands) in requests { group.addTask { (server, await self.ask(server, for: commands)) } }
+            return await group.reduce(into: [(Int, Result<MemcachedAnswer, CacheError>)]()) { $0.append($1) }
         }
-        let table = try await self.refreshGenerations(namespace, names: names).table
-        return self.reading(try await self.ask(Array(parts.values), home: home), of: items, table: table)
+        var answers: Answers = [:]
+        for case (let server, .success(let answer)) in results { answers[server] = answer }
+        let hasEntries = answers.keys.contains { self.batches[$0] != nil }
+        for case (let server, .failure(let error)) in results where server == self.tableServer || !hasEntries {
+            throw error
+        }
+        return answers
     }
 
-    /// The reads on one server.
-    private struct Part: Sendable {
-        let server: Int
-        /// Reads the generation table first.
-        var table: MetaGet?
-        private var entries: [MemcachedCommand] = []
-        private(set) var indices: [Int] = []
-
-        init(server: Int) { self.server = server }
-
-        var commands: [MemcachedCommand] { (self.table.map { [.get($0)] } ?? []) + self.entries }
-
-        mutating func add(_ name: ItemNames.Name, at index: Int) {
-            self.entries.append(.get(MetaGet(name.text, placeholderLife: MemcachedTier.placeholderTimeToLive)))
-            self.indices.append(index)
-        }
-    }
-
-    private struct PartResult: Sendable {
-        let part: Part
-        let answer: Result<MemcachedAnswer, CacheError>
-    }
-
-    /// Asks servers at the same time.
-    ///
-    /// - Parameters:
-    ///   - parts: The reads on each server.
-    ///   - home: The server of the generation table, which must answer.
-    /// - Returns: The answers.
-    /// - Throws: `CacheError` if the server of the generation table has failed, or all those with keys.
-    private func ask(_ parts: [Part], home: Int) async throws(CacheError) -> [PartResult] {
-        let results: [PartResult]
-        if let part = parts.first, parts.count == 1 {
-            results = [await self.ask(part)]
-        } else {
-            results = await withTaskGroup(of: PartResult.self) { group in
-                for part in parts { group.addTask { await self.ask(part) } }
-                return await group.reduce(into: []) { $0.append($1) }
-            }
-        }
-        let hasEntries = results.contains { !$0.part.indices.isEmpty && (try? $0.answer.get()) != nil }
-        for result in results where result.part.server == home || !hasEntries { _ = try result.answer.get() }
-        return results
-    }
-
-    private func ask(_ part: Part) async -> PartResult {
+    private func ask(_ server: Int, for commands: [MemcachedCommand]) async -> Result<MemcachedAnswer, CacheError> {
         do throws(CacheError) {
-            let answer = try await self.send(part.commands, to: part.server)
-            return PartResult(part: part, answer: .success(answer))
+            let answer = try await self.tier.send(commands, to: server)
+            return .success(answer)
         } catch {
-            return PartResult(part: part, answer: .failure(error))
+            return .failure(error)
         }
     }
 
-    /// Returns the entries that belong to a generation table.
-    private func reading(_ results: [PartResult], of items: [ItemNames.Name], table: MarkTable) -> TierReading {
-        var entries = [TierEntry](repeating: .absent, count: items.count)
-        for result in results {
-            guard case .success(let answer) = result.answer else { continue }
-            let replies = answer.replies.dropFirst(result.part.table == nil ? 0 : 1)
-            for (index, reply) in zip(result.part.indices, replies) {
-                entries[index] = self.entry(reply, name: items[index], epoch: table.epoch, process: answer.process)
+    // MARK: - Reading the answers
+
+    /// Returns the table that its server has confirmed or sent; `nil` if it has done neither.
+    private func generations(in answers: Answers, cached: CachedGenerations?) -> CachedGenerations? {
+        guard let answer = answers[self.tableServer], let reply = answer.replies.first else { return nil }
+        return self.tier.table(reply, from: answer.process, cached: cached, in: self.namespace)
+    }
+
+    /// Returns the entries in the order of the keys; those of a server that is down are absent.
+    private func reading(of answers: Answers, with table: MarkTable) -> TierReading {
+        var entries = [TierEntry](repeating: .absent, count: self.items.count)
+        for (server, batch) in self.batches {
+            guard let answer = answers[server] else { continue }
+            // The reply about the table, if there is one, comes first.
+            for (index, reply) in zip(batch.indices, answer.replies.suffix(batch.indices.count)) {
+                entries[index] = self.entry(reply, name: self.items[index], epoch: table.epoch, process: answer.process)
             }
         }
         return TierReading(entries: entries, marks: table.marks)
     }
 
-    /// Returns an entry as the result of a read, and remembers a read without one for the write that may follow.
+    /// Returns the entry in a reply, and remembers a miss for the write that may follow.
     private func entry(
         _ reply: MemcachedReply,
         name: ItemNames.Name,
@@ -130,18 +156,15 @@ extension MemcachedTier {
         let item = StoredItem(reply, long: name.long)
         // A server without memory for a placeholder leaves nothing that a write could be based on.
         guard item.exists else { return .absent }
-        if item.kind == .entry, item.epoch == epoch, let payload = item.payload {
-            self.recentMisses.withLock { $0.forget(name.text) }
-            return TierEntry(
-                payload: Array(payload.readableBytesView),
-                version: process.version(of: item.cas),
-                age: item.age
-            )
-        }
         let version = item.kind == .nothing ? 0 : process.version(of: item.cas)
-        let end = self.clock.now.advanced(by: .seconds(Int64(item.tombstoneLeft)))
+        // An entry of another epoch was written under a table that is lost, so its invalidations are unknown.
+        if item.kind == .entry, item.epoch == epoch, let payload = item.payload {
+            self.tier.recentMisses.withLock { $0.forget(name.text) }
+            return TierEntry(payload: Array(payload.readableBytesView), version: version, age: item.age)
+        }
+        let end = self.tier.clock.now.advanced(by: .seconds(Int64(item.tombstoneLeft)))
         let miss = RecentMisses.Miss(process: process, cas: item.cas, version: version, tombstoneEnd: end)
-        self.recentMisses.withLock { $0.note(miss, at: name.text) }
+        self.tier.recentMisses.withLock { $0.note(miss, at: name.text) }
         return TierEntry(payload: nil, version: version, age: item.age)
     }
 }

@@ -116,6 +116,21 @@ public final class MemcachedTier: CacheTier {
         }
     }
 
+    /// Reads entries and generations; see ``CacheTier/read(_:in:)``.
+    ///
+    /// Needs one round trip, in which the server of the generations usually only confirms that they have not changed.
+    /// After an invalidation it needs a second one with servers before 1.6.40, and up to two more with several servers.
+    ///
+    /// - Parameters:
+    ///   - keys: The keys. Those on a server that is down have no entry, if other keys do.
+    ///   - namespace: The namespace.
+    /// - Returns: An entry for each key, in order, and generations that are not newer than the entries.
+    /// - Throws: `CacheError` if the server of the generations is down, or all those with the keys.
+    public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
+        try CacheLimits.check(keys, in: namespace)
+        return try await MemcachedRead(of: keys, in: namespace, on: self).run()
+    }
+
     // MARK: - Changes
 
     /// Writes entries; see ``CacheTier/write(_:in:)``.

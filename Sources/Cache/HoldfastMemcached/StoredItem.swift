@@ -16,7 +16,7 @@ import NIOCore
 ///
 /// The value of an entry is `HFM1`, token, ground, epoch (8 bytes each), the time to live of the item in seconds (4),
 /// the length of the key if the name of the item has only its digest (2), that key, and the envelope. Numbers are
-/// big-endian. An item without value and number is a placeholder: somebody has looked for the entry, and there was none.
+/// big-endian. An item without value and number is a placeholder: a client has asked for the entry, and there was none.
 struct StoredItem: Sendable {
     /// What an item is.
     enum Marker: UInt32, Sendable {
