@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastSystem
-import Synchronization
 
 /// A Redis master with two replicas and three Sentinels for tests, as real processes on the loopback interface.
 ///
@@ -15,8 +13,7 @@ public final class RedisSentinelServers: Sendable {
     ///
     /// The first one is the initial master.
     public let servers: [RedisServer]
-    private let sentinels: [(child: ChildProcess, port: ReservedPort)]
-    private let directory: String
+    private let sentinels: [TestServer]
 
     /// Starts all processes and waits until they know each other, which takes about three seconds.
     ///
@@ -29,37 +26,13 @@ public final class RedisSentinelServers: Sendable {
         var servers = [master]
         for _ in 0..<2 { servers.append(try await RedisServer(arguments: common + follow)) }
         self.servers = servers
-        self.directory = try TemporaryDirectory.make(prefix: "holdfast-sentinel-")
         try await RedisServer.until("the replicas follow") {
             try master.execute("INFO", "replication").contains("connected_slaves:2")
                 && servers.dropFirst().allSatisfy { try $0.execute("INFO", "replication").contains("link_status:up") }
         }
         // A Sentinel that starts before the replicas are connected discovers them only ten seconds later.
-        let program = try RedisServer.program()
-        var sentinels: [(child: ChildProcess, port: ReservedPort)] = []
-        for number in 0..<3 {
-            let port = try ReservedPort()
-            let path = "\(self.directory)/sentinel\(number).conf"
-            guard let file = fopen(path, "w") else { throw LockError(.storeUnavailable, "cannot write \(path)") }
-            fputs(
-                """
-                port \(port.number)
-                bind 127.0.0.1
-                dir \(self.directory)
-                logfile sentinel\(number).log
-                sentinel monitor \(Self.name) 127.0.0.1 \(master.port) 2
-                sentinel down-after-milliseconds \(Self.name) 500
-                sentinel failover-timeout \(Self.name) 3000
-                sentinel parallel-syncs \(Self.name) 2
-
-                """,
-                file
-            )
-            fclose(file)
-            sentinels.append((try ChildProcess(program, arguments: [path, "--sentinel"]), port))
-        }
-        self.sentinels = sentinels
-        let ports = sentinels.map(\.port.number)
+        self.sentinels = try (0..<3).map { _ in try Self.launchSentinel(of: master) }
+        let ports = self.sentinels.map(\.port)
         try await RedisServer.until("the Sentinels know of each other") {
             try ports.allSatisfy { port in
                 let facts = try Self.ask(at: port, "SENTINEL", "MASTER", Self.name)
@@ -68,14 +41,29 @@ public final class RedisSentinelServers: Sendable {
         }
     }
 
-    deinit {
-        for sentinel in self.sentinels { sentinel.child.kill() }
-        TemporaryDirectory.remove(self.directory)
+    private static func launchSentinel(of master: RedisServer) throws -> TestServer {
+        let sentinel = try TestServer(stopped: "sentinel", log: "sentinel.log") { port, directory in
+            let settings = """
+                port \(port)
+                bind 127.0.0.1
+                dir \(directory)
+                logfile sentinel.log
+                sentinel monitor \(Self.name) 127.0.0.1 \(master.port) 2
+                sentinel down-after-milliseconds \(Self.name) 500
+                sentinel failover-timeout \(Self.name) 3000
+                sentinel parallel-syncs \(Self.name) 2
+
+                """
+            try TestServer.write(settings, to: "\(directory)/sentinel.conf")
+            return [try RedisServer.program(), "\(directory)/sentinel.conf", "--sentinel"]
+        }
+        try sentinel.launch()
+        return sentinel
     }
 
     /// The URL `redis+sentinel://…/main`.
     public var url: String {
-        "redis+sentinel://\(self.sentinels.map { "127.0.0.1:\($0.port.number)" }.joined(separator: ","))/\(Self.name)"
+        "redis+sentinel://\(self.sentinels.map { "127.0.0.1:\($0.port)" }.joined(separator: ","))/\(Self.name)"
     }
 
     /// Returns the server that most Sentinels regard as the master.
@@ -84,14 +72,14 @@ public final class RedisSentinelServers: Sendable {
     ///
     /// - Throws: ``LockError`` when a Sentinel does not answer.
     public func master() throws -> RedisServer? {
-        let facts = try self.sentinels.map { try Self.ask(at: $0.port.number, "SENTINEL", "MASTER", Self.name) }
+        let facts = try self.sentinels.map { try Self.ask(at: $0.port, "SENTINEL", "MASTER", Self.name) }
         return self.servers.first { server in
             facts.count { $0.contains("\nport\n\(server.port)\n") } > facts.count / 2
         }
     }
 
     /// Kills one of the Sentinels.
-    public func killSentinel(_ number: Int) { self.sentinels[number].child.kill() }
+    public func killSentinel(_ number: Int) { self.sentinels[number].kill() }
 
     private static func ask(at port: UInt16, _ command: String...) throws -> String {
         try RedisServer.execute(command, port: port)

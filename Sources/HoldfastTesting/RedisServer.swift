@@ -13,13 +13,12 @@ import Synchronization
 public final class RedisServer: Sendable {
     /// The longest time to wait for a reply of the server.
     public static let patience: Duration = .seconds(5)
-    /// The longest time for the server to start, even on a busy machine.
-    private static let startLimit: Duration = .seconds(60)
+    /// The arguments that enable the `DEBUG` command, once the version of the program is known.
+    private static let debugArguments = Mutex<[String]?>(nil)
 
-    private let child = Mutex<ChildProcess?>(nil)
-    private let reservation: ReservedPort
-    private let arguments: [String]
+    private let server: TestServer
     private let hasOwnClock: Bool
+
     /// The private directory of the server.
     public let directory: String
 
@@ -30,17 +29,24 @@ public final class RedisServer: Sendable {
     ///   - hasOwnClock: Whether ``setClock(ahead:)`` can set the server's wall clock. Requires libfaketime.
     /// - Throws: ``LockError`` when a program is missing or the server does not start.
     public init(arguments: [String] = [], hasOwnClock: Bool = false) async throws {
-        self.reservation = try ReservedPort()
-        self.directory = try TemporaryDirectory.make(prefix: "holdfast-redis-")
-        self.arguments = arguments
+        let program = try Self.program()
+        let debugging = try await Self.debugging(for: program)
+        // Any reply is sufficient: a server with a password replies NOAUTH, and one that loads its data replies LOADING.
+        let answers: TestServer.Probe = { (try? Self.execute(["PING"], port: $0.port)) != nil }
+        self.server = try TestServer(stopped: "redis", log: "redis.log", isReady: answers) { port, directory in
+            let clock = try hasOwnClock ? ["/usr/bin/env"] + Self.ownClock(in: directory) : []
+            let options = [
+                "--port", "\(port)", "--bind", "127.0.0.1", "--dir", directory, "--save", "", "--appendonly", "no",
+                "--logfile", "redis.log", "--daemonize", "no",
+            ]
+            return clock + [program] + options + debugging + arguments
+        }
+        self.directory = self.server.directory
         self.hasOwnClock = hasOwnClock
         try await self.start()
     }
 
-    deinit {
-        self.kill()
-        TemporaryDirectory.remove(self.directory)
-    }
+    deinit { self.kill() }
 
     /// Returns an unused port of the loopback interface, for example for a second port of a server.
     ///
@@ -50,77 +56,55 @@ public final class RedisServer: Sendable {
     public static func freePort() throws -> UInt16 { try ReservedPort().number }
 
     /// The port of the server.
-    public var port: UInt16 { self.reservation.number }
+    public var port: UInt16 { self.server.port }
 
     /// The URL of the server's database 0.
     public var url: String { "redis://127.0.0.1:\(self.port)" }
 
     /// The process id, or `nil` while the server is stopped.
-    public var pid: Int32? { self.child.withLock { $0?.pid } }
+    public var pid: Int32? { self.server.pid }
 
     /// Starts the server again after ``kill()`` on the same port, without data, and waits until it answers.
     ///
     /// - Throws: ``LockError`` when the program is missing or the server does not start.
     public func start() async throws {
-        let port = self.port
-        let program = try Self.program()
         if self.hasOwnClock { try self.setClock(ahead: .zero) }
-        let clock = try self.hasOwnClock ? self.ownClock() + [program] : []
-        let child = try ChildProcess(
-            self.hasOwnClock ? "/usr/bin/env" : program,
-            arguments: clock + [
-                "--port", "\(port)", "--bind", "127.0.0.1", "--dir", self.directory, "--save", "", "--appendonly",
-                "no", "--logfile", "redis.log", "--daemonize", "no",
-            ] + Self.debugging + self.arguments,
-            log: "\(self.directory)/redis.log"
-        )
-        self.child.withLock { $0 = child }
-        let deadline = ContinuousClock.now.advanced(by: Self.startLimit)
-        while ContinuousClock.now < deadline {
-            // Any reply is sufficient: a server with a password replies NOAUTH, and one that loads its data replies
-            // LOADING.
-            if (try? self.execute("PING")) != nil { return }
-            if child.hasExited { break }
-            try await Task.sleep(for: .milliseconds(5))
-        }
-        defer { self.kill() }
-        throw LockError(.storeUnavailable, "redis-server did not come up on port \(port): \(child.report)")
+        try await self.server.start(as: "redis-server")
     }
 
     /// Returns the path of the program: `redis-server`, or the one that `HOLDFAST_REDIS_SERVER` names.
     ///
     /// - Throws: ``LockError`` when it is missing.
     static func program() throws -> String {
-        let name = getenv("HOLDFAST_REDIS_SERVER").map { String(cString: $0) } ?? "redis-server"
-        guard let program = name.hasPrefix("/") ? name : ChildProcess.find(name) else {
-            throw LockError(.storeUnavailable, "\(name) not found; install the package redis-server")
-        }
-        return program
+        try TestServer.find(
+            TestServer.programName("redis-server", unless: "HOLDFAST_REDIS_SERVER"),
+            package: "redis-server"
+        )
     }
 
-    /// The arguments that enable the `DEBUG` command.
+    /// Returns the arguments that enable the `DEBUG` command.
     ///
     /// Versions before 7 always allow it and do not know the argument.
-    private static let debugging: [String] = {
-        guard let program = try? RedisServer.program(), let pipe = popen("'\(program)' --version", "r") else {
-            return []
-        }
-        defer { pclose(pipe) }
-        var line = [CChar](repeating: 0, count: 256)
-        guard fgets(&line, Int32(line.count), pipe) != nil else { return [] }
-        let isOld = String(decoding: line.map { UInt8(bitPattern: $0) }, as: UTF8.self).contains("v=6.")
-        return isOld ? [] : ["--enable-debug-command", "local"]
-    }()
+    private static func debugging(for program: String) async throws -> [String] {
+        if let known = Self.debugArguments.withLock({ $0 }) { return known }
+        let directory = try TemporaryDirectory.make(prefix: "holdfast-redis-")
+        defer { TemporaryDirectory.remove(directory) }
+        let child = try ChildProcess(program, arguments: ["--version"], log: "\(directory)/version")
+        try await Self.until("\(program) tells its version") { child.hasExited }
+        let arguments = child.report.contains("v=6.") ? [] : ["--enable-debug-command", "local"]
+        Self.debugArguments.withLock { $0 = arguments }
+        return arguments
+    }
 
     /// Kills the server with SIGKILL and waits for its end.
     ///
     /// Does nothing when the server is stopped.
     public func kill() {
-        guard let child = self.child.withLock({ $0.take() }) else { return }
-        child.kill()
+        guard let pid = self.pid else { return }
+        self.server.kill()
         // Remove the shared memory that libfaketime leaves after a killed process.
         if self.hasOwnClock {
-            for name in ["faketime_shm_\(child.pid)", "sem.faketime_sem_\(child.pid)"] { unlink("/dev/shm/\(name)") }
+            for name in ["faketime_shm_\(pid)", "sem.faketime_sem_\(pid)"] { unlink("/dev/shm/\(name)") }
         }
     }
 
@@ -132,26 +116,26 @@ public final class RedisServer: Sendable {
     ///   behind.
     /// - Throws: ``LockError`` when the server has no clock of its own.
     public func setClock(ahead offset: Duration) throws {
-        guard self.hasOwnClock, let file = fopen("\(self.directory)/clock", "w") else {
+        guard self.hasOwnClock else {
             throw LockError(.invalidArgument, "the server has no clock of its own")
         }
         let milliseconds = offset.components.seconds * 1000 + offset.components.attoseconds / 1_000_000_000_000_000
-        fputs("\(milliseconds < 0 ? "-" : "+")\(Double(milliseconds.magnitude) / 1000)\n", file)
-        fclose(file)
+        let seconds = "\(milliseconds < 0 ? "-" : "+")\(Double(milliseconds.magnitude) / 1000)"
+        try TestServer.write("\(seconds)\n", to: "\(self.directory)/clock")
     }
 
     /// Returns the environment that gives a program a clock which is set by a file.
     ///
     /// The allocator of libc is loaded first, because jemalloc hangs while libfaketime starts.
-    private func ownClock() throws -> [String] {
-        let places = ["/usr/lib/x86_64-linux-gnu", "/usr/lib/aarch64-linux-gnu", "/usr/lib"]
-        let libraries = places.map { "\($0)/faketime/libfaketimeMT.so.1" }
+    private static func ownClock(in directory: String) throws -> [String] {
+        let folders = ["/usr/lib/x86_64-linux-gnu", "/usr/lib/aarch64-linux-gnu", "/usr/lib"]
+        let libraries = folders.map { "\($0)/faketime/libfaketimeMT.so.1" }
         guard let library = libraries.first(where: { access($0, R_OK) == 0 })
         else {
             throw LockError(.storeUnavailable, "libfaketime not found; install the package libfaketime")
         }
         return [
-            "LD_PRELOAD=\(library):libc.so.6", "FAKETIME_TIMESTAMP_FILE=\(self.directory)/clock", "FAKETIME_NO_CACHE=1",
+            "LD_PRELOAD=\(library):libc.so.6", "FAKETIME_TIMESTAMP_FILE=\(directory)/clock", "FAKETIME_NO_CACHE=1",
             "FAKETIME_DONT_FAKE_MONOTONIC=1",
         ]
     }
@@ -167,10 +151,10 @@ public final class RedisServer: Sendable {
     /// Pauses the server with SIGSTOP and waits until it has stopped.
     ///
     /// Its connections stay open, but it does not answer.
-    public func pause() { self.child.withLock { $0 }?.pause() }
+    public func pause() { self.server.pause() }
 
     /// Resumes a paused server.
-    public func resume() { self.child.withLock { $0 }?.signal(SIGCONT) }
+    public func resume() { self.server.resume() }
 
     /// Sends a command on a separate connection, like another client, and returns the reply as text.
     ///

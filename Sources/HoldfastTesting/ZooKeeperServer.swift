@@ -2,7 +2,6 @@
 
 import HoldfastCore
 import HoldfastSystem
-import Synchronization
 
 /// A real ZooKeeper server for tests.
 ///
@@ -37,10 +36,8 @@ public final class ZooKeeperServer: Sendable {
     /// Sessions last from 2 to 300 ticks.
     public static let tick: Duration = .milliseconds(200)
 
-    private static let jars = ["zookeeper.jar", "slf4j-simple.jar"]
-
-    private let child = Mutex<ChildProcess?>(nil)
-    private let reservation: ReservedPort
+    private let server: TestServer
+    /// Keeps the ports of a member reserved.
     private let member: Member?
     /// The private directory of the server.
     public let directory: String
@@ -54,32 +51,57 @@ public final class ZooKeeperServer: Sendable {
     }
 
     init(member: Member?) throws {
-        self.reservation = try ReservedPort()
-        let port = self.reservation.number
         self.member = member
         // Use a directory in memory if there is one, because the server writes a log.
         let base = access("/dev/shm", W_OK) == 0 ? "/dev/shm" : nil
-        self.directory = try TemporaryDirectory.make(prefix: "holdfast-zookeeper-", in: base)
+        let answers: TestServer.Probe = { (try? Self.command("srvr", port: $0.port))?.contains("Mode:") == true }
+        self.server = try TestServer(stopped: "zookeeper", in: base, log: "server.log", isReady: answers) {
+            try Self.prepare(member, port: $0, directory: $1)
+        }
+        self.directory = self.server.directory
+    }
+
+    /// Writes the files of a server, and returns its command line.
+    private static func prepare(_ member: Member?, port: UInt16, directory: String) throws -> [String] {
         var lines = [
             "tickTime=200", "minSessionTimeout=400", "maxSessionTimeout=60000", "initLimit=\(member?.patience ?? 25)",
-            "syncLimit=10",
-            "dataDir=\(self.directory)", "clientPort=\(port)", "clientPortAddress=127.0.0.1", "maxClientCnxns=0",
-            "4lw.commands.whitelist=*", "admin.enableServer=false",
+            "syncLimit=10", "dataDir=\(directory)", "clientPort=\(port)", "clientPortAddress=127.0.0.1",
+            "maxClientCnxns=0", "4lw.commands.whitelist=*", "admin.enableServer=false",
         ]
         if let member {
             lines += member.servers
-            try Self.write("\(member.id)", to: "\(self.directory)/myid")
+            try TestServer.write("\(member.id)", to: "\(directory)/myid")
         }
-        try Self.write(lines.joined(separator: "\n") + "\n", to: "\(self.directory)/zoo.cfg")
+        try TestServer.write(lines.joined(separator: "\n") + "\n", to: "\(directory)/zoo.cfg")
+        let (java, classPath) = try Self.installation()
+        return [
+            java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx192m", "-Dzookeeper.forceSync=no",
+            "-Dreadonlymode.enabled=\(member?.readsAlone ?? false)", "-Dzookeeper.admin.enableServer=false",
+            "-cp", classPath, "org.apache.zookeeper.server.quorum.QuorumPeerMain", "\(directory)/zoo.cfg",
+        ]
     }
 
-    deinit {
-        self.kill()
-        TemporaryDirectory.remove(self.directory)
+    /// Finds Java and the jars of ZooKeeper, as Debian or Homebrew installs them.
+    private static func installation() throws -> (java: String, classPath: String) {
+        let jar = "/usr/share/java/zookeeper.jar"
+        let hasJar = access(jar, R_OK) == 0
+        // Homebrew keeps its Java out of `PATH`.
+        for prefix in TestServer.homebrew where !hasJar {
+            let (java, jars) = ("\(prefix)/opt/openjdk/bin/java", "\(prefix)/opt/zookeeper/libexec")
+            if access(java, X_OK) == 0, access(jars, R_OK) == 0 { return (java, "\(jars)/*:\(jars)/lib/*") }
+        }
+        let java = try TestServer.find("java", package: "openjdk-17-jre-headless")
+        guard hasJar else {
+            throw LockError(
+                .storeUnavailable,
+                "\(jar) not found; install the packages libzookeeper-java and libslf4j-java"
+            )
+        }
+        return (java, "\(jar):/usr/share/java/slf4j-simple.jar")
     }
 
     /// The port of the server.
-    public var port: UInt16 { self.reservation.number }
+    public var port: UInt16 { self.server.port }
 
     /// The address in the format of ZooKeeper client libraries.
     public var hosts: String { "127.0.0.1:\(self.port)" }
@@ -88,7 +110,7 @@ public final class ZooKeeperServer: Sendable {
     public var url: String { "zookeeper://\(self.hosts)" }
 
     /// The process id, or `nil` while the server is stopped.
-    public var pid: Int32? { self.child.withLock { $0?.pid } }
+    public var pid: Int32? { self.server.pid }
 
     /// Starts the server and waits until it answers.
     ///
@@ -105,62 +127,34 @@ public final class ZooKeeperServer: Sendable {
     /// - Throws: ``LockError`` when a program is missing.
     public func launchAgain() throws { try self.launch() }
 
-    func launch() throws {
-        guard let java = ChildProcess.find("java") else {
-            throw LockError(.storeUnavailable, "java not found; install the package openjdk-17-jre-headless")
-        }
-        let jars = Self.jars.map { "/usr/share/java/\($0)" }
-        guard access(jars[0], R_OK) == 0 else {
-            throw LockError(
-                .storeUnavailable,
-                "\(jars[0]) not found; install the packages libzookeeper-java and libslf4j-java"
-            )
-        }
-        let child = try ChildProcess(
-            java,
-            arguments: [
-                "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx192m", "-Dzookeeper.forceSync=no",
-                "-Dreadonlymode.enabled=\(self.member?.readsAlone ?? false)", "-Dzookeeper.admin.enableServer=false",
-                "-cp", jars.joined(separator: ":"), "org.apache.zookeeper.server.quorum.QuorumPeerMain",
-                "\(self.directory)/zoo.cfg",
-            ],
-            log: "\(self.directory)/server.log"
-        )
-        self.child.withLock { $0 = child }
-    }
+    func launch() throws { try self.server.launch() }
 
     func awaitAnswers() async throws {
-        let deadline = ContinuousClock.now.advanced(by: Self.startLimit)
-        while ContinuousClock.now < deadline {
-            if let text = try? self.command("srvr"), text.contains("Mode:") { return }
-            if self.child.withLock({ $0?.hasExited ?? true }) { break }
-            try await Task.sleep(for: .milliseconds(20))
-        }
-        defer { self.kill() }
-        let report = self.child.withLock { $0 }?.report ?? "it was killed"
-        throw LockError(.storeUnavailable, "ZooKeeper did not come up on port \(self.port): \(report)")
+        try await self.server.waitUntilReady(as: "ZooKeeper", within: Self.startLimit, pause: .milliseconds(20))
     }
 
     /// Kills the server with SIGKILL and waits for its end.
     ///
     /// Does nothing when the server is stopped.
-    public func kill() { self.child.withLock { $0.take() }?.kill() }
+    public func kill() { self.server.kill() }
 
     /// Pauses the server with SIGSTOP and waits until it has stopped.
     ///
     /// Its connections stay open, but it does not answer.
-    public func pause() { self.child.withLock { $0 }?.pause() }
+    public func pause() { self.server.pause() }
 
     /// Resumes a paused server.
-    public func resume() { self.child.withLock { $0 }?.signal(SIGCONT) }
+    public func resume() { self.server.resume() }
 
     /// Sends a four-letter command, such as `srvr` or `dump`.
     ///
     /// - Parameter word: The command.
     /// - Returns: The reply.
     /// - Throws: ``LockError`` when the server does not answer.
-    public func command(_ word: String) throws -> String {
-        var socket = try LoopbackSocket(port: self.port, patience: Self.patience)
+    public func command(_ word: String) throws -> String { try Self.command(word, port: self.port) }
+
+    private static func command(_ word: String, port: UInt16) throws -> String {
+        var socket = try LoopbackSocket(port: port, patience: Self.patience)
         defer { socket.close() }
         try socket.write(Array(word.utf8))
         return String(decoding: try socket.rest(), as: UTF8.self)
@@ -237,16 +231,6 @@ public final class ZooKeeperServer: Sendable {
             for shift in [0, 8, 16, 24] as [UInt32] { password.append(UInt8(truncatingIfNeeded: word >> shift)) }
         }
         return password
-    }
-
-    private static func write(_ text: String, to path: String) throws {
-        let file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-        guard file >= 0 else { throw LockError(.storeUnavailable, "cannot write \(path): error \(errno)") }
-        defer { close(file) }
-        let bytes = Array(text.utf8)
-        guard Glibc.write(file, bytes, bytes.count) == bytes.count else {
-            throw LockError(.storeUnavailable, "cannot write \(path): error \(errno)")
-        }
     }
 }
 

@@ -5,7 +5,8 @@ import HoldfastHazelcast
 package import HoldfastKeyValue
 import HoldfastMemcached
 import HoldfastNATS
-package import HoldfastTestSupport
+import HoldfastTestSupport
+package import HoldfastTesting
 import Testing
 
 /// The kinds of servers that keep entries of caches and no locks.

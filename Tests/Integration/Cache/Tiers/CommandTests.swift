@@ -4,6 +4,7 @@ import CommandTestSupport
 import HoldfastCache
 import HoldfastNATS
 import HoldfastTestSupport
+import HoldfastTesting
 import Testing
 import TierTestSupport
 

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastSystem
+package import HoldfastTesting
+
+extension TestServer {
+    /// Starts a `nats-server`; the environment variable `HOLDFAST_NATS_SERVER` selects another one than Debian's.
+    package static func nats(_ arguments: [String] = [], program: String? = nil) async throws -> TestServer {
+        let program = program ?? Self.programName("nats-server", unless: "HOLDFAST_NATS_SERVER")
+        return try await TestServer(scheme: "nats") { port, directory in
+            [program, "--addr", "127.0.0.1", "--port", "\(port)", "--store_dir", directory] + arguments
+        }
+    }
+
+    /// The start of a command line of `memcached`; `HOLDFAST_MEMCACHED_SERVER` selects another one than Debian's.
+    package static var memcachedProgram: [String] {
+        [Self.programName("memcached", unless: "HOLDFAST_MEMCACHED_SERVER")] + (geteuid() == 0 ? ["-u", "root"] : [])
+    }
+
+    /// Starts a `memcached`.
+    ///
+    /// - Parameters:
+    ///   - arguments: Additional arguments, such as `["-m", "1"]`.
+    ///   - users: The lines of the file of users (`user:password`).
+    /// - Returns: The server.
+    package static func memcached(_ arguments: [String] = [], users: [String] = []) async throws -> TestServer {
+        try await TestServer(scheme: "memcached") { port, directory in
+            let command = Self.memcachedProgram + ["-l", "127.0.0.1", "-p", "\(port)"] + arguments
+            if users.isEmpty { return command }
+            let path = "\(directory)/users"
+            try Self.write(users.map { "\($0)\n" }.joined(), to: path)
+            return command + ["-Y", path]
+        }
+    }
+}
