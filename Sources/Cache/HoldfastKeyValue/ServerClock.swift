@@ -17,7 +17,8 @@ struct ServerTime: Sendable {
     }
 }
 
-/// Follows the clock of a server with the monotonic clock of this process, so that no client's wall clock decides anything.
+/// Follows the clock of a server with the monotonic clock of this process, so that no client's wall clock decides
+/// anything.
 package final class ServerClock: Sendable {
     private struct Reading: Sendable {
         let time: Duration

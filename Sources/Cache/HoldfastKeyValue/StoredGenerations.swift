@@ -6,8 +6,8 @@ import Synchronization
 
 /// The generations of all namespaces in a key-value store.
 ///
-/// Each read of entries also reads the generation table of their namespace, so the table has only the most recent tags. The
-/// others are in an archive, which a process reads once after each change. The server may lose either item:
+/// Each read of entries also reads the generation table of their namespace, so the table has only the most recent tags.
+/// The others are in an archive, which a process reads once after each change. The server may lose either item:
 ///
 /// - A new table has another epoch, which ends all entries. A process that knew the old one may still have loads in
 ///   flight, and invalidates everything once more.
@@ -15,7 +15,8 @@ import Synchronization
 ///
 /// A process that finds older data on the server than it has seen also invalidates everything.
 final class StoredGenerations: Sendable {
-    /// An item with a generation table: the time of its write (8 bytes), and the table with the seconds since 1970 as TTLs.
+    /// An item with a generation table: the time of its write (8 bytes), and the table with the seconds since 1970 as
+    /// TTLs.
     struct Record: Sendable {
         /// Stands for 1970, because a table counts in instants.
         private static let origin = ContinuousClock.now

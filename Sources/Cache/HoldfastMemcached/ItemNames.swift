@@ -6,8 +6,9 @@ import HoldfastSupport
 
 /// The keys of one namespace on the servers.
 ///
-/// An entry is stored at `<prefix><namespace>:<key>`, and the generation table of the namespace at `<prefix><namespace>%m`. Bytes
-/// that a key of Memcached cannot have, `%`, and `:` in a namespace are written as `%` and two hexadecimal digits.
+/// An entry is stored at `<prefix><namespace>:<key>`, and the generation table of the namespace at
+/// `<prefix><namespace>%m`. Bytes that a key of Memcached cannot have, `%`, and `:` in a namespace are written as `%`
+/// and two hexadecimal digits.
 ///
 /// A name that is too long ends in `%h` and the SHA-256 of the whole name. The item then contains the key as well, and
 /// readers compare it.
@@ -51,7 +52,7 @@ struct ItemNames: Sendable {
         return PercentEncoding.decode(rest[...]).map { ($0, text) }
     }
 
-    /// Returns the namespace of an item, or its digest, and whether the item is the generation table; `nil` for other items.
+    /// Returns the namespace of an item, or its digest, and whether it is the generation table; `nil` for other items.
     static func namespace(of text: String, prefix: String) -> (name: String, isTable: Bool)? {
         let rest = text.utf8.dropFirst(prefix.utf8.count)
         let colon = rest.firstIndex(of: UInt8(ascii: ":"))

@@ -98,8 +98,8 @@ extension MemcachedTier: CountingTier {
 
 /// Collects a part of all keys that is small enough for one page.
 ///
-/// When there are too many keys, only those whose hash is in every second class are kept, then in every fourth, and so on.
-/// The next pages have the other classes. The cursor is the class and the number of classes, such as `3:8`.
+/// When there are too many keys, only those whose hash is in every second class are kept, then in every fourth, and so
+/// on. The next pages have the other classes. The cursor is the class and the number of classes, such as `3:8`.
 private struct KeyPage: Sendable {
     private static let mostClasses: UInt64 = 1 << 20
 

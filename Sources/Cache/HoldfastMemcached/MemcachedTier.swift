@@ -23,8 +23,8 @@ import Synchronization
 /// server that has never evicted an item.
 ///
 /// **Several servers** have the keys that ``MemcachedConfiguration/placement`` gives them. All processes need the same
-/// list. While a server is down, calls for its keys fail, and the other keys are not affected. The generations of a namespace
-/// are on one server; without it, keys of the namespace can only be removed.
+/// list. While a server is down, calls for its keys fail, and the other keys are not affected. The generations of a
+/// namespace are on one server; without it, keys of the namespace can only be removed.
 ///
 /// **Times** have the resolution of the server, one second. An entry that should live for less than a second is not
 /// stored, and none lives longer than 30 days.

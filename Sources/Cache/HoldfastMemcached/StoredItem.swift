@@ -175,7 +175,7 @@ extension MemcachedProcess {
 
     /// Returns the version or generation of an item with a CAS value.
     ///
-    /// Each write of a process gets a higher CAS value than all before, and each process starts later than the one before.
-    /// Versions therefore grow on each server, whatever it evicts or forgets.
+    /// Each write of a process gets a higher CAS value than all before, and each process starts later than the one
+    /// before. Versions therefore grow on each server, whatever it evicts or forgets.
     func version(of cas: UInt64) -> UInt64 { self.startedAt &* Self.rate &+ cas }
 }

@@ -6,7 +6,8 @@ import HoldfastCore
 import NIOCore
 import Synchronization
 
-/// Sends requests to a cluster over one connection, which opens at its first use and moves to the next server after a loss.
+/// Sends requests to a cluster over one connection, which opens at its first use and moves to the next server after a
+/// loss.
 package final class RequestClient<Session: ClientProtocol>: Sendable {
     private typealias Promise = CheckedContinuation<[Session.Reply], any Error>
     private typealias Pipeline = RequestPipeline<Session, Promise>

@@ -81,7 +81,7 @@ struct LossTests {
         #expect(version > seen)
     }
 
-    @Test func `the loss of all marks makes all entries of the namespace invalid`() async throws {
+    @Test func `the loss of all generations makes all entries of the namespace invalid`() async throws {
         let server = try await TestServer.memcached()
         let (old, client) = (
             try MemcachedTier(url: server.url()), try MemcachedClient(MemcachedConfiguration(url: server.url()))
@@ -102,7 +102,7 @@ struct LossTests {
         #expect(try await new.read([], in: "n").marks == after.marks)
     }
 
-    @Test func `versions and marks grow over a restart, and loads from before it are refused`() async throws {
+    @Test func `versions and generations grow over a restart, and loads from before it are refused`() async throws {
         let server = try await TestServer.memcached()
         let tier = try MemcachedTier(url: server.url())
         #expect(try await tier.read(["x", "y"], in: "n").entries == [.absent, .absent])

@@ -52,7 +52,8 @@ private final class MemoryItems: KeyValueStore {
     private let long = CacheLimits.markLife
 
     @Test(arguments: [nil, [1, 2, 3]] as [[UInt8]?])
-    func `lost or damaged marks end all entries, and the loads that are under way`(_ rest: [UInt8]?) async throws {
+    func `lost or damaged generations end all entries, and the loads that are in flight`(_ rest: [UInt8]?) async throws
+    {
         let tier = self.store.tier()
         _ = try await tier.write([self.write], in: "n")
         let before = try await tier.read(["k"], in: "n")
@@ -65,7 +66,7 @@ private final class MemoryItems: KeyValueStore {
         #expect(after.entries[0].version > before.entries[0].version)
     }
 
-    @Test func `marks that go back to an earlier state invalidate everything`() async throws {
+    @Test func `generations that go back to an earlier state invalidate everything`() async throws {
         let tier = self.store.tier()
         _ = try await tier.invalidate(.tag("a"), in: "n", keepFor: self.long)
         let earlier = self.store["n.marks"]
@@ -74,7 +75,9 @@ private final class MemoryItems: KeyValueStore {
         #expect(try await tier.read([], in: "n").marks.all > lost)
     }
 
-    @Test func `many tags keep their marks outside of the table, and stay invalid if those are lost`() async throws {
+    @Test func `many tags keep their generations outside of the table, and stay invalid if those are lost`()
+        async throws
+    {
         let tags = (0..<120).map { "tag \($0)" }
         let expected = Mutex<[String: UInt64]>([:])
         try await withThrowingDiscardingTaskGroup { group in
@@ -111,7 +114,7 @@ private final class MemoryItems: KeyValueStore {
         #expect(try await tier.read(["k"], in: "n").entries == [.absent])
     }
 
-    @Test func `a read takes one round trip while the marks are the same`() async throws {
+    @Test func `a read takes one round trip while the generations are the same`() async throws {
         let tier = self.store.tier()
         _ = try await tier.write([self.write], in: "n")
         self.store.reads.withLock { $0 = 0 }
