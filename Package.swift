@@ -124,7 +124,8 @@ area("Base") {
 }
 area("Clients") {
     module("HoldfastRedisClient", uses: ["CHiredisReader"] + deque + nio + tls + metrics, marksUnsafeCode: true)
-    module("HoldfastMemcachedClient", uses: deque + nio)
+    module("HoldfastConnection", uses: nio)
+    module("HoldfastMemcachedClient", uses: ["HoldfastConnection"] + deque + nio)
     module("HoldfastSQLiteClient", uses: ["CHoldfastSQLite"])
 }
 area("Locks") {
@@ -139,9 +140,9 @@ area("Cache") {
     module("HoldfastRedisCache", uses: cache + ["HoldfastRedisClient"] + nio, embeds: "Scripts")
     module("HoldfastFileCache", uses: cache + ["HoldfastSQLiteClient"])
     module("HoldfastMemcached", uses: cache + ["HoldfastMemcachedClient"] + nio)
-    module("HoldfastKeyValue", uses: cache + nio)
-    module("HoldfastNATS", uses: cache + ["HoldfastKeyValue"] + deque + nio)
-    module("HoldfastHazelcast", uses: cache + ["HoldfastKeyValue"] + nio)
+    module("HoldfastKeyValue", uses: cache + ["HoldfastConnection"] + nio)
+    module("HoldfastNATS", uses: cache + ["HoldfastConnection", "HoldfastKeyValue"] + deque + nio)
+    module("HoldfastHazelcast", uses: cache + ["HoldfastConnection", "HoldfastKeyValue"] + nio)
 }
 area("Values") {
     let formats: Uses = ["HoldfastPickle", "HoldfastMessagePack"]
@@ -206,6 +207,8 @@ support("CommandTestSupport", in: "Command", uses: ["HoldfastTestSupport", "Hold
 support("WebTestSupport", in: "Web", uses: ["HoldfastTestSupport", "HoldfastHummingbird"] + web)
 
 tests("Base/Core", .unit)
+tests("Base/Text", .unit, uses: ["HoldfastMemcachedClient", "HoldfastRedis", "HoldfastZooKeeper"])
+tests("Clients/Connection", .unit, .integration, uses: ["HoldfastConnection"] + nio)
 tests("Base/JSON", .unit)
 tests("Base/Processes", .integration)
 tests("Base/System", .unit)

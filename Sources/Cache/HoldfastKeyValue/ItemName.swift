@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCore
+import HoldfastSupport
 
 /// The name of an item: `NAMESPACE.e.KEY`, `NAMESPACE.marks` or `NAMESPACE.tags`.
 ///
@@ -9,9 +9,9 @@ import HoldfastCore
 struct ItemName: Sendable {
     enum Kind: Sendable, Equatable {
         case entry(key: String)
-        /// The mark table.
-        case marks
-        /// The archive of the marks of tags.
+        /// The generation table.
+        case generations
+        /// The archive of the generations of tags.
         case tags
     }
 
@@ -28,7 +28,7 @@ struct ItemName: Sendable {
         let parts = text.split(separator: ".", omittingEmptySubsequences: false)
         guard parts.count >= 2, let namespace = Self.unescaped(parts[0]) else { return nil }
         switch (parts[1], parts.count) {
-        case ("marks", 2): self.init(.marks, in: namespace)
+        case ("marks", 2): self.init(.generations, in: namespace)
         case ("tags", 2): self.init(.tags, in: namespace)
         case ("e", 3):
             guard let key = parts[2] == "=" ? "" : Self.unescaped(parts[2]) else { return nil }
@@ -40,7 +40,7 @@ struct ItemName: Sendable {
     var text: String {
         switch self.kind {
         case .entry(let key): Self.start(of: self.namespace, keyPrefix: key) + (key.isEmpty ? "=" : "")
-        case .marks: Self.start(of: self.namespace) + "marks"
+        case .generations: Self.start(of: self.namespace) + "marks"
         case .tags: Self.start(of: self.namespace) + "tags"
         }
     }
@@ -52,7 +52,7 @@ struct ItemName: Sendable {
 
     private static func escaped(_ text: String) -> String {
         if text.utf8.allSatisfy(self.isPlain) { return text }
-        return text.utf8.map { self.isPlain($0) ? String(Unicode.Scalar($0)) : "=" + Hex.text(of: $0) }.joined()
+        return PercentEncoding.encode(text, escape: UInt8(ascii: "="), keeping: self.isPlain)
     }
 
     private static func isPlain(_ byte: UInt8) -> Bool {
@@ -63,13 +63,6 @@ struct ItemName: Sendable {
     }
 
     private static func unescaped(_ text: Substring) -> String? {
-        let parts = text.split(separator: "=", omittingEmptySubsequences: false)
-        var bytes = Array(parts[0].utf8)
-        for part in parts.dropFirst() {
-            guard part.count >= 2, let byte = UInt8(part.prefix(2), radix: 16) else { return nil }
-            bytes.append(byte)
-            bytes += part.dropFirst(2).utf8
-        }
-        return String(validating: bytes, as: UTF8.self)
+        PercentEncoding.decode(text, escape: UInt8(ascii: "="))
     }
 }

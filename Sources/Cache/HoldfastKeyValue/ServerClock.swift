@@ -11,13 +11,14 @@ struct ServerTime: Sendable {
     /// Times to live up to this one cannot be measured.
     let resolution: Duration
 
-    /// Returns a time by which a life that begins now has certainly passed; 0 for one that is too short to measure.
-    func end(after life: Duration) -> UInt64 {
-        life <= self.resolution ? 0 : self.latest + min(life, CacheLimits.markLife).microseconds
+    /// Returns a time by which a TTL that begins now has certainly passed; 0 for one that is too short to measure.
+    func end(after timeToLive: Duration) -> UInt64 {
+        timeToLive <= self.resolution ? 0 : self.latest + min(timeToLive, CacheLimits.markLife).microseconds
     }
 }
 
-/// Follows the clock of a server with the monotonic clock of this process, so that no client's wall clock decides anything.
+/// Follows the clock of a server with the monotonic clock of this process, so that no client's wall clock decides
+/// anything.
 package final class ServerClock: Sendable {
     private struct Reading: Sendable {
         let time: Duration

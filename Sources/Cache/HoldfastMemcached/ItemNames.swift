@@ -2,11 +2,13 @@
 
 import HoldfastCore
 import HoldfastMemcachedClient
+import HoldfastSupport
 
 /// The keys of one namespace on the servers.
 ///
-/// An entry is stored at `<prefix><namespace>:<key>`, and the mark table of the namespace at `<prefix><namespace>%m`. Bytes
-/// that a key of Memcached cannot have, `%`, and `:` in a namespace are written as `%` and two hexadecimal digits.
+/// An entry is stored at `<prefix><namespace>:<key>`, and the generation table of the namespace at
+/// `<prefix><namespace>%m`. Bytes that a key of Memcached cannot have, `%`, and `:` in a namespace are written as `%`
+/// and two hexadecimal digits.
 ///
 /// A name that is too long ends in `%h` and the SHA-256 of the whole name. The item then contains the key as well, and
 /// readers compare it.
@@ -14,17 +16,16 @@ struct ItemNames: Sendable {
     /// The key of one entry on the servers.
     struct Name: Sendable, Hashable {
         let text: String
-        /// The key of the user, if the text contains only its digest.
+        /// The key of the user, if the name contains only its digest.
         let long: String?
     }
 
     /// The maximum length of a namespace that is written out, in bytes.
     private static let longestNamespace = 100
-    private static let digits = Array("0123456789ABCDEF".utf8)
 
     /// The start of the keys of all entries.
     let start: String
-    /// The key of the mark table.
+    /// The key of the generation table.
     let table: String
 
     init(prefix: String, namespace: String) {
@@ -48,17 +49,16 @@ struct ItemNames: Sendable {
         guard text.utf8.starts(with: self.start.utf8) else { return nil }
         let rest = String(decoding: text.utf8.dropFirst(self.start.utf8.count), as: UTF8.self)
         if rest.hasPrefix("%h") { return (nil, text) }
-        // URLText refuses NUL, which a key may contain.
-        return Self.unescaped(rest).map { ($0, text) }
+        return PercentEncoding.decode(rest[...]).map { ($0, text) }
     }
 
-    /// Returns the namespace of an item, or its digest, and whether the item is the mark table; `nil` for other items.
-    static func place(of text: String, prefix: String) -> (namespace: String, isTable: Bool)? {
+    /// Returns the namespace of an item, or its digest, and whether it is the generation table; `nil` for other items.
+    static func namespace(of text: String, prefix: String) -> (name: String, isTable: Bool)? {
         let rest = text.utf8.dropFirst(prefix.utf8.count)
         let colon = rest.firstIndex(of: UInt8(ascii: ":"))
         guard colon != nil || text.hasSuffix("%m") else { return nil }
         let name = String(decoding: colon.map { rest[..<$0] } ?? rest.dropLast(2), as: UTF8.self)
-        return (self.unescaped(name) ?? name, colon == nil)
+        return (PercentEncoding.decode(name[...]) ?? name, colon == nil)
     }
 
     private static func digest(_ text: String) -> String {
@@ -71,32 +71,6 @@ struct ItemNames: Sendable {
 
     private static func escaped(_ text: String, besides other: UInt8 = 0) -> String {
         if text.utf8.allSatisfy({ self.isPlain($0) && $0 != other }) { return text }
-        var bytes: [UInt8] = []
-        for byte in text.utf8 {
-            if self.isPlain(byte), byte != other {
-                bytes.append(byte)
-            } else {
-                bytes += [UInt8(ascii: "%"), self.digits[Int(byte >> 4)], self.digits[Int(byte & 15)]]
-            }
-        }
-        return String(decoding: bytes, as: UTF8.self)
-    }
-
-    /// Reverses ``escaped(_:besides:)``, or the percent-encoding of a server; `nil` for any other text.
-    static func unescaped(_ text: some StringProtocol) -> String? {
-        var bytes: [UInt8] = []
-        var rest = Array(text.utf8)[...]
-        while let byte = rest.popFirst() {
-            guard byte == UInt8(ascii: "%") else {
-                bytes.append(byte)
-                continue
-            }
-            guard let number = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16), rest.count >= 2 else {
-                return nil
-            }
-            bytes.append(number)
-            rest = rest.dropFirst(2)
-        }
-        return String(validating: bytes, as: UTF8.self)
+        return PercentEncoding.encode(text) { self.isPlain($0) && $0 != other }
     }
 }

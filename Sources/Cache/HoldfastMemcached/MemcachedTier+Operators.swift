@@ -3,6 +3,7 @@
 public import HoldfastCache
 import HoldfastCore
 import HoldfastMemcachedClient
+import HoldfastSupport
 import NIOCore
 import Synchronization
 
@@ -47,9 +48,11 @@ extension MemcachedTier: CountingTier {
         }
         var counts: [[UInt8]: KeyCounts] = [:]
         try await self.read(page.names.map { MetaGet($0) }) { name, reply in
-            guard let value = reply.value, let place = ItemNames.place(of: name, prefix: self.prefix) else { return }
+            guard let value = reply.value, let owner = ItemNames.namespace(of: name, prefix: self.prefix) else {
+                return
+            }
             var one = KeyCounts()
-            if place.isTable {
+            if owner.isTable {
                 one.marks = Int64(MarkTable(ArraySlice(value.readableBytesView), age: 0, now: .now)?.count ?? 0)
             } else {
                 switch StoredItem(reply).kind {
@@ -59,7 +62,7 @@ extension MemcachedTier: CountingTier {
                 case .entry: (one.entries, one.bytes) = (1, Int64(value.readableBytes))
                 }
             }
-            counts[Array((namespace ?? place.namespace).utf8), default: KeyCounts()].add(one)
+            counts[Array((namespace ?? owner.name).utf8), default: KeyCounts()].add(one)
         }
         return KeyCountPage(counts: counts, next: page.next)
     }
@@ -73,7 +76,7 @@ extension MemcachedTier: CountingTier {
         for pool in self.client.pools {
             try await CacheFailure.converted { () async throws(MemcachedError) in
                 try await pool.listKeys { text in
-                    if let name = ItemNames.unescaped(text), isIncluded(name) { found.withLock { $0.add(name) } }
+                    if let name = PercentEncoding.decode(text), isIncluded(name) { found.withLock { $0.add(name) } }
                 }
             }
         }
@@ -95,8 +98,8 @@ extension MemcachedTier: CountingTier {
 
 /// Collects a part of all keys that is small enough for one page.
 ///
-/// When there are too many keys, only those whose hash is in every second class are kept, then in every fourth, and so on.
-/// The next pages have the other classes. The cursor is the class and the number of classes, such as `3:8`.
+/// When there are too many keys, only those whose hash is in every second class are kept, then in every fourth, and so
+/// on. The next pages have the other classes. The cursor is the class and the number of classes, such as `3:8`.
 private struct KeyPage: Sendable {
     private static let mostClasses: UInt64 = 1 << 20
 
@@ -112,7 +115,7 @@ private struct KeyPage: Sendable {
         guard parts.count == 2, let number = parts[0], let classes = parts[1], number > 0, number < classes,
             classes <= Self.mostClasses
         else {
-            throw CacheError(.invalidArgument, "the cursor is not a place in the list of keys of the memcached tier")
+            throw CacheError(.invalidArgument, "the cursor is not a position in the list of keys of the memcached tier")
         }
         (self.number, self.classes) = (number, classes)
     }

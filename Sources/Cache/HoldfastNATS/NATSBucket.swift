@@ -1,10 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 import HoldfastCache
+import HoldfastConnection
 import HoldfastCore
 import HoldfastKeyValue
 import Synchronization
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// A key-value bucket of JetStream: the stream `KV_BUCKET`, with the subject `$KV.BUCKET.NAME` for each item.
 ///
@@ -40,13 +46,9 @@ final class NATSBucket: KeyValueStore {
     init(_ configuration: NATSConfiguration) {
         self.configuration = configuration
         self.start = "$KV.\(configuration.bucket)."
-        let options = ClientOptions(
-            product: "NATS",
-            servers: configuration.servers.map { ($0.host, $0.port) },
-            timeout: configuration.timeout,
-            secure: configuration.secure
-        )
-        self.client = RequestClient(options) { NATSRequests(configuration) }
+        self.client = RequestClient(of: "NATS", options: configuration.connectionOptions) {
+            NATSRequests(configuration)
+        }
     }
 
     /// Writes the item `clock`, and reads when it was stored.
@@ -79,7 +81,7 @@ final class NATSBucket: KeyValueStore {
         let requests = swaps.map { swap in
             let revision = swap.item.revision.map { String(decoding: $0, as: UTF8.self) } ?? "0"
             var headers = ["Nats-Expected-Last-Subject-Sequence: \(revision)"]
-            if expires { headers.append("Nats-TTL: \(swap.life.components.seconds + 1)s") }
+            if expires { headers.append("Nats-TTL: \(swap.timeToLive.components.seconds + 1)s") }
             return Request(subject: self.start + swap.item.name, headers: headers, payload: swap.value)
         }
         return try await self.send(requests).map { reply in
@@ -95,7 +97,7 @@ final class NATSBucket: KeyValueStore {
         let text = if let cursor { cursor } else { "1:\(try await self.open().lastSequence)" }
         let numbers = text.split(separator: ":", omittingEmptySubsequences: false).map { UInt64($0) }
         guard numbers.count == 2, var next = numbers[0], let last = numbers[1], last < CacheLimits.highestVersion else {
-            throw CacheError(.invalidArgument, "the cursor is not a place in the list of keys of the nats tier")
+            throw CacheError(.invalidArgument, "the cursor is not a position in the list of keys of the nats tier")
         }
         var items: [KeyValueItem] = []
         var (seen, width) = (0, 1)
