@@ -60,7 +60,7 @@ MUTANTS = [
     ),
     Mutant(
         "removal", "a removal from a cache does not reach the server", "redis", "Cache/HoldfastRedisCache/Scripts/remove.lua",
-        "local version, life =", "do return now end &",
+        "local version, ttl =", "do return now end &",
     ),
     Mutant(
         "majority", "half of the servers, rounded down, are a majority", "majority",

@@ -54,10 +54,10 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let tierClient: TierClient<Key, Value>?
     /// The writer of the source; `nil` unless ``CacheConfiguration/writing`` is set.
     let source: SourceAccess<Key, Value>?
-    let shards: [MemoryPart<Key, Value>]
+    let shards: [LockedShard<Key, Value>]
     /// The same shards without reference counting, which would make threads that use one shard wait for each other.
     @usableFromInline
-    let unretainedShards: [Unmanaged<MemoryPart<Key, Value>>]
+    let unretainedShards: [Unmanaged<LockedShard<Key, Value>>]
     @usableFromInline
     let mask: UInt64
     /// Whether entries carry tags by default.
@@ -93,7 +93,7 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         let (each, remainder) = configuration.capacity.limit.quotientAndRemainder(dividingBy: count)
         let capacities = (0..<count).map { each + ($0 < remainder ? 1 : 0) }
         self.shards = configuration.eviction.policies(capacities, seed: { service.random() }).map {
-            MemoryPart<Key, Value>(
+            LockedShard<Key, Value>(
                 Shard(
                     $0,
                     now: service.clock.now,
@@ -620,7 +620,7 @@ extension Cache {
     ///
     /// Converts the keys to strings without holding a lock.
     func invalidate(prefix: String, text: (Key) -> String) {
-        for prefix in Spelling.all(prefix) { self.invalidate(exactPrefix: prefix, text: text) }
+        for prefix in UnicodeNormalization.forms(prefix) { self.invalidate(exactPrefix: prefix, text: text) }
     }
 
     private func invalidate(exactPrefix prefix: String, text: (Key) -> String) {

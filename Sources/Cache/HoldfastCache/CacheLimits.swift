@@ -75,7 +75,7 @@ public enum CacheLimits {
     /// The longest ``CacheOptions/hardTimeout``.
     public static let longestLoad: Duration = .seconds(60 * 60)
     /// How long a removal blocks writes of values that were loaded before it: longer than any load takes.
-    package static let tombstoneLife: Duration = longestLoad + .seconds(60)
+    package static let tombstoneTTL: Duration = longestLoad + .seconds(60)
 }
 
 /// The checks that each tier makes first.

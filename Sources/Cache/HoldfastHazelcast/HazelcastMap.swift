@@ -59,9 +59,9 @@ struct HazelcastMap: KeyValueStore {
                 "the Hazelcast map \(self.requests.name) did not keep an item with a time to live"
             )
         }
-        guard view.maximumIdle <= 0 || .milliseconds(view.maximumIdle) >= CacheLimits.tombstoneLife else {
+        guard view.maximumIdle <= 0 || .milliseconds(view.maximumIdle) >= CacheLimits.tombstoneTTL else {
             throw self.refusal(
-                "must remember removals for \(CacheLimits.tombstoneLife.brief); raise its max-idle-seconds"
+                "must remember removals for \(CacheLimits.tombstoneTTL.brief); raise its max-idle-seconds"
             )
         }
         return .milliseconds(view.expiration - Self.clockTimeToLive)
@@ -92,7 +92,7 @@ struct HazelcastMap: KeyValueStore {
         }
         var expirations: [HazelcastRequest] = []
         for (swap, isStored) in zip(swaps, outcomes) where isStored && swap.item.revision != nil {
-            let timeToLive = max(swap.timeToLive, CacheLimits.tombstoneLife).millisecondsRoundedUp
+            let timeToLive = max(swap.timeToLive, CacheLimits.tombstoneTTL).millisecondsRoundedUp
             expirations.append(self.requests.setTimeToLive(Self.key(swap.item.name), to: timeToLive))
         }
         _ = try await self.send(expirations)

@@ -21,17 +21,17 @@ final class StoredGenerations: Sendable {
         /// Stands for 1970, because a table counts in instants.
         private static let origin = ContinuousClock.now
 
-        var table: MarkTable
+        var table: GenerationTable
         var writtenAt: UInt64
 
-        init(_ table: MarkTable, at now: ServerTime) {
+        init(_ table: GenerationTable, at now: ServerTime) {
             self.table = table
             self.writtenAt = now.earliest
         }
 
         init?(_ value: ArraySlice<UInt8>) {
             var reader = ByteReader(value)
-            guard let time = reader.number(8), let table = MarkTable(reader.rest, age: 0, now: Self.origin) else {
+            guard let time = reader.number(8), let table = GenerationTable(reader.rest, age: 0, now: Self.origin) else {
                 return nil
             }
             (self.table, self.writtenAt) = (table, time)
@@ -57,7 +57,7 @@ final class StoredGenerations: Sendable {
         /// Whether the table was the same before the call, so that it is not newer than the items.
         let wasKnown: Bool
 
-        var table: MarkTable { self.record.table }
+        var table: GenerationTable { self.record.table }
         var tableRevision: [UInt8]? { self.item.revision }
     }
 
@@ -68,7 +68,7 @@ final class StoredGenerations: Sendable {
 
     private let store: any KeyValueStore
     /// The newest tables and archives that this process has read, by the names of their items.
-    private let known = Mutex<[String: MarkTable]>([:])
+    private let known = Mutex<[String: GenerationTable]>([:])
     /// The rollbacks of the store that each table covers, by the name of its item.
     private let covered = Mutex<[String: Int]>([:])
 
@@ -94,7 +94,7 @@ final class StoredGenerations: Sendable {
                     wasKnown: record.table.current == before?.current
                 )
             }
-            var table = record?.table ?? MarkTable(epoch: now.earliest, isFirst: item.revision == nil)
+            var table = record?.table ?? GenerationTable(epoch: now.earliest, isFirst: item.revision == nil)
             if before != nil || !isCovered { table.invalidateAll(above: before?.current ?? 0) }
             if try await self.replace(item, with: table, at: now), !isCovered {
                 self.covered.withLock { $0[name] = rollbacks }
@@ -132,10 +132,10 @@ final class StoredGenerations: Sendable {
         let table = try await self.read(namespace, at: now).table
         let needsArchive = table.otherTags > 0 && !tags.allSatisfy(table.lists)
         let archive = needsArchive ? try await self.archive(of: table, in: namespace) : nil
-        return tags.map { (table.lists($0) ? table : archive ?? table).mark(of: $0) }
+        return tags.map { (table.lists($0) ? table : archive ?? table).generation(of: $0) }
     }
 
-    private func archive(of table: MarkTable, in namespace: String) async throws -> MarkTable? {
+    private func archive(of table: GenerationTable, in namespace: String) async throws -> GenerationTable? {
         let name = ItemName(.tags, in: namespace).text
         if let known = self.known.withLock({ $0[name] }), known.isArchive(of: table) { return known }
         guard let archive = Record(try await self.store.get([name])[0].value)?.table, archive.isArchive(of: table)
@@ -147,7 +147,9 @@ final class StoredGenerations: Sendable {
     }
 
     /// Moves the tags of a full table to the archive; `nil` if another process has changed that meanwhile.
-    private func makeRoom(in table: MarkTable, of namespace: String, at now: ServerTime) async throws -> MarkTable? {
+    private func makeRoom(in table: GenerationTable, of namespace: String, at now: ServerTime) async throws
+        -> GenerationTable?
+    {
         guard table.tagCount >= Self.recentTags else { return table }
         var table = table
         let item = try await self.store.get([ItemName(.tags, in: namespace).text])[0]
@@ -155,19 +157,19 @@ final class StoredGenerations: Sendable {
         return try await self.replace(item, with: archive, at: now) ? table : nil
     }
 
-    private func replace(_ item: KeyValueItem, with table: MarkTable, at now: ServerTime) async throws -> Bool {
+    private func replace(_ item: KeyValueItem, with table: GenerationTable, at now: ServerTime) async throws -> Bool {
         let swap = KeyValueSwap(item: item, value: Record(table, at: now).encoded, timeToLive: CacheLimits.markLife)
         return try await self.store.swap([swap]) == [true]
     }
 
-    private func remember(_ table: MarkTable, as name: String) {
+    private func remember(_ table: GenerationTable, as name: String) {
         self.known.withLock { if table.includes($0[name]) { $0[name] = table } }
     }
 }
 
-extension MarkTable {
+extension GenerationTable {
     /// Whether the table invalidates all that an earlier one did, and all that may have been invalidated since.
-    fileprivate func includes(_ earlier: MarkTable?) -> Bool {
+    fileprivate func includes(_ earlier: GenerationTable?) -> Bool {
         guard let earlier else { return true }
         return self.epoch == earlier.epoch ? self.current >= earlier.current : self.all > earlier.current
     }

@@ -31,7 +31,7 @@ struct MemcachedRead: Sendable {
     private typealias Answers = [Int: MemcachedAnswer]
 
     /// How long a placeholder waits for the value that is loaded: as long as a tombstone would.
-    private static let placeholderTimeToLive = StoredItem.seconds(CacheLimits.tombstoneLife)
+    private static let placeholderTimeToLive = StoredItem.seconds(CacheLimits.tombstoneTTL)
 
     private let tier: MemcachedTier
     private let namespace: String
@@ -134,7 +134,7 @@ struct MemcachedRead: Sendable {
     }
 
     /// Returns the entries in the order of the keys; those of a server that is down are absent.
-    private func reading(of answers: Answers, with table: MarkTable) -> TierReading {
+    private func reading(of answers: Answers, with table: GenerationTable) -> TierReading {
         var entries = [TierEntry](repeating: .absent, count: self.items.count)
         for (server, batch) in self.batches {
             guard let answer = answers[server] else { continue }

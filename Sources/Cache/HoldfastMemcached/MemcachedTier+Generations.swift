@@ -8,7 +8,7 @@ import Synchronization
 
 /// A generation table as of its last read.
 struct CachedGenerations: Sendable {
-    var table: MarkTable
+    var table: GenerationTable
     /// The state of the item that had it.
     let cas: UInt64
     let process: MemcachedProcess
@@ -79,7 +79,7 @@ extension MemcachedTier {
         try CacheLimits.check(tags: tags, in: namespace)
         guard !tags.isEmpty else { return [] }
         let table = try await self.currentTable(namespace, names: self.names(namespace))
-        return tags.map { table.mark(of: $0) }
+        return tags.map { table.generation(of: $0) }
     }
 
     // MARK: - Generation tables
@@ -118,7 +118,7 @@ extension MemcachedTier {
     }
 
     /// Returns a generation table that was valid a moment ago.
-    func recentTable(_ namespace: String, names: ItemNames) async throws(CacheError) -> MarkTable {
+    func recentTable(_ namespace: String, names: ItemNames) async throws(CacheError) -> GenerationTable {
         if let cached = self.cachedGenerations(of: namespace),
             cached.seenAt.duration(to: self.clock.now) < Self.epochValidity
         {
@@ -128,7 +128,7 @@ extension MemcachedTier {
     }
 
     /// Returns the generation table as it is on the server.
-    private func currentTable(_ namespace: String, names: ItemNames) async throws(CacheError) -> MarkTable {
+    private func currentTable(_ namespace: String, names: ItemNames) async throws(CacheError) -> GenerationTable {
         if let cached = self.cachedGenerations(of: namespace) {
             let answer = try await self.ask(.get(MetaGet(names.table, returnsValue: false)), about: names.table)
             if let reply = answer.replies.first, cached.isStill(reply, of: answer.process) {
@@ -145,7 +145,7 @@ extension MemcachedTier {
             let get = MetaGet(names.table, placeholderLife: MetaSet.Life.longest)
             let answer = try await self.ask(.get(get), about: names.table)
             guard let reply = answer.replies.first, let value = reply.value else { continue }
-            var table: MarkTable
+            var table: GenerationTable
             if let read = self.decoded(reply, from: answer.process) {
                 let isUsable = self.adopt(read, for: namespace)
                 // The item must not end while entries depend on it.
@@ -155,7 +155,7 @@ extension MemcachedTier {
             } else {
                 // Nobody can tell which invalidations a damaged generation table had.
                 let isFirst = value.readableBytes == 0 && self.cachedGenerations(of: namespace) == nil
-                table = MarkTable(epoch: answer.process.version(of: reply.cas), isFirst: isFirst)
+                table = GenerationTable(epoch: answer.process.version(of: reply.cas), isFirst: isFirst)
             }
             let item = CachedGenerations(table: table, cas: reply.cas, process: answer.process, seenAt: self.clock.now)
             if let new = try await self.write(item, names: names), self.adopt(new, for: namespace) { return new }
@@ -168,7 +168,7 @@ extension MemcachedTier {
         let now = self.clock.now
         let left = min(reply.secondsLeft ?? MetaSet.Life.longest, MetaSet.Life.longest)
         guard let value = reply.value,
-            let table = MarkTable(ArraySlice(value.readableBytesView), age: MetaSet.Life.longest - left, now: now)
+            let table = GenerationTable(ArraySlice(value.readableBytesView), age: MetaSet.Life.longest - left, now: now)
         else {
             return nil
         }

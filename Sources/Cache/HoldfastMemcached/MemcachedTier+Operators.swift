@@ -53,7 +53,7 @@ extension MemcachedTier: CountingTier {
             }
             var one = KeyCounts()
             if owner.isTable {
-                one.marks = Int64(MarkTable(ArraySlice(value.readableBytesView), age: 0, now: .now)?.count ?? 0)
+                one.marks = Int64(GenerationTable(ArraySlice(value.readableBytesView), age: 0, now: .now)?.count ?? 0)
             } else {
                 switch StoredItem(reply).kind {
                 case .nothing: return

@@ -165,11 +165,11 @@ final class NATSBucket: KeyValueStore {
         }
         try self.check(reply)
         guard let settings = reply.config, let state = reply.state else { throw JetStreamReply.unreadable }
-        if let age = settings.maximumAge, age > 0, .nanoseconds(age) < CacheLimits.tombstoneLife {
+        if let age = settings.maximumAge, age > 0, .nanoseconds(age) < CacheLimits.tombstoneTTL {
             throw CacheError(
                 .tierRefused,
                 "the bucket \(bucket) keeps items for \(Duration.nanoseconds(age).brief), and removals must be "
-                    + "remembered for \(CacheLimits.tombstoneLife.brief); raise its TTL"
+                    + "remembered for \(CacheLimits.tombstoneTTL.brief); raise its TTL"
             )
         }
         // With a history, the end of a message would bring back the one before.

@@ -99,7 +99,7 @@ struct CacheRecord: Sendable, Hashable {
         // invalidation would ever exceed it.
         let hasPayload =
             self.kind != .tombstone && self.payload.count <= RedisCacheTier.maximumPayload
-            && (Envelope.generation(of: Array(self.payload.prefix(Self.envelopeHead))) ?? 0) < MarkRecord.limit
+            && (Envelope.generation(of: Array(self.payload.prefix(Self.envelopeHead))) ?? 0) < GenerationRecord.limit
         let age = Duration.microseconds(Int64(clamping: time - min(time, self.version)))
         return TierEntry(payload: hasPayload ? Array(self.payload) : nil, version: self.version, age: age)
     }

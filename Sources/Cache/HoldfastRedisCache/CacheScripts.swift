@@ -13,9 +13,9 @@ enum CacheScripts {
     private static let constants = """
         local HIGHEST_VERSION, FURTHEST_AHEAD = \(CacheRecord.highestVersion), \(CacheRecord.furthestAhead)
         local LONGEST_HEAD, MAXIMUM_PREFIXES = \(CacheRecord.longestHead), \(CacheLimits.maximumPrefixes)
-        local TOMBSTONE_TTL = \(CacheLimits.tombstoneLife.millisecondsRoundedUp)
+        local TOMBSTONE_TTL = \(CacheLimits.tombstoneTTL.millisecondsRoundedUp)
         local GENERATION_TTL = \(CacheLimits.markLife.millisecondsRoundedUp)
-        local EPOCH = '\\0\(MarkRecord.epochPrefix.dropFirst())'
+        local EPOCH = '\\0\(GenerationRecord.epochPrefix.dropFirst())'
 
         """
     private static let common = constants + text(PackageResources.common_lua)

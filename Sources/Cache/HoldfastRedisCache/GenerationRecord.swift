@@ -26,7 +26,7 @@ import HoldfastCore
 ///
 /// The index has a slot of 16 digits for each of 256 groups, with the highest generation of the group. That generation
 /// applies to all tags of a lost group. The current generation of the namespace applies to all tags of a lost index.
-struct MarkRecord: Sendable {
+struct GenerationRecord: Sendable {
     /// The prefix whose line has the epoch.
     static let epochPrefix = "\0epoch"
     private static let head = 40
@@ -37,7 +37,7 @@ struct MarkRecord: Sendable {
     /// The exclusive limit of generations; Lua scripts cannot add 1 to higher numbers.
     static let limit = CacheRecord.highestVersion
     /// The generations to use if the value is damaged: all entries are invalid, also those that are loaded from now on.
-    static let unreadable = MarkRecord(marks: TierMarks(current: 0, all: TierMarks.unreadable), end: .max)
+    static let unreadable = GenerationRecord(marks: TierMarks(current: 0, all: TierMarks.unreadable), end: .max)
 
     /// The generations of invalidations.
     let marks: TierMarks
@@ -72,7 +72,7 @@ struct MarkRecord: Sendable {
     }
 
     /// Parses the value; `nil` if it is damaged.
-    static func parse(_ bytes: [UInt8]) -> MarkRecord? {
+    static func parse(_ bytes: [UInt8]) -> GenerationRecord? {
         guard bytes.count >= Self.head, bytes.starts(with: "HFC1M ".utf8), bytes[22] == Self.space,
             bytes[39] == Self.newline, let current = CacheRecord.decimal(bytes[6..<22]), current < Self.limit,
             let all = CacheRecord.decimal(bytes[23..<39]), all <= current
@@ -102,7 +102,7 @@ struct MarkRecord: Sendable {
             if let other = generations.prefixes[prefix] { generations.all = max(generations.all, generation, other) }
             generations.prefixes[prefix] = generation
         }
-        return MarkRecord(marks: generations, epoch: epoch, end: epochEnd)
+        return GenerationRecord(marks: generations, epoch: epoch, end: epochEnd)
     }
 
     /// Parses the generation of a tag; a damaged one makes all entries with the tag invalid.

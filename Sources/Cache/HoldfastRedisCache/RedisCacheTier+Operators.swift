@@ -149,7 +149,7 @@ extension RedisCacheTier: CountingTier {
             case .generations:
                 let reply = try await self.client.run(["GET", key], on: target)
                 guard case .string(let bytes) = reply else { return keyCounts }
-                if let generations = MarkRecord.parse(bytes)?.marks {
+                if let generations = GenerationRecord.parse(bytes)?.marks {
                     keyCounts.marks = Int64(generations.prefixes.count) + (generations.all > 0 ? 1 : 0)
                 } else {
                     keyCounts.foreign = 1

@@ -64,7 +64,7 @@ extension RedisCacheTier {
 
     /// What the servers have for a read.
     private struct Found {
-        var record: MarkRecord
+        var record: GenerationRecord
         let values: ArraySlice<RedisReply>
         /// The server's clock, in µs.
         let time: UInt64
@@ -144,9 +144,9 @@ extension RedisCacheTier {
     }
 
     /// Parses the generations of a namespace.
-    private static func generationRecord(_ reply: RedisReply) throws(LockError) -> MarkRecord {
-        if case .null = reply { return MarkRecord() }
-        return MarkRecord.parse(try Self.bytes(reply)) ?? .unreadable
+    private static func generationRecord(_ reply: RedisReply) throws(LockError) -> GenerationRecord {
+        if case .null = reply { return GenerationRecord() }
+        return GenerationRecord.parse(try Self.bytes(reply)) ?? .unreadable
     }
 
     /// Reads the generations of tags; see ``CacheTier/marks(of:in:)``.
@@ -170,7 +170,7 @@ extension RedisCacheTier {
             let reply = try await self.client.run(CacheScripts.tags, keys: keys, arguments: [hasRead ? "1" : "0"])
             guard let replies = reply.elements, replies.count == tags.count else { throw CacheFailure.unreadable }
             var generations: [UInt64] = []
-            for reply in replies { generations.append(MarkRecord.tag(try Self.bytes(reply))) }
+            for reply in replies { generations.append(GenerationRecord.tag(try Self.bytes(reply))) }
             return generations
         }
     }

@@ -151,7 +151,7 @@ public final class MemoryCacheTier: CacheTier {
                 writtenAt: now,
                 origin: EntryOrigin(token: 0, ground: nil),
                 entryEnd: now,
-                tombstoneEnd: now.advanced(by: CacheLimits.tombstoneLife)
+                tombstoneEnd: now.advanced(by: CacheLimits.tombstoneTTL)
             )
         }
     }

@@ -8,9 +8,9 @@ import Synchronization
 /// A function that finds the entry or the load of another one under its key runs without the cache.
 public struct CachedFunction: Sendable {
     /// The functions that have loaded values in this process.
-    private static let known = Mutex<Set<FunctionMark>>([])
+    private static let known = Mutex<Set<FunctionFingerprint>>([])
 
-    private let fingerprint: FunctionMark
+    private let fingerprint: FunctionFingerprint
     private let tags: @Sendable () -> Set<String>
 
     /// Identifies a function.
@@ -24,7 +24,7 @@ public struct CachedFunction: Sendable {
         of type: Any.Type = Never.self,
         tags: @autoclosure @escaping @Sendable () -> Set<String> = []
     ) {
-        self.fingerprint = FunctionMark(of: "\(declaration) \(_typeName(type, qualified: false))")
+        self.fingerprint = FunctionFingerprint(of: "\(declaration) \(_typeName(type, qualified: false))")
         self.tags = tags
     }
 
@@ -80,7 +80,7 @@ public struct CachedFunction: Sendable {
                     configure(context)
                     return try await body()
                 }
-            } catch let conflict as FunctionMark.Conflict {
+            } catch let conflict as FunctionFingerprint.Conflict {
                 // An unknown function may have been renamed, and its entry may never expire.
                 guard isFirst, !Self.known.withLock({ $0.contains(conflict.other) }) else { break }
                 await remove()

@@ -28,23 +28,23 @@ extension Fuzzer {
     static let marks = Fuzzer(
         name: "hfml",
         seeds: {
-            var table = MarkTable(epoch: 1_763_914_407_000_000, isFirst: true)
+            var table = GenerationTable(epoch: 1_763_914_407_000_000, isFirst: true)
             return [InvalidationScope.all, .prefix("é"), .prefix("e\u{301}"), .tag("a"), .tag("b")].map { scope in
                 _ = table.invalidate(scope, keepFor: .seconds(60), now: now)
                 return table.encoded(now: now).dropLast(8)
             }
         },
         check: { input in
-            _ = MarkTable(input[...], age: 0, now: now)
+            _ = GenerationTable(input[...], age: 0, now: now)
             var bytes = input
             bytes.append(FNV1a.hash(input), width: 8)
-            guard var table = MarkTable(bytes[...], age: 5, now: now) else { return }
+            guard var table = GenerationTable(bytes[...], age: 5, now: now) else { return }
             let before = table.marks.current
             let mark = table.invalidate(.tag("tag"), keepFor: .seconds(60), now: now)
             require(mark > before, "the generation has not grown")
             guard mark < CacheLimits.highestVersion else { return }
-            let again = MarkTable(table.encoded(now: now)[...], age: 0, now: now)
-            require(again?.mark(of: "tag") == mark && again?.current == mark, "the invalidation is lost")
+            let again = GenerationTable(table.encoded(now: now)[...], age: 0, now: now)
+            require(again?.generation(of: "tag") == mark && again?.current == mark, "the invalidation is lost")
         }
     )
 

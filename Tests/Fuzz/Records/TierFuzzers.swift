@@ -24,10 +24,10 @@ extension Fuzzer {
                 + ["HFC1M \(time) \(time)\n\(time) \(time) 0002 ab\n\(time) \(time) 0006 \0epoch\n".bytes]
         },
         check: { input in
-            if let marks = MarkRecord.parse(input)?.marks {
+            if let marks = GenerationRecord.parse(input)?.marks {
                 require(([marks.all] + marks.prefixes.values).allSatisfy { $0 <= marks.current }, "\(marks) are ahead")
             }
-            _ = (CacheRecord(input), MarkRecord.tag(input))
+            _ = (CacheRecord(input), GenerationRecord.tag(input))
             let end = input.starts(with: "HFC2G".utf8) ? 77 : 60
             guard input.count >= end + 10 else { return }
             var bytes = input

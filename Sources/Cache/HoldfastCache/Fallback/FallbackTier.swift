@@ -512,7 +512,7 @@ extension FallbackTier {
     /// How long a record is kept: longer than the TTL of any entry of the primary.
     private static let logTTL = CacheLimits.markLife
     /// How long the primary rejects values that were loaded before the outage: longer than any load takes.
-    private static let tombstoneLife = CacheLimits.longestLoad * 2
+    private static let tombstoneTTL = CacheLimits.longestLoad * 2
     /// The payload of a record before and after its replay.
     private static let (pending, replayed): ([UInt8], [UInt8]) = ([1], [0])
     /// How long a replayed record is kept, so that its version keeps growing.
@@ -648,7 +648,7 @@ extension FallbackTier {
             try progress()
         }
         for batch in log.keys.batches {
-            _ = try await tier.remove(batch, in: namespace, keepFor: self.tombstoneLife)
+            _ = try await tier.remove(batch, in: namespace, keepFor: self.tombstoneTTL)
             try progress()
         }
     }

@@ -141,7 +141,7 @@ final class InvalidationRecovery: Sendable {
         let versions: [UInt64]
         do {
             versions = try await self.tier.probe {
-                try await $0.remove(keys, in: self.namespace, keepFor: CacheLimits.tombstoneLife)
+                try await $0.remove(keys, in: self.namespace, keepFor: CacheLimits.tombstoneTTL)
             }
         } catch let error as CacheError where error.isOutageOfOneServer && keys.count > 1 {
             // The keys on other servers must not be removed again and again.

@@ -47,7 +47,7 @@ struct PendingInvalidations: Sendable {
                 switch scope {
                 case .all: true
                 case .tag(let tag): tags.contains(tag) || tags.contains(CacheLimits.anyTag)
-                case .prefix(let prefix): Spelling.all(prefix).contains { key.utf8.starts(with: $0.utf8) }
+                case .prefix(let prefix): UnicodeNormalization.forms(prefix).contains { key.utf8.starts(with: $0.utf8) }
                 }
             }
     }

@@ -6,11 +6,11 @@ import HoldfastCore
 ///
 /// The key cannot identify the function, because programs also write keys by hand. An entry without a fingerprint, such
 /// as one from `set`, is valid for all functions.
-package struct FunctionMark: Sendable, Hashable {
+package struct FunctionFingerprint: Sendable, Hashable {
     /// The error of a read that has found the entry or the load of another function.
     package struct Conflict: Error {
         /// The fingerprint of that function.
-        package let other: FunctionMark
+        package let other: FunctionFingerprint
     }
 
     private static let prefix = "@Cached "
@@ -32,8 +32,8 @@ package struct FunctionMark: Sendable, Hashable {
 extension Cache {
     /// Returns the value of a key for a function.
     ///
-    /// - Throws: ``FunctionMark/Conflict``, or as ``value(for:options:loader:)-(_,_,Loader)``.
-    package func value(for key: Key, of function: FunctionMark, loader: @escaping Loader) async throws -> Value {
+    /// - Throws: ``FunctionFingerprint/Conflict``, or as ``value(for:options:loader:)-(_,_,Loader)``.
+    package func value(for key: Key, of function: FunctionFingerprint, loader: @escaping Loader) async throws -> Value {
         var read = KeyRead(cache: self, key: key, hash: Self.hash(key), options: self.options) { _, context in
             context.entityTag = function.entityTag
             return [.value(try await loader(context))]

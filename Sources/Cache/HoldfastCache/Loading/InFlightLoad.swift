@@ -126,7 +126,7 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     /// Replaces the known tags of the value.
     func carry(_ tags: TagSet?) { self.state.withLock { $0.tags = tags } }
 
-    /// The ``FunctionMark`` of the caller that began the load, and from its end the entity tag of the value.
+    /// The ``FunctionFingerprint`` of the caller that began the load, and from its end the entity tag of the value.
     var entityTag: String? {
         get { self.state.withLock { $0.entityTag } }
         set { self.state.withLock { $0.entityTag = newValue } }

@@ -61,7 +61,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Whether this read is a prefetch.
     var isAhead = false
     /// The function with `@Cached` that reads; it must not get the result of another function.
-    var function: FunctionMark?
+    var function: FunctionFingerprint?
 
     /// Returns the value of the key.
     func value() async throws -> Value {
@@ -311,7 +311,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// Gives the loader that reads the tags of what it gets, and keeps a function from getting the value of another one.
-    private func noteOrigin(_ load: Load, offer: Stale?) throws(FunctionMark.Conflict) {
+    private func noteOrigin(_ load: Load, offer: Stale?) throws(FunctionFingerprint.Conflict) {
         if let function = self.function, !Task.isCancelled,
             let conflict = function.conflict(with: load.entityTag) ?? function.conflict(with: offer?.entityTag)
         {

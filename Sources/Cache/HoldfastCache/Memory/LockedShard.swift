@@ -4,7 +4,7 @@ public import Synchronization
 
 /// A shard of the memory with its lock: one writer, or one fast read on each processor.
 @usableFromInline
-final class MemoryPart<Key: Hashable & Sendable, Value: Sendable>: @unchecked Sendable {
+final class LockedShard<Key: Hashable & Sendable, Value: Sendable>: @unchecked Sendable {
     // Sendable because the shard is changed only with exclusive access, and read only under a reader's lock.
 
     @usableFromInline

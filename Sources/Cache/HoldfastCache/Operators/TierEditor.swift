@@ -73,7 +73,7 @@ package actor TierEditor {
         /// The tags in all Unicode forms, each once and sorted by bytes.
         fileprivate var ownTags: [String] {
             var seen = Set<[UInt8]>()
-            return self.tags.flatMap { Spelling.all($0) }.filter { seen.insert(Array($0.utf8)).inserted }
+            return self.tags.flatMap { UnicodeNormalization.forms($0) }.filter { seen.insert(Array($0.utf8)).inserted }
                 .sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
         }
     }
@@ -199,7 +199,7 @@ package actor TierEditor {
     /// - Throws: ``CacheError``; any of the keys may have been removed then.
     @discardableResult
     package func remove(_ keys: [String]) async throws -> [UInt64] {
-        let versions = try await self.tier.remove(keys, in: self.namespace, keepFor: CacheLimits.tombstoneLife)
+        let versions = try await self.tier.remove(keys, in: self.namespace, keepFor: CacheLimits.tombstoneTTL)
         for (key, version) in zip(keys, versions) {
             self.outbox.add(.changed(key: key, version: version), in: self.namespace)
         }

@@ -129,7 +129,7 @@ package struct TierInspector: Sendable {
     /// - Returns: The entry.
     /// - Throws: ``CacheError``.
     package func find(_ key: String) async throws -> Inspection? {
-        let found = try await self.inspect(Spelling.all(key))
+        let found = try await self.inspect(UnicodeNormalization.forms(key))
         return found.first(where: \.isThere) ?? found.first
     }
 

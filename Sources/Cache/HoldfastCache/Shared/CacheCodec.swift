@@ -40,7 +40,7 @@ public protocol CacheCodec<Value>: Sendable {
 ///
 /// An entry that it cannot read may be a valid value of that program, which a value of another shape would break. Loads and
 /// updates do not replace such an entry.
-package protocol PartnerCodec {}
+package protocol InteropCodec {}
 
 /// A codec that stores values as JSON.
 public struct JSONCacheCodec<Value: Codable & Sendable>: CacheCodec {

@@ -11,7 +11,7 @@ import HoldfastCore
 /// (8 bytes each), the number of prefixes (2), and for each its generation (8), its TTL in seconds (4), its length (2)
 /// and its bytes; then the number of tags (2), and for each a hash (8), its generation (8) and its TTL in seconds (4).
 /// The last 8 bytes are the FNV-1a checksum of those before.
-package struct MarkTable: Sendable {
+package struct GenerationTable: Sendable {
     /// A generation and the time at which it is not needed any more.
     struct Entry: Sendable, Hashable {
         var generation: UInt64
@@ -66,7 +66,7 @@ package struct MarkTable: Sendable {
     package var count: Int { self.tags.count + self.prefixes.count + (self.all > 0 ? 1 : 0) }
 
     /// Returns the generation of a tag.
-    package func mark(of tag: String) -> UInt64 { self.tags[Self.hash(tag)]?.generation ?? self.otherTags }
+    package func generation(of tag: String) -> UInt64 { self.tags[Self.hash(tag)]?.generation ?? self.otherTags }
 
     private static func hash(_ tag: String) -> UInt64 { PlacementHash.mixed(FNV1a.hash(tag.utf8)) }
 
@@ -135,7 +135,7 @@ package struct MarkTable: Sendable {
     package func lists(_ tag: String) -> Bool { self.tags[Self.hash(tag)] != nil }
 
     /// Whether this table has all tags that were moved out of another one.
-    package func isArchive(of table: MarkTable) -> Bool {
+    package func isArchive(of table: GenerationTable) -> Bool {
         self.epoch == table.epoch && self.current >= table.otherTags
     }
 
@@ -147,7 +147,7 @@ package struct MarkTable: Sendable {
     ///   - earlier: The archive that the server has.
     ///   - now: The current time.
     /// - Returns: The new archive, which must be stored before this table.
-    package mutating func moveTags(to earlier: MarkTable?, now: ContinuousClock.Instant) -> MarkTable {
+    package mutating func moveTags(to earlier: GenerationTable?, now: ContinuousClock.Instant) -> GenerationTable {
         var archive = earlier.flatMap { $0.isArchive(of: self) ? $0 : nil } ?? self
         archive.current = max(archive.current, self.current)
         archive.prefixes = [:]

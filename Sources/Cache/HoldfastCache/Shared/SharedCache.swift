@@ -507,7 +507,7 @@ extension SharedCache {
             for batch in keys.batches {
                 let names = batch.map(self.tierClient.keyName)
                 let versions = try await self.tierClient.ask(.removal) {
-                    try await $0.remove(names, in: self.name, keepFor: CacheLimits.tombstoneLife)
+                    try await $0.remove(names, in: self.name, keepFor: CacheLimits.tombstoneTTL)
                 }
                 self.tierClient.recovery.settle(keys: names, upTo: pending)
                 for (text, version) in zip(names, versions) { self.tierClient.changed(text, version: version) }

@@ -52,9 +52,9 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
     }
 
-    /// Whether a load or an update may write over what it has read; see ``PartnerCodec``.
+    /// Whether a load or an update may write over what it has read; see ``InteropCodec``.
     func mayReplace(_ lookup: Lookup) -> Bool {
-        if case .unreadable = lookup { !(self.codec is any PartnerCodec) } else { true }
+        if case .unreadable = lookup { !(self.codec is any InteropCodec) } else { true }
     }
 
     /// Calls the tier, and measures the duration.
@@ -236,7 +236,7 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         else {
             return nil
         }
-        write.timeToLive = CacheLimits.tombstoneLife
+        write.timeToLive = CacheLimits.tombstoneTTL
         return write
     }
 

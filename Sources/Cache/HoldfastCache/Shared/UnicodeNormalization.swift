@@ -6,14 +6,14 @@
 ///
 /// A shared tier compares bytes, so equal strings need a common form: normalization form C, which most strings have
 /// already.
-package enum Spelling {
+package enum UnicodeNormalization {
     /// The first byte of U+0300.
     ///
     /// Strings with lower bytes only are in form C.
     private static let combining: UInt8 = 0xCC
 
     /// The common form of a string.
-    package static func common(_ text: String) -> String {
+    package static func nfc(_ text: String) -> String {
         guard text.utf8.contains(where: { $0 >= Self.combining }) else { return text }
         var common = String.UnicodeScalarView()
         for scalar in text._nfc { common.append(scalar) }
@@ -21,8 +21,8 @@ package enum Spelling {
     }
 
     /// The common form of a string, and the string itself if it has another form.
-    package static func all(_ text: String) -> [String] {
-        let common = Self.common(text)
+    package static func forms(_ text: String) -> [String] {
+        let common = Self.nfc(text)
         return common.utf8.elementsEqual(text.utf8) ? [text] : [common, text]
     }
 }
@@ -36,7 +36,7 @@ extension CacheKey {
     /// own strings.
     var name: String {
         let text = self.cacheKey
-        let common = Spelling.common(text)
+        let common = UnicodeNormalization.nfc(text)
         guard !common.utf8.elementsEqual(text.utf8), let key = Self(cacheKey: common), key == self
         else { return text }
         return common
@@ -48,8 +48,8 @@ extension InvalidationScope {
     var unicodeForms: [InvalidationScope] {
         switch self {
         case .all: [self]
-        case .tag(let tag): Spelling.all(tag).map { .tag($0) }
-        case .prefix(let prefix): Spelling.all(prefix).map { .prefix($0) }
+        case .tag(let tag): UnicodeNormalization.forms(tag).map { .tag($0) }
+        case .prefix(let prefix): UnicodeNormalization.forms(prefix).map { .prefix($0) }
         }
     }
 }

@@ -148,7 +148,7 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
         let names = keys.map(tierClient.keyName).filter { $0.utf8.count <= CacheLimits.maximumKey }
         guard !names.isEmpty else { return }
         let versions = try await tierClient.ask(.removal) {
-            try await $0.remove(names, in: tierClient.namespace, keepFor: CacheLimits.tombstoneLife)
+            try await $0.remove(names, in: tierClient.namespace, keepFor: CacheLimits.tombstoneTTL)
         }
         for (name, version) in zip(names, versions) { tierClient.changed(name, version: version) }
         for key in keys { self.cache.remove(key) }

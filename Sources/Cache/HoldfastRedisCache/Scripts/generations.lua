@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Reads the generations of a namespace at the first key and the index of its tags at the second, and replaces what the
--- server has lost by generations that are at least as high. MarkRecord describes the formats.
+-- server has lost by generations that are at least as high. GenerationRecord describes the formats.
 local NUMBER = '(' .. string.rep('%d', 16) .. ')'
 local HEAD = 40
 

@@ -5,7 +5,7 @@
 --
 -- Returns the version of the tombstone. A server without free memory gets no additional key: a load whose key is
 -- missing is not stored anyway.
-local version, life = math.max(entry.version + 1, now), math.max(tonumber(ARGV[1]), entry.remaining)
-local reply = redis.pcall('SET', KEYS[1], tombstone(version), 'PX', life)
-if reply.err and not (is_full(reply) and entry.kind == 'N') then store(KEYS[1], tombstone(version), life) end
+local version, ttl = math.max(entry.version + 1, now), math.max(tonumber(ARGV[1]), entry.remaining)
+local reply = redis.pcall('SET', KEYS[1], tombstone(version), 'PX', ttl)
+if reply.err and not (is_full(reply) and entry.kind == 'N') then store(KEYS[1], tombstone(version), ttl) end
 return version

@@ -43,7 +43,7 @@ public struct HoldfastPersistDriver: PersistDriver {
     /// The time for which a hashed name is reserved while the plain name is created.
     private static let reservation: Duration = .seconds(10)
     /// The minimum time for which a removed key rejects `set`.
-    private static let tombstoneLife: Duration = .seconds(10 * 60)
+    private static let tombstoneTTL: Duration = .seconds(10 * 60)
     /// The maximum number of attempts to change a key that other calls change at the same time.
     ///
     /// One of the calls succeeds in each round of attempts.
@@ -218,7 +218,7 @@ public struct HoldfastPersistDriver: PersistDriver {
 
     /// Reads the hashed name of a key and then its plain name, of which at most one has a value.
     private func read(_ key: String) async throws -> [StoredValue] {
-        let key = Spelling.common(key)
+        let key = UnicodeNormalization.nfc(key)
         try CacheLimits.check([key], in: self.name)
         // A client that has seen a hashed name must not be able to use it as a key.
         let keys = [Self.hashPrefix + Credentials.digest(of: [key])] + (key.hasPrefix(Self.hashPrefix) ? [] : [key])
@@ -274,7 +274,7 @@ public struct HoldfastPersistDriver: PersistDriver {
         guard !invalidated.isEmpty || names.contains(where: \.isRemoved) else { return }
         if !invalidated.isEmpty {
             // The entry could stay for years. Its tombstone rejects writes for a limited time.
-            _ = try await self.tier.remove(invalidated, in: self.name, keepFor: Self.tombstoneLife)
+            _ = try await self.tier.remove(invalidated, in: self.name, keepFor: Self.tombstoneTTL)
         }
         throw CacheError(
             .conflict,
@@ -285,7 +285,7 @@ public struct HoldfastPersistDriver: PersistDriver {
     /// Returns the time for which the tier remembers the removal of a value.
     private static func removalTTL(of present: StoredValue?) -> Duration {
         let left = present?.value == nil ? .zero : present?.timeToLive ?? CacheLimits.longestLife
-        return min(max(left, Self.tombstoneLife), CacheLimits.longestLife)
+        return min(max(left, Self.tombstoneTTL), CacheLimits.longestLife)
     }
 
     /// Returns the remaining time to live of a value, less the time since it was read.

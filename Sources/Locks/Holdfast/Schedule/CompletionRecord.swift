@@ -6,7 +6,7 @@ import HoldfastCore
 ///
 /// Records are written to the store directly. The engine would withdraw a request that is cancelled or gets no reply,
 /// and refuses requests once the service has stopped, but the work is completed in all these cases.
-struct DoneMark: Sendable {
+struct CompletionRecord: Sendable {
     /// How the work ended, which is also the label that operators see.
     enum Kind: String, Sendable {
         case done

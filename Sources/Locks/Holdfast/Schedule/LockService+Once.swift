@@ -45,7 +45,7 @@ extension LockService {
         _ work: @escaping @Sendable (Lease) async throws -> Result
     ) async throws -> Result? {
         try self.engine.checkDetaching()
-        let completion = try DoneMark("\(resource.name)/done", retention: retention, on: self)
+        let completion = try CompletionRecord("\(resource.name)/done", retention: retention, on: self)
         if try await completion.isSet(waitingAtMost: options.waitLimit) { return nil }
         let recorded = Mutex<Result?>(nil)
         do {

@@ -26,7 +26,7 @@ final class RunOperation: Sendable {
         var hasReturned = false
 
         /// The record that this process has to write.
-        var record: DoneMark.Kind? {
+        var record: CompletionRecord.Kind? {
             switch self.outcome {
             case .succeeded: .done
             case .failed, .timedOut: .failed
@@ -39,7 +39,7 @@ final class RunOperation: Sendable {
     private let time: Date
     private let progress: JobProgress
     private let work: ScheduledJob.Work
-    private let completion: DoneMark
+    private let completion: CompletionRecord
     private let window: Mutex<StartWindow>
     /// The end of the present attempt, once it is known.
     private let ending = Mutex<Ending?>(nil)
@@ -168,7 +168,7 @@ final class RunOperation: Sendable {
         self.recording.withLock { if case .success? = $0 {} else { $0 = result } }
     }
 
-    private func write(_ record: DoneMark.Kind) async -> Result<Void, any Error> {
+    private func write(_ record: CompletionRecord.Kind) async -> Result<Void, any Error> {
         do {
             try await self.completion.set(record) { self.isOpen }
             return .success(())
@@ -213,7 +213,7 @@ final class RunOperation: Sendable {
     /// Makes sure that other processes find the record of a run, after its lock is gone.
     ///
     /// - Returns: The error of a store that refuses the record.
-    private func completeRecord(_ record: DoneMark.Kind) async -> (any Error)? {
+    private func completeRecord(_ record: CompletionRecord.Kind) async -> (any Error)? {
         var result = self.recording.withLock { $0 }
         // A task that is cancelled has already waited for the store.
         if case .failure? = result, !Task.isCancelled { result = await self.write(record) }

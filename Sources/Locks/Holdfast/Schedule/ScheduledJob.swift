@@ -91,9 +91,9 @@ struct ScheduledJob: Sendable {
     }
 
     /// The record that one time is completed, such as `nightly/2026-12-18T03:00:00Z`.
-    func completionRecord(of time: Int64) throws(LockError) -> DoneMark {
+    func completionRecord(of time: Int64) throws(LockError) -> CompletionRecord {
         let name = "\(self.name.name)/\(Date(seconds: time).formatted(.iso8601))"
-        return try DoneMark(name, retention: StartWindow.retention(for: self.missed), on: self.locks)
+        return try CompletionRecord(name, retention: StartWindow.retention(for: self.missed), on: self.locks)
     }
 }
 

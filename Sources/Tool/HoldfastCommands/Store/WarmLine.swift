@@ -58,7 +58,7 @@ package enum WarmLine {
         guard let key else { throw Problem(description: "it has no key") }
         guard let value else { throw Problem(description: "it has no value") }
         do throws(CacheError) {
-            (draft.key, draft.value) = (Spelling.common(key), try encode(value.bytes))
+            (draft.key, draft.value) = (UnicodeNormalization.nfc(key), try encode(value.bytes))
             try draft.validate(in: namespace)
         } catch {
             throw Problem(description: error.message)

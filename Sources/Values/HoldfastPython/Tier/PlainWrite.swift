@@ -52,7 +52,7 @@ struct PlainWrite: Sendable {
         self.value = isFresh && !envelope.isNotFound ? tier.seal.close(envelope.payload, key: self.key) : nil
         guard isFresh else {
             self.head = []
-            self.ttl = max(write.timeToLive, CacheLimits.tombstoneLife).redisMilliseconds
+            self.ttl = max(write.timeToLive, CacheLimits.tombstoneTTL).redisMilliseconds
             return
         }
         var head = envelope

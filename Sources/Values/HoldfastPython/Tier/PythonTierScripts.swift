@@ -11,7 +11,7 @@ enum PythonTierScripts {
     /// The limits that the scripts share with the Swift code.
     private static let constants = """
         local MAXIMUM_VALUE, MAXIMUM_PREFIXES = \(PythonCacheTier.maximumValue), \(CacheLimits.maximumPrefixes)
-        local TOMBSTONE_TTL = \(CacheLimits.tombstoneLife.millisecondsRoundedUp)
+        local TOMBSTONE_TTL = \(CacheLimits.tombstoneTTL.millisecondsRoundedUp)
         local GENERATION_TTL = \(CacheLimits.markLife.millisecondsRoundedUp)
 
         """

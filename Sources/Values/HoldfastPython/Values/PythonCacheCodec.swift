@@ -108,4 +108,4 @@ public struct PythonCacheCodec<Value: Codable & Sendable>: CacheCodec {
 /// The id of ``PythonCacheCodec`` in envelopes.
 let pythonCodecID: UInt8 = 8
 
-extension PythonCacheCodec: PartnerCodec {}
+extension PythonCacheCodec: InteropCodec {}

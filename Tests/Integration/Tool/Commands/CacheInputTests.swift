@@ -138,7 +138,7 @@ struct CacheInputTests {
         let lines = [#"{"key":"a","value":1}"#, line("b", most + 1), line("c", most), #"{"key":"d","value":1}"#]
         let warm = try await stage.run(["warm", name, "@", "--skip-bad"], input: lines.joined(separator: "\n"))
         #expect(warm.status == 65 && warm.output == "loaded 3 of 4 lines, 1 bad\n", "\(warm.errors)")
-        #expect(warm.errors.hasPrefix("holdfast: line 2: a value with these tags has at most \(most) bytes"))
+        #expect(warm.errors.hasPrefix("holdfast: line 2: a value with these tags must have at most \(most) bytes"))
         #expect(
             warm.errors.contains("1 value has more than 1048576 bytes: only services with a larger maximumSharedValue")
         )
@@ -191,7 +191,7 @@ struct CacheInputTests {
         let none = try await stage.run("set", name, "k", "1", "--ttl", "0")
         #expect(none.status == 78 && none.errors.contains("above zero") && !none.errors.contains("timeToLive"))
         let line = try await stage.run(["warm", name, "@"], input: #"{"key":"k","value":1,"ttl":"31d"}"#)
-        #expect(line.status == 65 && line.errors.contains("line 1: a time to live is at most 30 days"))
+        #expect(line.status == 65 && line.errors.contains("line 1: a time to live must be at most 30 days"))
         #expect(try await stage.run("set", name, "longest", "1", "--ttl", "30d").status == 0)
         #expect(try await stage.run("set", name, "endless", "1").status == 0)
         for key in ["longest", "endless"] {

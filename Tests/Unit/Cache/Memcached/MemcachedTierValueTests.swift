@@ -40,45 +40,45 @@ import Testing
     // MARK: - Mark table
 
     @Test func `a table survives its way to the server and back`() throws {
-        var table = MarkTable(epoch: 100, isFirst: true)
+        var table = GenerationTable(epoch: 100, isFirst: true)
         #expect(table.marks == TierMarks())
         #expect(table.invalidate(.tag("t"), keepFor: .seconds(60), now: self.now) == 101)
         #expect(table.invalidate(.prefix("u/"), keepFor: .seconds(60), now: self.now) == 102)
         #expect(table.invalidate(.tag("short"), keepFor: .seconds(5), now: self.now) == 103)
         let bytes = table.encoded(now: self.now)
         let later = self.now.advanced(by: .seconds(10))
-        var read = try #require(MarkTable(Array(bytes)[...], age: 10, now: later))
+        var read = try #require(GenerationTable(Array(bytes)[...], age: 10, now: later))
         #expect(read.marks == table.marks && read.epoch == 100)
-        #expect(["t", "short", "other"].map { read.mark(of: $0) } == [101, 103, 0])
+        #expect(["t", "short", "other"].map { read.generation(of: $0) } == [101, 103, 0])
         #expect(read.invalidate(.all, keepFor: .seconds(60), now: later) == 104)
         #expect(read.marks == TierMarks(current: 104, all: 104))
-        let next = try #require(MarkTable(Array(read.encoded(now: later))[...], age: 0, now: later))
-        #expect(["t", "short"].map { next.mark(of: $0) } == [101, 0])
+        let next = try #require(GenerationTable(Array(read.encoded(now: later))[...], age: 0, now: later))
+        #expect(["t", "short"].map { next.generation(of: $0) } == [101, 0])
     }
 
     @Test func `a table that is cut off or changed is none`() {
-        var table = MarkTable(epoch: 1, isFirst: false)
+        var table = GenerationTable(epoch: 1, isFirst: false)
         _ = table.invalidate(.prefix("abc"), keepFor: .seconds(60), now: self.now)
         _ = table.invalidate(.tag("t"), keepFor: .seconds(60), now: self.now)
         let bytes = table.encoded(now: self.now)
         for length in 0..<bytes.count {
-            #expect(MarkTable(Array(bytes[..<length])[...], age: 0, now: self.now) == nil)
+            #expect(GenerationTable(Array(bytes[..<length])[...], age: 0, now: self.now) == nil)
         }
         for index in bytes.indices {
             var other = bytes
             other[index] ^= 0x10
-            #expect(MarkTable(Array(other)[...], age: 0, now: self.now) == nil)
+            #expect(GenerationTable(Array(other)[...], age: 0, now: self.now) == nil)
         }
     }
 
     @Test func `tags that do not fit into a table stay invalid`() {
-        var table = MarkTable(epoch: 1, isFirst: true)
+        var table = GenerationTable(epoch: 1, isFirst: true)
         var marks: [UInt64] = []
-        for number in 0..<(MarkTable.maximumTags + 500) {
+        for number in 0..<(GenerationTable.maximumTags + 500) {
             marks.append(table.invalidate(.tag("\(number)"), keepFor: .seconds(600), now: self.now))
         }
-        for (number, mark) in marks.enumerated() { #expect(table.mark(of: "\(number)") >= mark) }
-        #expect(table.mark(of: "never") < table.marks.current)
+        for (number, mark) in marks.enumerated() { #expect(table.generation(of: "\(number)") >= mark) }
+        #expect(table.generation(of: "never") < table.marks.current)
         #expect(table.encoded(now: self.now).count < 128 << 10)
     }
 

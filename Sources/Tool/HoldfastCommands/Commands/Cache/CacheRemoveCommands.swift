@@ -70,7 +70,7 @@ private struct Removal: Sendable {
     {
         // Swift compares strings by canonical equivalence, so both spellings share one result.
         var removals: [String: Removal] = [:]
-        for names in keys.flatMap(Spelling.all).batches {
+        for names in keys.flatMap(UnicodeNormalization.forms).batches {
             let found = try await inspector.inspect(names)
             for ((name, found), version) in zip(zip(names, found), try await editor.remove(names)) {
                 var removal = removals[name] ?? Removal(key: name)

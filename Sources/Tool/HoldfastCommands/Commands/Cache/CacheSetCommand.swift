@@ -67,7 +67,7 @@ package struct CacheSetCommand: AsyncParsableCommand {
             )
         }
         let draft = TierEditor.Draft(
-            key: Spelling.common(self.key),
+            key: UnicodeNormalization.nfc(self.key),
             value: value,
             timeToLive: self.ttl,
             tags: self.tags

@@ -7,21 +7,21 @@ import Testing
 
 /// Two Unicode forms of a string are one key in Swift, and two in a tier, which compares bytes.
 @Suite("Strings that are equal and have different bytes", .timeLimit(.minutes(15)))
-struct SpellingTests {
+struct UnicodeNormalizationTests {
     /// The form of web forms, and that of file names on macOS.
     private static let (composed, decomposed) = ("users/Ren\u{E9}e", "users/Rene\u{301}e")
 
     @Test("have a common form, and other strings keep theirs")
     func common() {
         #expect(Self.composed == Self.decomposed)
-        #expect(Spelling.common(Self.decomposed).utf8.elementsEqual(Self.composed.utf8))
-        #expect(Spelling.all(Self.composed).count == 1)
+        #expect(UnicodeNormalization.nfc(Self.decomposed).utf8.elementsEqual(Self.composed.utf8))
+        #expect(UnicodeNormalization.forms(Self.composed).count == 1)
         #expect(
-            Spelling.all(Self.decomposed).map { Array($0.utf8) }
+            UnicodeNormalization.forms(Self.decomposed).map { Array($0.utf8) }
                 == [Self.composed, Self.decomposed].map { Array($0.utf8) }
         )
         for text in ["", "a/b", "ä", "日本", "👩‍👩‍👧", "\0"] {
-            #expect(Spelling.common(text).utf8.elementsEqual(text.utf8))
+            #expect(UnicodeNormalization.nfc(text).utf8.elementsEqual(text.utf8))
         }
     }
 
