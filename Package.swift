@@ -208,10 +208,10 @@ support("WebTestSupport", in: "Web", uses: ["HoldfastTestSupport", "HoldfastHumm
 
 tests("Base/Core", .unit)
 tests("Base/Text", .unit, uses: ["HoldfastMemcachedClient", "HoldfastRedis", "HoldfastZooKeeper"])
-tests("Clients/Connection", .unit, .integration, uses: ["HoldfastConnection"] + nio)
 tests("Base/JSON", .unit)
 tests("Base/Processes", .integration)
 tests("Base/System", .unit)
+tests("Clients/Connection", .unit, .integration, uses: ["HoldfastConnection"] + nio)
 tests("Locks/Engine", .unit, uses: recorders)
 tests("Locks/Stores", .integration, .fault, uses: stores + ["HoldfastSQLite", "HoldfastViews", "RedisTestSupport"])
 tests("Locks/SQLite", .integration, uses: ["HoldfastSQLite"])

@@ -36,7 +36,7 @@ package final class HoldfastProcess: Sendable {
             var action = sigaction()
             guard sigaction(number, nil, &action) == 0 else { continue }
             if unsafeBitCast(action.__sigaction_handler.sa_handler, to: Int.self) == ignored {
-                Glibc.signal(number, SIG_DFL)
+                HoldfastSystem.signal(number, SIG_DFL)
             }
         }
     }()

@@ -172,7 +172,7 @@ final class OverlapLog: Sendable {
         guard file >= 0 else { return }
         defer { close(file) }
         let bytes = Array(text.utf8)
-        _ = Glibc.write(file, bytes, bytes.count)
+        _ = HoldfastSystem.write(file, bytes, bytes.count)
     }
 
     static func text(of path: String) -> String? {

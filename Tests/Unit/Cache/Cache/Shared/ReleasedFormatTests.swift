@@ -1,10 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 import HoldfastCache
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// What programs of release 0.1.0 have stored.
 @Suite("Entries and journals of the released version")

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 import HoldfastCore
 import HoldfastTestSupport
 import HoldfastTesting
@@ -8,6 +7,12 @@ import Synchronization
 import Testing
 
 @testable import Holdfast
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 @Suite("Scheduled jobs that wait, fail or are stopped", .timeLimit(.minutes(15)))
 struct ScheduleFaultTests {

@@ -1,12 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 import HoldfastCore
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 
 @testable import Holdfast
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 @Suite("Scheduled jobs", .timeLimit(.minutes(15)))
 struct ScheduledJobTests {
