@@ -143,7 +143,7 @@ extension RedisCacheTier: CountingTier {
     private func count(_ item: CacheKeys.Item, at key: String) async throws(LockError) -> KeyCounts {
         var keyCounts = KeyCounts()
         do throws(LockError) {
-            let target = RedisClient.Place.slot(RedisSlot(of: key))
+            let target = RedisClient.Destination.slot(RedisSlot(of: key))
             switch item {
             case .tag: keyCounts.marks = 1
             case .generations:
@@ -212,7 +212,7 @@ extension RedisCacheTier: CountingTier {
                     numbers[String(parts[0])] = Int64(parts[1])
                 }
                 // Behind Sentinel, the address is known only after the command.
-                figures.append(ServerFigures(address: master.place, numbers: numbers))
+                figures.append(ServerFigures(address: master.displayAddress, numbers: numbers))
             }
             return figures
         }

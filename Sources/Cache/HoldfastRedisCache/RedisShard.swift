@@ -17,6 +17,6 @@ extension ShardedTier.Shard {
     /// - Parameter connection: The connections to the server.
     /// - Throws: `CacheError` with code `invalidArgument` if the prefix is invalid.
     public init(_ connection: RedisCacheConnection) throws(CacheError) {
-        self.init(connection.configuration.place, tier: try RedisCacheTier(connection))
+        self.init(connection.configuration.displayAddress, tier: try RedisCacheTier(connection))
     }
 }

@@ -209,7 +209,7 @@ public final class RedisStreamBus: CacheBus {
         options: [String],
         with client: RedisClient
     ) async throws(CacheError) {
-        let (stream, target) = (self.stream, RedisClient.Place.slot(RedisSlot(of: self.stream)))
+        let (stream, target) = (self.stream, RedisClient.Destination.slot(RedisSlot(of: self.stream)))
         try await withCacheErrors(prefix: stream) { () async throws(LockError) in
             do throws(LockError) {
                 _ = try await client.send(to: target) { encoder, _ in

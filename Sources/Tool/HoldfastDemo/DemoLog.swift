@@ -29,7 +29,8 @@ package struct DemoLog: Sendable {
     /// - Parameter offset: The position in bytes, which is moved to the end of the last complete line.
     /// - Returns: The events in the order of the log.
     package func events(after offset: inout Int) -> [DemoEvent] {
-        guard let bytes = try? FileDescriptor(opening: self.path, flags: O_RDONLY).readAll(limit: .max), bytes.count > offset,
+        guard let bytes = try? FileDescriptor(opening: self.path, flags: O_RDONLY).readAll(limit: .max),
+            bytes.count > offset,
             let end = bytes.lastIndex(of: UInt8(ascii: "\n")), end >= offset
         else { return [] }
         let text = String(decoding: bytes[offset...end], as: UTF8.self)

@@ -45,7 +45,7 @@ extension AcquireReply {
         if case .granted(let token) = self { token } else { nil }
     }
 
-    package var place: Waiting? {
+    package var queued: Waiting? {
         if case .waiting(let waiting) = self { waiting } else { nil }
     }
 

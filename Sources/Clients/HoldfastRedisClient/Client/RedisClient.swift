@@ -24,7 +24,7 @@ package final class RedisClient: Sendable {
     }
 
     /// The node of a cluster that a command is for; it has no effect with a single server.
-    package enum Place: Sendable {
+    package enum Destination: Sendable {
         /// Any master.
         case any
         /// The master that has the keys of a script call.
@@ -127,17 +127,17 @@ package final class RedisClient: Sendable {
     }
 
     /// Runs a command whose parts are strings.
-    package func run(_ command: [String], on place: Place = .any) async throws(LockError) -> RedisReply {
-        try await self.send(to: place) { encoder, _ in encoder.command(command) }.reply
+    package func run(_ command: [String], on destination: Destination = .any) async throws(LockError) -> RedisReply {
+        try await self.send(to: destination) { encoder, _ in encoder.command(command) }.reply
     }
 
     /// Runs a command that a closure writes; see ``send(to:isRepeatable:awaitsReplicas:_:)``.
     package func send(
-        to place: Place,
+        to destination: Destination,
         isRepeatable: Bool = true,
         _ encode: @escaping @Sendable (inout CommandEncoder, Bool) -> Void
     ) async throws(LockError) -> Answer {
-        try await self.send(to: place, isRepeatable: isRepeatable, .command(encode))
+        try await self.send(to: destination, isRepeatable: isRepeatable, .command(encode))
     }
 
     // MARK: - One command
@@ -145,7 +145,7 @@ package final class RedisClient: Sendable {
     /// The state of a command that is being sent, possibly more than once.
     private struct Exchange {
         let request: Request
-        let place: Place
+        let destination: Destination
         let isRepeatable: Bool
         let awaitsReplicas: Bool
         let deadline: NIODeadline
@@ -173,21 +173,21 @@ package final class RedisClient: Sendable {
     /// Runs a command.
     ///
     /// - Parameters:
-    ///   - place: The node of a cluster that the command is for.
+    ///   - destination: The node of a cluster that the command is for.
     ///   - isRepeatable: Whether the command may be sent again if its outcome is unknown.
     ///   - awaitsReplicas: Whether to wait for the replicas that the configuration requires.
     ///   - request: The command.
     /// - Returns: The reply, never an error reply.
     /// - Throws: ``LockError``.
     package func send(
-        to place: Place,
+        to destination: Destination,
         isRepeatable: Bool = true,
         awaitsReplicas: Bool = false,
         _ request: Request
     ) async throws(LockError) -> Answer {
         var exchange = Exchange(
             request: request,
-            place: place,
+            destination: destination,
             isRepeatable: isRepeatable,
             awaitsReplicas: awaitsReplicas,
             deadline: self.deadline
@@ -261,10 +261,10 @@ package final class RedisClient: Sendable {
         case .cluster(let cluster):
             if let redirect = exchange.route.redirect {
                 master = try cluster.node(at: redirect.address)
-            } else if case .master(let one) = exchange.place {
+            } else if case .master(let one) = exchange.destination {
                 master = one
             } else {
-                master = try await cluster.master(of: exchange.place.slot)
+                master = try await cluster.master(of: exchange.destination.slot)
             }
         }
         let confirming = exchange.awaitsReplicas ? master.confirming : nil
@@ -432,8 +432,8 @@ extension RedisClient {
         let isMigrating = error.kind == "TRYAGAIN" || error.kind == "ASK"
         let (wasRedirected, encoding) = (exchange.route.redirect != nil, exchange.route.encoding)
         exchange.route.reset()
-        if isMigrating, case .severalKeys = exchange.place { throw error.error }
-        if isMigrating, case .keys(let keys) = exchange.place {
+        if isMigrating, case .severalKeys = exchange.destination { throw error.error }
+        if isMigrating, case .keys(let keys) = exchange.destination {
             exchange.route.hops += 1
             guard !wasRedirected, exchange.route.hops <= ClusterRoute.maximumHops else { return false }
             if encoding == .stable, error.kind == "TRYAGAIN" {

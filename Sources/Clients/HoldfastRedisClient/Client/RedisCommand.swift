@@ -8,7 +8,7 @@ package import NIOCore
 /// The type is a value, so that callers can await the command on one server or send it to several at the same time.
 package struct RedisCommand<Reply: Sendable>: Sendable {
     /// The node of a cluster that the command is for.
-    package let place: RedisClient.Place
+    package let destination: RedisClient.Destination
     /// Whether the command may be sent again if its outcome is unknown.
     package var isRepeatable = true
     /// The content of the command.
@@ -18,22 +18,22 @@ package struct RedisCommand<Reply: Sendable>: Sendable {
 
     /// Creates a command.
     package init(
-        place: RedisClient.Place,
+        destination: RedisClient.Destination,
         request: RedisClient.Request,
         read: @escaping @Sendable (RedisClient.Answer) throws(LockError) -> Reply
     ) {
-        (self.place, self.request, self.read) = (place, request, read)
+        (self.destination, self.request, self.read) = (destination, request, read)
     }
 
     /// Creates a command that a closure writes.
     ///
     /// The flag tells whether the server is expected to know a script by its hash.
     package init(
-        place: RedisClient.Place = .any,
+        destination: RedisClient.Destination = .any,
         encode: @escaping @Sendable (inout CommandEncoder, Bool) -> Void,
         read: @escaping @Sendable (RedisClient.Answer) throws(LockError) -> Reply
     ) {
-        self.init(place: place, request: .command(encode), read: read)
+        self.init(destination: destination, request: .command(encode), read: read)
     }
 
     /// Returns whether an answer can be parsed.
@@ -43,7 +43,9 @@ package struct RedisCommand<Reply: Sendable>: Sendable {
 extension RedisClient {
     /// Runs a command, and repeats it during outages until the configured timeout ends.
     package func run<Reply>(_ command: RedisCommand<Reply>) async throws(LockError) -> Reply {
-        try command.read(try await self.send(to: command.place, isRepeatable: command.isRepeatable, command.request))
+        try command.read(
+            try await self.send(to: command.destination, isRepeatable: command.isRepeatable, command.request)
+        )
     }
 }
 

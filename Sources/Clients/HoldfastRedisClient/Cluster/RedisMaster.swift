@@ -33,7 +33,7 @@ package final class RedisMaster: Sendable {
     package var address: RedisAddress { RedisAddress(host: self.configuration.host, port: self.configuration.port) }
 
     /// The address of the current server: behind Sentinel the one that was found last, or the path of a Unix socket.
-    package var place: String {
+    package var displayAddress: String {
         self.configuration.socketPath ?? (self.connection.found ?? self.address).description
     }
 

@@ -177,11 +177,11 @@ extension RedisConfiguration: CustomStringConvertible, CustomDebugStringConverti
             let hosts = nodes.map(\.description).joined(separator: ",")
             return "\(self.tls == nil ? "redis" : "rediss")+cluster://\(hosts)"
         }
-        return "\(self.tls == nil ? "redis" : "rediss")://\(self.place)/\(self.database)"
+        return "\(self.tls == nil ? "redis" : "rediss")://\(self.displayAddress)/\(self.database)"
     }
 
     /// `host:port`, the path of the socket, or `master` and its name if Sentinels report the address.
-    package var place: String {
+    package var displayAddress: String {
         if let sentinels = self.sentinels { return "master \(sentinels.name)" }
         return self.socketPath ?? RedisAddress(host: self.host, port: self.port).description
     }

@@ -42,13 +42,13 @@ package enum ConnectionFailure: Sendable {
             }
         return LockError(
             .storeUnavailable,
-            "no connection to Redis at \(configuration.place); nothing was sent (\(cause))"
+            "no connection to Redis at \(configuration.displayAddress); nothing was sent (\(cause))"
         )
     }
 
     /// Returns the error for callers whose commands were pending on the connection.
     func error(for configuration: RedisConfiguration) -> LockError {
-        let address = configuration.place
+        let address = configuration.displayAddress
         switch self {
         case .unreachable(let reason):
             return LockError(.storeUnavailable, "cannot connect to Redis at \(address); check that it runs (\(reason))")

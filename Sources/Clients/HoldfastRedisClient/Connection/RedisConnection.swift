@@ -81,7 +81,10 @@ final class RedisConnection: Sendable {
     /// The error for callers whose commands were not sent.
     var unsent: LockError {
         self.state.withLock { $0.unsent }
-            ?? LockError(.storeUnavailable, "no connection to Redis at \(self.configuration.place); nothing was sent")
+            ?? LockError(
+                .storeUnavailable,
+                "no connection to Redis at \(self.configuration.displayAddress); nothing was sent"
+            )
     }
 
     /// The known uptime of the connected server; `nil` while there is no connection.

@@ -91,7 +91,7 @@ package struct LockCommands: Sendable {
             }
             if let number = attempt.number { encoder.part(Int64(number)) }
         }
-        return RedisCommand(place: .keys(keys), request: .call(call), read: read)
+        return RedisCommand(destination: .keys(keys), request: .call(call), read: read)
     }
 
     /// Ends a request in any state.
@@ -115,7 +115,7 @@ package struct LockCommands: Sendable {
     /// Renews grants, on a cluster of a single slot.
     package func renew(_ renewals: [Renewal], minimumToken: Int64? = nil) -> RedisCommand<[RenewReply]> {
         let keys = renewals.map { self.keys(of: $0.key.resource) }
-        return RedisCommand(place: self.place(of: keys)) { encoder, isKnown in
+        return RedisCommand(destination: self.destination(of: keys)) { encoder, isKnown in
             LockScripts.renew.begin(
                 &encoder,
                 keys: keys.reduce(0) { $0 + $1.count(encoder.keyEncoding) },
@@ -242,7 +242,7 @@ package struct LockCommands: Sendable {
     /// Describes one or more resources, in order; on a cluster, all must be in one slot.
     package func statuses(_ resources: [Resource]) -> RedisCommand<[ResourceStatus]> {
         let keys = resources.map { self.keys(of: $0) }
-        return RedisCommand(place: self.place(of: keys)) { encoder, isKnown in
+        return RedisCommand(destination: self.destination(of: keys)) { encoder, isKnown in
             let count = keys.reduce(0) { $0 + $1.count(encoder.keyEncoding) }
             LockScripts.status.begin(&encoder, keys: count, arguments: 0, isKnown: isKnown)
             for key in keys { key.encode(&encoder) }
@@ -264,16 +264,16 @@ package struct LockCommands: Sendable {
     /// - Parameters:
     ///   - pattern: The pattern of the names.
     ///   - position: The cursor; 0 for the first page.
-    ///   - place: The node of a cluster.
+    ///   - destination: The node of a cluster.
     /// - Returns: The command.
     package func scan(
         _ pattern: ResourcePattern,
         from position: UInt64,
-        on place: RedisClient.Place = .any
+        on destination: RedisClient.Destination = .any
     ) -> RedisCommand<ScanPage> {
         let prefix = self.prefix
         let glob = LockKeys.recordGlob(pattern, prefix: prefix)
-        return RedisCommand(place: place) { encoder, _ in
+        return RedisCommand(destination: destination) { encoder, _ in
             encoder.command(["SCAN", String(position), "MATCH", glob, "COUNT", String(Self.keysPerScan)])
         } read: { answer throws(LockError) in
             let parts = try ScriptReplies.elements(answer.reply, atLeast: 2)
@@ -306,7 +306,7 @@ package struct LockCommands: Sendable {
         }
     }
 
-    private func place(of keys: [LockKeys]) -> RedisClient.Place {
+    private func destination(of keys: [LockKeys]) -> RedisClient.Destination {
         guard let first = keys.first else { return .any }
         return keys.count == 1 || !self.layout.isCluster ? .keys(first) : .severalKeys(in: first.slot)
     }
@@ -330,7 +330,7 @@ package struct LockCommands: Sendable {
         } else {
             call = ScriptCall(script, keys: keys, isCluster: isCluster, encodeArguments: encode)
         }
-        return RedisCommand(place: .keys(keys), request: .call(call), read: read)
+        return RedisCommand(destination: .keys(keys), request: .call(call), read: read)
     }
 }
 
@@ -344,19 +344,19 @@ extension RedisClient {
     ///   - pattern: The pattern of the names.
     ///   - commands: The commands of the store.
     ///   - position: The cursor; 0 for the first page.
-    ///   - place: The node of a cluster.
+    ///   - destination: The node of a cluster.
     /// - Returns: Resources with a record, without duplicates, and the cursor of the next page; 0 on the last one.
     /// - Throws: ``LockError``.
     func scan(
         _ pattern: ResourcePattern,
         with commands: LockCommands,
         from position: UInt64,
-        on place: Place = .any
+        on destination: Destination = .any
     ) async throws(LockError) -> LockCommands.ScanPage {
         var position = position
         var found: Set<Resource> = []
         for _ in 0..<Self.scansPerPage {
-            let page = try await self.run(commands.scan(pattern, from: position, on: place))
+            let page = try await self.run(commands.scan(pattern, from: position, on: destination))
             found.formUnion(page.found)
             position = page.next
             if position == 0 || found.count >= Limits.maximumSurveyPage / 2 { break }

@@ -51,7 +51,7 @@ extension RedisLockStore {
             )
             // Only an exclusive lock needs the confirmation of replicas.
             let answer = try await self.client.send(
-                to: command.place,
+                to: command.destination,
                 awaitsReplicas: self.configuration.replicas > 0 && conversion.mode == .exclusive,
                 command.request
             )

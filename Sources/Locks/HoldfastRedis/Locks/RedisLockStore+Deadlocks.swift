@@ -33,13 +33,18 @@ extension RedisLockStore {
     private func followWaits(of owner: OwnerID, for resource: Resource) async throws(LockError) -> [ResourceStatus] {
         let prefix = self.configuration.prefix
         let first = WaitIndex(of: owner.id)
-        _ = try await self.client.run(["EVAL", WaitIndex.add, "1", first.key, prefix + resource.name], on: first.place)
+        _ = try await self.client.run(
+            ["EVAL", WaitIndex.add, "1", first.key, prefix + resource.name],
+            on: first.destination
+        )
         var statuses: [Resource: ResourceStatus] = [:]
         var owners: Set = [owner.id]
         var next = [owner.id]
         while let who = next.popLast(), statuses.count < Limits.maximumWaitGraph {
             let index = WaitIndex(of: who)
-            let names = try ScriptReplies.elements(try await self.client.run(["SMEMBERS", index.key], on: index.place))
+            let names = try ScriptReplies.elements(
+                try await self.client.run(["SMEMBERS", index.key], on: index.destination)
+            )
             let resources = names.compactMap(\.text).filter { $0.hasPrefix(prefix) }
                 .compactMap { try? Resource(String($0.dropFirst(prefix.count))) }
                 .filter { statuses[$0] == nil }.prefix(Limits.maximumWaitGraph - statuses.count)
@@ -50,7 +55,10 @@ extension RedisLockStore {
                 command: { self.commands.statuses($0) }
             ) {
                 guard status.waiters.contains(where: { $0.owner?.id == who }) else {
-                    _ = try await self.client.run(["SREM", index.key, prefix + status.resource.name], on: index.place)
+                    _ = try await self.client.run(
+                        ["SREM", index.key, prefix + status.resource.name],
+                        on: index.destination
+                    )
                     continue
                 }
                 statuses[status.resource] = status
@@ -72,5 +80,5 @@ private struct WaitIndex {
 
     init(of owner: String) { self.key = "hf:o:{\(owner)}" }
 
-    var place: RedisClient.Place { .slot(RedisSlot(of: self.key)) }
+    var destination: RedisClient.Destination { .slot(RedisSlot(of: self.key)) }
 }

@@ -28,7 +28,7 @@ extension RedisLockStore: RateLimitingStore {
     ) async throws -> RateLimitDecision {
         try limit.check(permits)
         let key = "hf:{\(self.configuration.prefix)\(resource.name)}:r"
-        let command = RedisCommand(place: .slot(RedisSlot(of: key))) { encoder, isKnown in
+        let command = RedisCommand(destination: .slot(RedisSlot(of: key))) { encoder, isKnown in
             Self.rateLimit.begin(&encoder, keys: 1, arguments: 2, isKnown: isKnown)
             encoder.part(key)
             encoder.part(Int64(permits) * limit.intervalNanoseconds)

@@ -183,7 +183,7 @@ public final class RedisLockStore: LockStore {
         let answer: RedisClient.Answer
         do throws(LockError) {
             answer = try await self.client.send(
-                to: command.place,
+                to: command.destination,
                 isRepeatable: true,
                 awaitsReplicas: self.configuration.replicas > 0,
                 command.request

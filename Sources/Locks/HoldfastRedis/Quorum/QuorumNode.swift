@@ -82,7 +82,7 @@ final class QuorumNode: Sendable {
     }
 
     /// `host:port`.
-    var address: String { self.configuration.place }
+    var address: String { self.configuration.displayAddress }
 
     /// Sends a command once, without repeating it.
     func run<Reply>(_ command: RedisCommand<Reply>, done: @escaping @Sendable (Result<Reply, LockError>) -> Void) {

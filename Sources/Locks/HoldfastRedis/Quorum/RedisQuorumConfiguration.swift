@@ -86,7 +86,7 @@ public struct RedisQuorumConfiguration: Sendable, Hashable {
                 "executor=loop is for one server: a majority answers on several connections"
             )
         }
-        let addresses = self.servers.map(\.place)
+        let addresses = self.servers.map(\.displayAddress)
         guard Set(addresses).count == addresses.count else {
             throw RedisConfiguration.invalid("a server is named twice, and would vote twice")
         }
@@ -104,7 +104,8 @@ extension RedisQuorumConfiguration: CustomStringConvertible, CustomDebugStringCo
     /// `redis://host:port,host:port,host:port/database`, without user and password.
     public var description: String {
         let scheme = self.servers.contains { $0.tls == nil } ? "redis" : "rediss"
-        return "\(scheme)://\(self.servers.map(\.place).joined(separator: ","))/\(self.servers.first?.database ?? 0)"
+        return
+            "\(scheme)://\(self.servers.map(\.displayAddress).joined(separator: ","))/\(self.servers.first?.database ?? 0)"
     }
 
     /// The same as ``description``.

@@ -22,7 +22,7 @@ extension RedisQuorumLockStore: DiagnosableStore {
         for (server, found) in zip(self.configuration.servers, each) {
             findings += found.map { finding in
                 var finding = finding
-                finding.name = "\(server.place) \(finding.name)"
+                finding.name = "\(server.displayAddress) \(finding.name)"
                 return finding
             }
         }

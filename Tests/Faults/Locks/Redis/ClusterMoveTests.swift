@@ -116,7 +116,7 @@ struct ClusterMoveTests {
         let held = names.map { Make.request($0, lease: .seconds(30)) }
         for request in held { #expect(try await a.acquire(request).token != nil) }
         let waiter = Make.request(names[2], lease: .seconds(30), claimTimeout: .seconds(10))
-        #expect(try await b.acquire(waiter).place != nil)
+        #expect(try await b.acquire(waiter).queued != nil)
         let signals = Signals(of: b)
         try await servers.move(slotOf: "x", to: to) {
             let port = "\(to.port)"
@@ -146,7 +146,7 @@ struct ClusterMoveTests {
         for request in held { #expect(try await a.acquire(request).token != nil) }
         for request in held.prefix(2) {
             let waiter = Make.request(request.resource, lease: .seconds(30))
-            #expect(try await b.acquire(waiter).place != nil)
+            #expect(try await b.acquire(waiter).queued != nil)
             #expect(try await b.withdraw(waiter.key) == .withdrawn)
         }
         try await servers.move(slotOf: "x", to: to) {
@@ -208,8 +208,8 @@ struct ClusterMoveTests {
         let reader = Make.request(name, mode: .shared, lease: .seconds(30), claimTimeout: .seconds(5))
         let writer = Make.request(name, lease: .seconds(30), claimTimeout: .seconds(5))
         #expect(try await a.acquire(holder).token != nil)
-        #expect(try await b.acquire(reader).place?.position == 0)
-        #expect(try await c.acquire(writer).place?.position == 1)
+        #expect(try await b.acquire(reader).queued?.position == 0)
+        #expect(try await c.acquire(writer).queued?.position == 1)
         let (toReader, toWriter) = (Signals(of: b), Signals(of: c))
         try await servers.move(slotOf: "x", to: to) {
             #expect(try await a.release(holder.key) == .released)

@@ -72,7 +72,7 @@ struct ClusterTests {
 
         let signals = Signals(of: b)
         let waiters = held.map { Make.request($0.resource, lease: .seconds(60)) }
-        for waiter in waiters { #expect(try await b.acquire(waiter).place != nil) }
+        for waiter in waiters { #expect(try await b.acquire(waiter).queued != nil) }
         for request in held { #expect(try await a.release(request.key) == .released) }
         let missing = Mutex(Set(waiters.map(\.id)))
         _ = await signals.first { signal in
@@ -91,7 +91,7 @@ struct ClusterTests {
         let held = Make.request("x", lease: .seconds(60))
         let token = try #require(try await a.acquire(held).token)
         let waiter = Make.request("x", lease: .seconds(60))
-        #expect(try await b.acquire(waiter).place != nil)
+        #expect(try await b.acquire(waiter).queued != nil)
         let signals = Signals(of: b)
         let old = try #require(try servers.owner(of: "x"))
         let target = try self.another(than: old, servers)
@@ -192,7 +192,7 @@ struct ClusterTests {
         let held = Make.request("x", lease: .seconds(60))
         let token = try #require(try await a.acquire(held).token)
         let waiter = Make.request("x", lease: .seconds(60))
-        #expect(try await b.acquire(waiter).place != nil)
+        #expect(try await b.acquire(waiter).queued != nil)
         let old = try #require(try servers.owner(of: "x"))
         let elsewhere = try #require(["a", "b", "c"].first { try servers.owner(of: $0) !== old })
         try await Task.sleep(for: .milliseconds(100))
@@ -274,7 +274,7 @@ struct ClusterTests {
         let held = Make.request("x", lease: .seconds(60))
         #expect(try await a.acquire(held).token != nil)
         let waiter = Make.request("x", lease: .seconds(60), claimTimeout: .seconds(5))
-        #expect(try await b.acquire(waiter).place != nil)
+        #expect(try await b.acquire(waiter).queued != nil)
         let signals = Signals(of: b)
         let old = try #require(try servers.owner(of: "x"))
         let replica = try #require(servers.replica(of: old))

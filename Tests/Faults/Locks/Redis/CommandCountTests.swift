@@ -18,7 +18,7 @@ struct CommandCountTests {
         let store = try RedisLockStore(url: server.calm)
         let (holder, waiter, last) = (Make.request("x"), Make.unasked(), Make.unasked())
         let token = try #require(try await store.acquire(holder).token)
-        for request in [waiter, last] { #expect(try await store.acquire(request).place != nil) }
+        for request in [waiter, last] { #expect(try await store.acquire(request).queued != nil) }
         let log = HandOverLog(of: store)
         try server.execute("CONFIG", "RESETSTAT")
         let before = ContinuousClock.now
@@ -88,7 +88,7 @@ struct CommandCountTests {
         let requests = try (0..<1000).map { Make.request(try Resource("r\($0)"), lease: .seconds(30)) }
         for request in requests { #expect(try await store.acquire(request).token != nil) }
         // Makes the store listen.
-        #expect(try await store.acquire(Make.request("r0")).place != nil)
+        #expect(try await store.acquire(Make.request("r0")).queued != nil)
         try server.execute("DEL", "r7")
         let asked = try await store.revoke("r9")
         #expect(asked.reached == 1)
@@ -115,8 +115,8 @@ struct CommandCountTests {
         let readers = (0..<50).map { _ in Make.request("x", mode: .shared, claimTimeout: .seconds(9)) }
         let writer = Make.request("x")
         #expect(try await store.acquire(holder).token != nil)
-        for reader in readers { #expect(try await store.acquire(reader).place != nil) }
-        #expect(try await store.acquire(writer).place?.position == 50)
+        for reader in readers { #expect(try await store.acquire(reader).queued != nil) }
+        #expect(try await store.acquire(writer).queued?.position == 50)
         let signals = Signals(of: store)
         try server.execute("CONFIG", "RESETSTAT")
         #expect(try await store.release(holder.key) == .released)
@@ -170,7 +170,7 @@ struct CommandCountTests {
         try server.execute("SET", "x", "theirs", "NX", "PX", "60000")
         let signals = Signals(of: store)
         let request = Make.request("x")
-        let place = try #require(try await store.acquire(request).place)
+        let place = try #require(try await store.acquire(request).queued)
         #expect(place.checkAfter > .seconds(50), "the server tells")
         let before = try server.calls(of: "evalsha")
         try await Task.sleep(for: .milliseconds(500))
@@ -190,10 +190,10 @@ struct CommandCountTests {
         for server in servers { try server.execute("SET", "x", "theirs", "NX", "PX", "60000") }
         let signals = Signals(of: store)
         let request = Make.request("x")
-        var place = try #require(try await store.acquire(request).place)
+        var place = try #require(try await store.acquire(request).queued)
         // The first answers may come before the messages do.
         try await eventually("the servers do not tell") {
-            place = try #require(try await store.acquire(request).place)
+            place = try #require(try await store.acquire(request).queued)
             return place.checkAfter > .seconds(50)
         }
         let before = try servers.map { try $0.calls(of: "evalsha") }

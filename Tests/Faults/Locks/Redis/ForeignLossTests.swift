@@ -39,8 +39,8 @@ struct ForeignLossTests {
             do {
                 let first = try RedisLockStore(url: server.calm)
                 let before = Make.request("x")
-                #expect(try await first.acquire(before).place?.position == 0)
-                #expect(try await second.acquire(request).place?.position == 1)
+                #expect(try await first.acquire(before).queued?.position == 0)
+                #expect(try await second.acquire(request).queued?.position == 1)
                 if how == "withdrawn" { #expect(try await first.withdraw(before.key) == .withdrawn) }
             }
             try await eventually("the first is there still") { try self.tracked(server).count == 1 }

@@ -16,7 +16,7 @@ struct HandOverFaultTests {
     private func warm(_ store: any LockStore) async throws {
         let (holder, waiter) = (Make.request("warm"), Make.unasked("warm"))
         try await eventually("no lock") { (try? await store.acquire(holder).token) ?? nil != nil }
-        #expect(try await store.acquire(waiter).place != nil)
+        #expect(try await store.acquire(waiter).queued != nil)
         for request in [holder, waiter] { #expect(try await store.release(request.key) == .released) }
     }
 
@@ -27,7 +27,7 @@ struct HandOverFaultTests {
         let (holder, waiter, last) = (Make.request("x", lease: .seconds(60)), Make.unasked(), Make.unasked())
         try await self.warm(store)
         #expect(try await store.acquire(holder).token != nil)
-        for request in [waiter, last] { #expect(try await store.acquire(request).place != nil) }
+        for request in [waiter, last] { #expect(try await store.acquire(request).queued != nil) }
         let log = HandOverLog(of: store)
         way.proxies[0].dropReplies()
         await #expect(throws: LockError.self) { try await store.release(holder.key) }
@@ -50,7 +50,7 @@ struct HandOverFaultTests {
         let (holder, waiter) = (Make.request("x", lease: .seconds(60)), Make.unasked())
         try await self.warm(store)
         #expect(try await store.acquire(holder).token != nil)
-        #expect(try await store.acquire(waiter).place != nil)
+        #expect(try await store.acquire(waiter).queued != nil)
         let log = HandOverLog(of: store)
         let before = try way.scripts()[0]
         way.proxies[0].dropReplies()
@@ -108,7 +108,7 @@ struct HandOverFaultTests {
                 holder = Make.request("x", contention: .fail)
                 return (try? await store.acquire(holder).token) != nil
             }
-            #expect(try await store.acquire(waiter).place != nil)
+            #expect(try await store.acquire(waiter).queued != nil)
             let (log, signals) = (HandOverLog(of: store), Signals(of: store))
             #expect(try await store.release(holder.key) == .released)
             #expect(

@@ -321,7 +321,7 @@ struct QuorumFaultTests {
         #expect(counter.overlaps == 0)
         #expect(counter.value == 100)
         #expect(counter.refused == 0)
-        // A copy that came late may have left a place behind; who comes next is held up by it for an claim timeout at most.
+        // A copy that came late may have left a place behind; who comes next is held up by it for a claim timeout at most.
         try await withLockService(store: try self.store(servers)) { locks in
             for _ in 0..<2 { try await locks.withLock("counter", waitingAtMost: .seconds(20)) { _ in } }
         }

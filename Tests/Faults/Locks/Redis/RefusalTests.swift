@@ -133,7 +133,7 @@ struct RefusalTests {
         let store = try RedisLockStore(url: server.calm)
         let (holder, waiter) = (Make.request("x", lease: .seconds(60)), Make.request("x", claimTimeout: .seconds(30)))
         #expect(try await store.acquire(holder).token != nil)
-        #expect(try #require(try await store.acquire(waiter).place).checkAfter < .milliseconds(200))
+        #expect(try #require(try await store.acquire(waiter).queued).checkAfter < .milliseconds(200))
         #expect(try await store.release(holder.key) == .released)
         #expect(try await store.acquire(waiter).token != nil)
         #expect(await store.diagnose().contains { $0.name == "messages" && $0.value == "not offered" })

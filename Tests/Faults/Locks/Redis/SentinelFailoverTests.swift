@@ -56,15 +56,15 @@ struct SentinelFailoverTests {
         let waiter = Make.request("x", lease: .seconds(60), claimTimeout: .seconds(30))
         let token = try #require(try await a.acquire(held).token)
         // This one only ever saw the token of who was in its way.
-        #expect(try await b.acquire(waiter).place?.blockers.first?.fencingToken == token)
+        #expect(try await b.acquire(waiter).queued?.blockers.first?.fencingToken == token)
         let new = try await self.failOver(servers)
         // Somebody who knows nothing of before comes first.
         let stranger = try RedisLockStore(url: new.calm)
         let first = Make.request("x", lease: .seconds(60))
         #expect(try #require(try await stranger.acquire(first).token) < token, "the counter went back")
-        try await eventually("it does not wait") { (try? await b.acquire(waiter).place) != nil }
+        try await eventually("it does not wait") { (try? await b.acquire(waiter).queued) != nil }
         let again = Make.request("x", lease: .seconds(60), claimTimeout: .seconds(30))
-        try await eventually("it does not wait") { (try? await a.acquire(again).place) != nil }
+        try await eventually("it does not wait") { (try? await a.acquire(again).queued) != nil }
         #expect(try await stranger.release(first.key) == .released)
         #expect(try new.execute("GET", "x") == waiter.id.secret, "it was handed over")
         let second = try #require(try await b.acquire(waiter).token)
@@ -78,7 +78,7 @@ struct SentinelFailoverTests {
         let floor = try #require(try await a.acquire(last).token)
         #expect(floor > second)
         let newcomer = Make.request("y", lease: .seconds(60), claimTimeout: .seconds(30))
-        #expect(try await stranger.acquire(newcomer).place != nil)
+        #expect(try await stranger.acquire(newcomer).queued != nil)
         try new.execute("DEL", "hf:{y}:h")
         #expect(try await a.release(last.key) == .released)
         #expect(try #require(try await stranger.acquire(newcomer).token) > floor)

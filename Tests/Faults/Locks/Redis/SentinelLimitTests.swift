@@ -47,7 +47,7 @@ struct SentinelLimitTests {
         for _ in 0..<3 {
             let (request, waiter) = (Make.request("x"), Make.request("x"))
             #expect(try await store.acquire(request).token != nil)
-            #expect(try await store.acquire(waiter).place != nil)
+            #expect(try await store.acquire(waiter).queued != nil)
             #expect(try await store.withdraw(waiter.key) == .withdrawn)
             #expect(try await store.release(request.key) == .released)
         }

@@ -32,7 +32,7 @@ struct SentinelSwitchTests {
         }
         let store = try RedisLockStore(url: "redis+sentinel://127.0.0.1:\(sentinel.port)/main?timeout=1s")
         #expect(try await store.acquire(Make.request("a", contention: .fail)).token != nil)
-        if first == "commands" { #expect(try await store.acquire(Make.request("a")).place != nil) }
+        if first == "commands" { #expect(try await store.acquire(Make.request("a")).queued != nil) }
         master.withLock { $0 = new.port }
         if first == "messages" {
             // The first who waits makes the connection for messages.

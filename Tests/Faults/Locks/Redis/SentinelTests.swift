@@ -53,7 +53,7 @@ struct SentinelTests {
         let held = Make.request("held", lease: .seconds(60))
         let token = try #require(try await a.acquire(held).token)
         let waiter = Make.request("held", lease: .seconds(60))
-        #expect(try await b.acquire(waiter).place != nil)
+        #expect(try await b.acquire(waiter).queued != nil)
         let old = try #require(try servers.master())
         try await Task.sleep(for: .milliseconds(100))
         old.kill()

@@ -76,7 +76,7 @@ struct ServerFaultTests {
             let holder = Make.request("x")
             let waiter = Make.request("x")
             #expect(try await store.acquire(holder).token != nil)
-            #expect(try await store.acquire(waiter).place != nil)
+            #expect(try await store.acquire(waiter).queued != nil)
             try server.execute("CLIENT", "KILL", "TYPE", "pubsub")
             // The hand-over finds nobody listening, and the lock stays free for whoever asks first.
             #expect(try await store.release(holder.key) == .released)
@@ -295,10 +295,10 @@ struct ServerFaultTests {
             #expect(try await store.acquire(holder).token != nil)
             do {
                 let doomed = try RedisLockStore(url: server.calm)
-                #expect(try await doomed.acquire(Make.request("x")).place?.position == 0)
+                #expect(try await doomed.acquire(Make.request("x")).queued?.position == 0)
             }
             let alive = Make.request("x")
-            #expect(try await store.acquire(alive).place?.position == 1)
+            #expect(try await store.acquire(alive).queued?.position == 1)
             try await eventually("the dead waiter listens still") {
                 try server.execute("PUBSUB", "CHANNELS", "hf:c:*").split(separator: "\n").count <= 1
             }

@@ -21,7 +21,7 @@ struct LockTLSTests {
         let request = Make.request("x")
         #expect(try await store.acquire(request).token != nil)
         let waiter = Make.request("x", claimTimeout: .seconds(30))
-        #expect(try await store.acquire(waiter).place != nil)
+        #expect(try await store.acquire(waiter).queued != nil)
         #expect(try await store.release(request.key) == .released)
         #expect(try await store.acquire(waiter).token != nil)
         #expect(try await store.release(waiter.key) == .released)

@@ -63,7 +63,7 @@ struct TwiceTests {
             let waiters = (0..<2).map { _ in
                 Make.request("p", mode: .permit(of: 3), lease: .seconds(30), claimTimeout: .seconds(10))
             }
-            for waiter in waiters { #expect(try await store.acquire(waiter).place != nil, "round \(round)") }
+            for waiter in waiters { #expect(try await store.acquire(waiter).queued != nil, "round \(round)") }
             #expect(try await direct.status(of: "p").waiters.count == 2)
             _ = try await store.release(held[0].key)
             let status = try await direct.status(of: "p")

@@ -43,7 +43,7 @@ struct WakeUpTests {
                     )
                     _ = try await self.directory.pid(in: file)
                     let waiter = Self.request()
-                    #expect(try await self.store.acquire(waiter).place != nil)
+                    #expect(try await self.store.acquire(waiter).queued != nil)
                     try await holder.signal(SIGKILL)
                     times.append(try await self.grant(of: waiter, by: signals))
                     #expect(try await self.store.withdraw(waiter.key) == .released)

@@ -26,7 +26,7 @@ struct ServerLoadTests {
             var queue: [(request: LockRequest, store: ZooKeeperLockStore)] = []
             for number in 1...waiters {
                 let next = (request: Fixture.request("herd"), store: stores[number % stores.count])
-                try #require(try await next.store.acquire(next.request).place != nil)
+                try #require(try await next.store.acquire(next.request).queued != nil)
                 queue.append(next)
             }
             // One for each, since the node before it is another store's; the holder watches its own.
@@ -114,7 +114,7 @@ struct ServerLoadTests {
         try await Fixture.running([holder, waiter]) {
             let (held, next) = (Fixture.request("s"), Fixture.request("s"))
             try #require(try await holder.acquire(held).token != nil)
-            try #require(try await waiter.acquire(next).place != nil)
+            try #require(try await waiter.acquire(next).queued != nil)
             let strange = "/locks/s/0123456789abcdef0123456789abcdef__lock__"
             let made = await (try holder.connect()).reply(
                 to: .create(path: strange, data: [], kind: .ephemeralSequential)

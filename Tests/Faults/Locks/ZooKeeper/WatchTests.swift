@@ -43,7 +43,7 @@ struct WatchTests {
     private static func grant(_ request: LockRequest, _ store: ZooKeeperLockStore, _ signals: Signals, _ round: Int)
         async throws
     {
-        guard try await Fixture.insist(store, request).place != nil else { return }
+        guard try await Fixture.insist(store, request).queued != nil else { return }
         // Sooner than a session could end.
         #expect(await signals.granted(request, within: .seconds(40)), "round \(round): forgotten")
         #expect(try await Fixture.insist(store, request).token != nil, "round \(round): told, and not granted")

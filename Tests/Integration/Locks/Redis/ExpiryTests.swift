@@ -28,7 +28,7 @@ struct ExpiryTests {
         #expect(try self.lives(in: redis).allSatisfy((6900...7260).contains))
 
         let next = Make.request("x", lease: Self.hour, claimTimeout: .seconds(60))
-        #expect(try await store.acquire(next).place != nil)
+        #expect(try await store.acquire(next).queued != nil)
         // The renewal of a request that does not hold the lock leaves the record to the holder.
         _ = try await store.renew([Renewal(key: next.key, lease: .seconds(1))])
         #expect(try (6900...7260).contains(#require(try redis.number("TTL", redis.key("x", "h")))))

@@ -61,7 +61,7 @@ struct ForeignTests {
             var reply = try await store.acquire(request)
             _ = try await gone
             let signals = Signals(of: store)
-            if let place = reply.place, place.checkAfter > .seconds(1) {
+            if let place = reply.queued, place.checkAfter > .seconds(1) {
                 // Told before or after we listened here; the engine listens always.
                 _ = await signals.first(within: .milliseconds(200)) { $0 == .check(request.id, after: .zero) }
             }
@@ -85,7 +85,7 @@ struct ForeignTests {
         try await self.listening(store)
         try redis.execute("SET", redis.key("x"), "theirs", "NX", "PX", "60000")
         let request = Make.request("x")
-        let place = try #require(try await store.acquire(request).place)
+        let place = try #require(try await store.acquire(request).queued)
         #expect(place.checkAfter < .milliseconds(200))
         try redis.execute("DEL", redis.key("x"))
         #expect(try await store.acquire(request).token != nil)
@@ -133,7 +133,7 @@ struct ForeignTests {
         #expect(try redis.execute("EXISTS", redis.key("x")) == "1")
         // With an end, it is waited for.
         try redis.execute("SET", redis.key("x"), "{\"open\": 12}", "PX", "60000")
-        #expect(try await store.acquire(Make.request("x")).place != nil)
+        #expect(try await store.acquire(Make.request("x")).queued != nil)
     }
 
     /// What other libraries put there: random tokens without an end, and any word with one.

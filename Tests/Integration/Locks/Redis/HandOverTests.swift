@@ -24,7 +24,7 @@ struct HandOverTests {
         )
         var tokens = [try #require(try await store.acquire(holder).token)]
         for (request, its) in [(own, store), (foreign, other), (asking, store), (last, store)] {
-            #expect(try await its.acquire(request).place != nil)
+            #expect(try await its.acquire(request).queued != nil)
         }
         let (log, signals, ownSignals) = (HandOverLog(of: store), Signals(of: other), Signals(of: store))
         #expect(try await store.release(holder.key) == .released)
@@ -55,9 +55,9 @@ struct HandOverTests {
         let writer = Make.unasked()
         #expect(try await store.acquire(holder).token != nil)
         for (number, reader) in readers.enumerated() {
-            #expect(try await (number == 2 ? other : store).acquire(reader).place != nil)
+            #expect(try await (number == 2 ? other : store).acquire(reader).queued != nil)
         }
-        #expect(try await store.acquire(writer).place?.position == 4)
+        #expect(try await store.acquire(writer).queued?.position == 4)
         let (log, signals) = (HandOverLog(of: store), Signals(of: other))
         #expect(try await store.release(holder.key) == .released)
         #expect(log.grants.map(\.id) == [readers[0].id, readers[1].id, readers[3].id])
@@ -80,7 +80,7 @@ struct HandOverTests {
         let held = (0..<2).map { _ in Make.request("p", mode: .permit(of: 2)) }
         let waiters = (0..<3).map { _ in Make.unasked("p", mode: .permit(of: 2)) }
         for request in held { #expect(try await store.acquire(request).token != nil) }
-        for request in waiters { #expect(try await store.acquire(request).place != nil) }
+        for request in waiters { #expect(try await store.acquire(request).queued != nil) }
         let log = HandOverLog(of: store)
         #expect(try await store.release(held[0].key) == .released)
         #expect(log.grants.map(\.id) == [waiters[0].id])
@@ -98,7 +98,7 @@ struct HandOverTests {
         var waiter = Make.request("x", lease: .milliseconds(300), lockDelay: .seconds(20))
         waiter.acceptsUnasked = true
         #expect(try await store.acquire(holder).token != nil)
-        #expect(try await store.acquire(waiter).place != nil)
+        #expect(try await store.acquire(waiter).queued != nil)
         #expect(try await store.release(holder.key) == .released)
         try await Task.sleep(for: .milliseconds(350))
         #expect(try await store.acquire(Make.request("x", contention: .fail)).isBusy)

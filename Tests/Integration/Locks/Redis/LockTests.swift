@@ -59,7 +59,7 @@ struct LockTests {
         let requests = [Make.request("a"), Make.request("b", mode: .shared), Make.request("c"), Make.request("d")]
         for request in requests { #expect(try await store.acquire(request).token != nil) }
         let waiter = Make.request("d", holding: ["00000000"])
-        #expect(try await store.acquire(waiter).place != nil)
+        #expect(try await store.acquire(waiter).queued != nil)
         _ = try await store.waits(of: waiter.owner, for: "a")
         for name in ["a", "b"] {
             try redis.execute("DEL", redis.key(name, "h"))
@@ -84,7 +84,7 @@ struct LockTests {
         let store = try redis.store()
         #expect(try await store.acquire(Make.request("x")).token != nil)
         let waiter = Make.request("x", holding: ["00000000"])
-        #expect(try await store.acquire(waiter).place != nil)
+        #expect(try await store.acquire(waiter).queued != nil)
         #expect(try await store.waits(of: waiter.owner, for: "x").count == 1)
         let life = try #require(try redis.number("PTTL", "hf:o:{\(waiter.owner.id)}"))
         #expect(life > 60_000 && life <= 600_000)
@@ -116,13 +116,13 @@ struct LockTests {
         let second = Make.request("x", claimTimeout: .seconds(30))
         let third = Make.request("x", lease: .seconds(60), claimTimeout: .seconds(20), priority: 1)
         #expect(try await store.acquire(holder).token != nil)
-        let place = try #require(try await store.acquire(second).place)
+        let place = try #require(try await store.acquire(second).queued)
         #expect(place.position == 0)
         #expect(place.blockers.first?.owner?.label == "the holder")
         #expect(place.blockers.first?.reference == holder.id.reference)
         #expect(place.checkAfter > .seconds(50))
-        #expect(try await store.acquire(third).place?.position == 0)
-        #expect(try await store.acquire(second).place?.position == 1)
+        #expect(try await store.acquire(third).queued?.position == 0)
+        #expect(try await store.acquire(second).queued?.position == 1)
 
         #expect(try await store.release(holder.key) == .released)
         #expect(await signals.receive(.granted(third.id)))
@@ -144,8 +144,8 @@ struct LockTests {
         let silent = Make.request("x", claimTimeout: .milliseconds(300), lockDelay: .seconds(30))
         let next = Make.request("x", claimTimeout: .seconds(30))
         #expect(try await store.acquire(holder).token != nil)
-        #expect(try await store.acquire(silent).place != nil)
-        #expect(try await store.acquire(next).place != nil)
+        #expect(try await store.acquire(silent).queued != nil)
+        #expect(try await store.acquire(next).queued != nil)
         #expect(try await store.release(holder.key) == .released)
         #expect(await signals.receive(.granted(silent.id)))
         try await Task.sleep(for: .milliseconds(310))
@@ -160,7 +160,7 @@ struct LockTests {
         #expect(try await store.acquire(holder).token != nil)
         try await Task.sleep(for: .milliseconds(150))
         #expect(try await store.status(of: "x").restingFor != nil)
-        let place = try #require(try await store.acquire(Make.request("x", claimTimeout: .seconds(30))).place)
+        let place = try #require(try await store.acquire(Make.request("x", claimTimeout: .seconds(30))).queued)
         #expect(place.blockers.isEmpty)
         #expect(place.checkAfter > .zero && place.checkAfter <= .seconds(10))
         #expect(try await store.renew([Renewal(key: holder.key, lease: .seconds(1))]) == [.lost(.expired)])
@@ -176,7 +176,7 @@ struct LockTests {
         let holder = Make.request("x")
         let next = Make.request("x", claimTimeout: .seconds(30))
         let token = try #require(try await store.acquire(holder).token)
-        #expect(try await store.acquire(next).place != nil)
+        #expect(try await store.acquire(next).queued != nil)
         #expect(try await store.forceRelease("x").first?.fencingToken == token)
         #expect(await signals.receive(.lost(holder.id, .forced)))
         #expect(await signals.receive(.granted(next.id)))
@@ -194,7 +194,7 @@ struct LockTests {
             if index % 2 == 1 { #expect(try await store.release(request.key) == .released) }
         }
         let waiter = Make.request("job/0", label: "waits")
-        #expect(try await store.acquire(waiter).place != nil)
+        #expect(try await store.acquire(waiter).queued != nil)
         for index in 0..<300 { try other.execute("SET", other.key("job/\(index)"), "1", "PX", "60000") }
         let found = try await Self.survey("job/*", store)
         #expect(found.count == 25)

@@ -93,12 +93,12 @@ struct PermissionTests {
         let waiter = Make.request("1", waitLimit: .seconds(3))
         let next = Make.request("1", claimTimeout: .seconds(30))
         #expect(try await store.acquire(holder).token != nil)
-        #expect(try await store.acquire(waiter).place != nil)
-        #expect(try await store.acquire(next).place != nil)
+        #expect(try await store.acquire(waiter).queued != nil)
+        #expect(try await store.acquire(next).queued != nil)
         #expect(try await store.renew([Renewal(key: holder.key, lease: .seconds(60))]) != [.lost(.expired)])
         #expect(try await store.revoke("1").reached == 1)
         _ = try await store.survey("*", after: nil)
-        try await eventually("it waits on") { try await store.acquire(next).place?.position == 0 }
+        try await eventually("it waits on") { try await store.acquire(next).queued?.position == 0 }
         #expect(try await store.release(holder.key) == .released)
         #expect(await signals.receive(.granted(next.id)))
         #expect(try await store.forceRelease("1").count == 1)
@@ -141,7 +141,7 @@ struct PermissionTests {
         let holder = Make.request("x", lease: .seconds(60))
         let waiter = Make.request("x", claimTimeout: .seconds(30))
         #expect(try await store.acquire(holder).token != nil)
-        for _ in 0..<2 { #expect(try #require(try await store.acquire(waiter).place).checkAfter < .milliseconds(200)) }
+        for _ in 0..<2 { #expect(try #require(try await store.acquire(waiter).queued).checkAfter < .milliseconds(200)) }
         #expect(try await store.release(holder.key) == .released)
         #expect(try redis.execute("GET", redis.key("x")) == waiter.id.secret)
         #expect(try await store.acquire(waiter).token != nil)

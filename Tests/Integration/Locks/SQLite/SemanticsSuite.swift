@@ -55,9 +55,9 @@ struct SemanticsSuite {
         let waiter = request("a", lease: .seconds(600), claimTimeout: .seconds(300))
         let third = request("a")
         let token = try #require(try await self.store.acquire(holder).token)
-        #expect(try await self.other.acquire(waiter).place?.position == 0)
-        #expect(try await self.other.acquire(third).place?.position == 1)
-        #expect(try await self.other.acquire(waiter).place?.position == 0)
+        #expect(try await self.other.acquire(waiter).queued?.position == 0)
+        #expect(try await self.other.acquire(third).queued?.position == 1)
+        #expect(try await self.other.acquire(waiter).queued?.position == 0)
         #expect(try await self.store.release(holder.key) == .released)
         #expect(await signals.first(within: .seconds(120)) { $0 == .granted(waiter.id) } != nil)
         #expect(await signals.first(within: .seconds(120)) { $0 == .check(third.id, after: .seconds(300)) } != nil)
@@ -91,8 +91,8 @@ struct SemanticsSuite {
         let urgent = request("a", priority: 50)
         _ = try await self.store.acquire(holder)
         _ = try await self.store.acquire(plain)
-        #expect(try await self.store.acquire(urgent).place?.position == 0)
-        #expect(try await self.store.acquire(plain).place?.position == 1)
+        #expect(try await self.store.acquire(urgent).queued?.position == 0)
+        #expect(try await self.store.acquire(plain).queued?.position == 1)
     }
 
     @Test func `a lease ends by itself, and the lock delay holds the next one back`() async throws {
@@ -157,8 +157,8 @@ struct SemanticsSuite {
         let late = request("a", mode: .shared)
         #expect(try await self.store.acquire(first).token != nil)
         #expect(try await self.other.acquire(request("a", mode: .shared)).token != nil)
-        #expect(try await self.store.acquire(writer).place != nil)
-        #expect(try await self.store.acquire(late).place?.position == 1)
+        #expect(try await self.store.acquire(writer).queued != nil)
+        #expect(try await self.store.acquire(late).queued?.position == 1)
         #expect(try await self.store.withdraw(writer.key) == .withdrawn)
         #expect(try await self.store.acquire(late).token != nil)
     }

@@ -141,7 +141,7 @@ struct ContentionTests {
             var queue: [(request: LockRequest, store: ZooKeeperLockStore)] = []
             for number in 0..<20 {
                 let next = (request: Fixture.request("herd"), store: stores[number % 2])
-                try #require(try await next.store.acquire(next.request).place != nil)
+                try #require(try await next.store.acquire(next.request).queued != nil)
                 queue.append(next)
             }
             for (number, next) in queue.enumerated() {
@@ -165,7 +165,7 @@ struct ContentionTests {
                 try #require(try await store.acquire(Fixture.request("many", mode: .shared)).token != nil)
             }
             let next = Fixture.request("many")
-            try #require(try await store.acquire(next).place != nil)
+            try #require(try await store.acquire(next).queued != nil)
             #expect(try await other.revoke("many").reached == 30)
             #expect(try await other.forceRelease("many").count == 30)
             #expect(await signals.granted(next), "the writer is not granted")

@@ -30,7 +30,7 @@ struct LeftoverTests {
     /// Holds one lock and waits for another, and goes away.
     private static func use(_ store: consuming ZooKeeperLockStore) async throws {
         try #require(try await store.acquire(Fixture.request("left")).token != nil)
-        try #require(try await store.acquire(Fixture.request("kept")).place != nil)
+        try #require(try await store.acquire(Fixture.request("kept")).queued != nil)
     }
 
     @Test("Containers that are removed on the way to a lock are made again")
@@ -105,7 +105,7 @@ struct LeftoverTests {
             let (holder, waiter) = (try root.store("&sharing=yes"), try root.store("&sharing=yes"))
             let (held, next) = (Fixture.request("x"), Fixture.request("x"))
             _ = try await holder.acquire(held)
-            try #require(try await waiter.acquire(next).place != nil)
+            try #require(try await waiter.acquire(next).queued != nil)
             async let waits = waiter.waits(of: next.owner, for: next.resource)
             _ = try await waiter.withdraw(next.key)
             _ = try await waits
@@ -153,8 +153,8 @@ struct LeftoverTests {
         for round in 0..<10 {
             let (held, next, strange) = (Fixture.request("h"), Fixture.request("h"), Fixture.request("h"))
             try #require(try await store.acquire(held).token != nil)
-            try #require(try await store.acquire(next).place != nil)
-            try #require(try await other.acquire(strange).place != nil)
+            try #require(try await store.acquire(next).queued != nil)
+            try #require(try await other.acquire(strange).queued != nil)
             let signals = Signals(of: store)
             let node = try #require(store.machine.withLock { $0[next.id]?.path })
             let deleted = await (try other.connect()).reply(to: .delete(path: node))
@@ -198,7 +198,7 @@ struct LeftoverTests {
         store.machine.withLock {
             $0.entries[request.id] = QueueMachine.Entry(attempt: attempt, phase: .unresolved, questions: [])
         }
-        try #require(try await store.acquire(request).place != nil, "granted by a node of another session")
+        try #require(try await store.acquire(request).queued != nil, "granted by a node of another session")
         await dying.closeSession(draining: .zero)
         try await eventually("not granted after its end") { try await store.acquire(request).token != nil }
     }

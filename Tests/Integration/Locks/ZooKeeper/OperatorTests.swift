@@ -20,7 +20,7 @@ struct OperatorTests {
         try await Fixture.running([first, second, observer]) {
             let (held, next) = (Fixture.request("x", mode: .update), Fixture.request("x"))
             try #require(try await first.acquire(held).token != nil)
-            try #require(try await second.acquire(next).place != nil)
+            try #require(try await second.acquire(next).queued != nil)
             try await Task.sleep(for: .seconds(2))
             // Another node takes the place of the first one.
             _ = try await first.convert(Conversion(held.key, to: .shared))
@@ -91,7 +91,7 @@ struct OperatorTests {
         try await Fixture.running([holder, waiter]) {
             let (held, next) = (Fixture.request("s"), Fixture.request("s"))
             try #require(try await holder.acquire(held).token != nil)
-            try #require(try await waiter.acquire(next).place != nil)
+            try #require(try await waiter.acquire(next).queued != nil)
             let strange = "\(root.path)/s/0123456789abcdef0123456789abcdef__lock__"
             let made = await (try holder.connect()).reply(
                 to: .create(path: strange, data: [], kind: .ephemeralSequential)
