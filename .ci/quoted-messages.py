@@ -34,7 +34,7 @@ PHRASE = re.compile(r'`((?:[^`\n]|\n(?!\n))+)`|"((?:[^"`\n]|\n(?!\n))+)"')
 TWO_WORDS = re.compile(r"(?<!\S)[A-Za-z][a-z']* (?:\S+ )*?[a-z][a-z']+[,;:]?(?!\S)")
 # The first word of a command, a declaration or a setting of a server.
 COMMAND = re.compile(
-    r"(holdfast|make|swift|sudo|apt-get|systemctl|docker|kubectl|promtool|curl|git|env|jq|redis-cli|tokens|audit|cache|bench"
+    r"(holdfast|make|swift|brew|sudo|apt-get|systemctl|docker|kubectl|promtool|curl|git|env|jq|redis-cli|tokens|audit|cache|bench"
     r"|monitoring|keys|import|let|try|await|async|appendonly|appendfsync|maxmemory-policy)( |$)"
 )
 CODE = re.compile(r"[={}<>\[\]\\$]|\w\(|^\W*--?\w|^[./@]|^[A-Z]{3,} [A-Z]")
