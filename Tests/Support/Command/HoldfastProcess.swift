@@ -37,7 +37,7 @@ package final class HoldfastProcess: Sendable {
             var action = sigaction()
             guard sigaction(number, nil, &action) == 0 else { continue }
             if unsafeBitCast(action.__sigaction_handler.sa_handler, to: Int.self) == ignored {
-                Glibc.signal(number, SIG_DFL)
+                restoreDefaultAction(of: number)
             }
         }
     }()
@@ -187,3 +187,6 @@ extension TestDirectory {
         return await child.end()
     }
 }
+
+/// Stands outside of the class, whose own `signal` hides that of the C library.
+private func restoreDefaultAction(of number: Int32) { signal(number, SIG_DFL) }

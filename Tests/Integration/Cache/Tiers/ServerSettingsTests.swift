@@ -1,13 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CommandTestSupport
-import FoundationEssentials
 import HoldfastCache
 import HoldfastNATS
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 import TierTestSupport
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 @Suite("Settings and restarts of NATS and Hazelcast", .timeLimit(.minutes(15)))
 struct ServerSettingsTests {
