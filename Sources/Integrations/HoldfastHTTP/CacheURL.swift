@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird || HTTPClient
+import HoldfastCore
+import HoldfastSupport
+
 /// Normalizes paths and queries, so that equivalent URLs have the same text (RFC 3986, section 6.2).
 package enum CacheURL {
-    private static let digits = Array("0123456789ABCDEF".utf8)
-
     /// Normalizes percent escapes: decodes unnecessary ones, and writes the others with uppercase digits.
     ///
     /// Otherwise a client could request one page under any number of URLs.
@@ -17,7 +18,7 @@ package enum CacheURL {
         var (result, index) = ([UInt8](), 0)
         while index < bytes.count {
             guard bytes[index] == UInt8(ascii: "%"), index + 2 < bytes.count,
-                let high = Self.value(bytes[index + 1]), let low = Self.value(bytes[index + 2])
+                let high = Hex.value(of: bytes[index + 1]), let low = Hex.value(of: bytes[index + 2])
             else {
                 result.append(bytes[index])
                 index += 1
@@ -35,8 +36,7 @@ package enum CacheURL {
     /// - Parameter text: Any text.
     /// - Returns: A string that consists of letters, digits, `-._~,` and percent escapes.
     package static func escape(_ text: String) -> String {
-        let bytes = text.utf8.flatMap { Self.isUnreserved($0) || $0 == UInt8(ascii: ",") ? [$0] : Self.escaped($0) }
-        return String(decoding: bytes, as: UTF8.self)
+        PercentEncoding.encode(text) { Self.isUnreserved($0) || $0 == UInt8(ascii: ",") }
     }
 
     /// Normalizes a URL: lowercase scheme and host, no default port and no fragment.
@@ -66,16 +66,7 @@ package enum CacheURL {
     }
 
     private static func escaped(_ byte: UInt8) -> [UInt8] {
-        [UInt8(ascii: "%"), Self.digits[Int(byte >> 4)], Self.digits[Int(byte & 15)]]
-    }
-
-    private static func value(_ digit: UInt8) -> UInt8? {
-        switch digit {
-        case UInt8(ascii: "0")...UInt8(ascii: "9"): digit - UInt8(ascii: "0")
-        case UInt8(ascii: "a")...UInt8(ascii: "f"): digit - UInt8(ascii: "a") + 10
-        case UInt8(ascii: "A")...UInt8(ascii: "F"): digit - UInt8(ascii: "A") + 10
-        default: nil
-        }
+        [UInt8(ascii: "%"), Hex.digit(byte >> 4), Hex.digit(byte & 15)]
     }
 }
 #endif

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Macros
+import HoldfastSupport
+
 #if canImport(FoundationEssentials)
 public import FoundationEssentials
 #else
@@ -67,17 +69,7 @@ public enum KeyText {
     private static func escape(_ separators: String, in text: String) -> String {
         let escaped = Array(separators.utf8) + [UInt8(ascii: "%")]
         guard text.utf8.contains(where: escaped.contains) else { return text }
-        var bytes: [UInt8] = []
-        for byte in text.utf8 {
-            if escaped.contains(byte) {
-                bytes.append(UInt8(ascii: "%"))
-                if byte < 0x10 { bytes.append(UInt8(ascii: "0")) }
-                bytes.append(contentsOf: String(byte, radix: 16, uppercase: true).utf8)
-            } else {
-                bytes.append(byte)
-            }
-        }
-        return String(decoding: bytes, as: UTF8.self)
+        return PercentEncoding.encode(text) { !escaped.contains($0) }
     }
 }
 #endif

@@ -19,7 +19,7 @@ info:
     A paused program can treat its lock as valid after it ended. Send `fencing_token` with each write, and let the storage
     refuse tokens that are lower than one it has seen.
 
-    Durations are numbers of seconds, or texts such as `30s` and `1m30s`.
+    Durations are numbers of seconds, or strings such as `30s` and `1m30s`.
 servers:
   - url: /v1
 security:
