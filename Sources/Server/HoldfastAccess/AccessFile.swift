@@ -39,14 +39,14 @@ public final class AccessFile: Sendable {
         var bytes: [UInt8]?
         /// Why the file could not be read, which is reported once.
         var failure: AccessPolicyError?
-        var nextLook: ContinuousClock.Instant
+        var nextCheck: ContinuousClock.Instant
 
         init(_ content: PolicyStorage.Content, from path: String, check: Check) throws(AccessPolicyError) {
             self.policy = try AccessPolicy(bytes: content.bytes, source: path)
             if let problem = check(self.policy) { throw AccessPolicyError(problem, source: path) }
             self.stamp = content.stamp.isFinal ? content.stamp : nil
             self.bytes = content.bytes
-            self.nextLook = .now + AccessFile.interval
+            self.nextCheck = .now + AccessFile.interval
         }
 
         /// Uses what was read, unless it is broken or the same as before.
@@ -118,9 +118,9 @@ public final class AccessFile: Sendable {
     /// - Returns: The policy, which stays as it is for the whole request.
     public func policy(at instant: ContinuousClock.Instant = .now) -> AccessPolicy {
         let (former, isDue) = self.state.withLock { state in
-            let isDue = instant >= state.nextLook
+            let isDue = instant >= state.nextCheck
             // Other requests go on with the former policy while this one looks at the file.
-            if isDue { state.nextLook = instant + Self.interval }
+            if isDue { state.nextCheck = instant + Self.interval }
             return (state, isDue)
         }
         guard isDue, former.stamp == nil || FileStamp(path: self.path) != former.stamp else { return former.policy }

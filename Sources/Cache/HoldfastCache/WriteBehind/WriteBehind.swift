@@ -298,7 +298,7 @@ extension WriteBehind {
                     guard state.calls < self.options.concurrentBatches else { return ([], nil) }
                     let batch = state.queue.nextBatch(now: now)
                     if !batch.isEmpty { state.calls += 1 }
-                    return (batch, state.queue.nextLook)
+                    return (batch, state.queue.nextCheck)
                 }
                 if batch.isEmpty {
                     await self.sleep(until: next, or: self.wake)

@@ -182,7 +182,7 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     // MARK: - Going out
 
     /// When to call ``nextBatch(now:)`` again; `nil` when nothing waits.
-    var nextLook: Int64? {
+    var nextCheck: Int64? {
         let retry = self.failed.min?.due
         let first = self.isFull ? .min : self.fresh.min?.due
         guard let due = [retry, first].compactMap(\.self).min() else { return nil }

@@ -76,7 +76,7 @@ final class ConfirmingConnection: Sendable {
         defer { self.end() }
         let milliseconds = self.configuration.replicaTimeout.millisecondsRoundedUp
         let wait = ["WAIT", String(self.configuration.replicas), String(milliseconds)]
-        return await self.connection.send(all: commands + [.texts(wait)], by: deadline)
+        return await self.connection.send(all: commands + [.strings(wait)], by: deadline)
     }
 
     /// Closes the connection if it leads to another server than the master.

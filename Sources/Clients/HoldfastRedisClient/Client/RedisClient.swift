@@ -292,7 +292,7 @@ package final class RedisClient: Sendable {
         guard isAsking || target.confirming != nil else {
             return Outcomes(own: await target.connection.send(request, by: exchange.deadline), confirmations: 0)
         }
-        let commands = isAsking ? [.texts(["ASKING"]), request] : [request]
+        let commands = isAsking ? [.strings(["ASKING"]), request] : [request]
         guard let confirming = target.confirming else {
             let outcomes = await target.connection.send(all: commands, by: exchange.deadline)
             return Outcomes(own: outcomes[commands.count - 1], confirmations: 0)
@@ -359,7 +359,7 @@ package final class RedisClient: Sendable {
         _ commands: [[String]]
     ) async throws(LockError) -> [RedisReply] {
         let deadline = self.deadline
-        let commands = commands.map { CommandRequest.texts($0) }
+        let commands = commands.map { CommandRequest.strings($0) }
         var schedule: RetrySchedule?
         while true {
             var replies: [RedisReply] = []

@@ -248,13 +248,13 @@ package final class RedisCluster: Sendable {
                 continue
             }
             let epoch = Epoch()
-            node.connection.submit(.texts(["CLUSTER", "INFO"]), by: deadline) { outcome in
+            node.connection.submit(.strings(["CLUSTER", "INFO"]), by: deadline) { outcome in
                 guard case .success(let reply) = outcome, let info = reply.text else { return }
                 epoch.value.withLock {
                     $0 = Handshake.field("cluster_current_epoch", of: info).flatMap { Int64($0) } ?? 0
                 }
             }
-            node.connection.submit(.texts(["CLUSTER", "SLOTS"]), by: deadline) { outcome in
+            node.connection.submit(.strings(["CLUSTER", "SLOTS"]), by: deadline) { outcome in
                 collector.put(
                     outcome.flatMap { reply in
                         Result { () throws(LockError) in

@@ -17,9 +17,9 @@ package enum KeyTracking: Sendable {
     /// Returns the commands that start tracking and read the key, which must be sent with no others in between.
     package static func commands(for key: String, listener: Int64) -> [CommandRequest] {
         [
-            .texts(["CLIENT", "TRACKING", "ON", "REDIRECT", String(listener), "OPTIN"]),
-            .texts(["CLIENT", "CACHING", "YES"]),
-            .texts(["GET", key]),
+            .strings(["CLIENT", "TRACKING", "ON", "REDIRECT", String(listener), "OPTIN"]),
+            .strings(["CLIENT", "CACHING", "YES"]),
+            .strings(["GET", key]),
         ]
     }
 

@@ -41,7 +41,7 @@ package struct KeyspaceProbe: Sendable {
     /// The commands, which must be sent with no others in between.
     package var commands: [CommandRequest] {
         let write = ["EVAL", Self.script, String(self.keys.count)] + self.keys + [self.value, Self.ttl]
-        return [.texts(write)] + self.keys.map { .texts(["GET", $0]) } + [.texts(["DEL"] + self.keys)]
+        return [.strings(write)] + self.keys.map { .strings(["GET", $0]) } + [.strings(["DEL"] + self.keys)]
     }
 
     /// Returns the result for the replies.

@@ -13,7 +13,7 @@ package enum CommandRequest: Sendable {
     case call(ScriptCall, isKnown: Bool)
 
     /// Returns a command whose parts are strings.
-    package static func texts(_ parts: [String]) -> Self { .command { $0.command(parts) } }
+    package static func strings(_ parts: [String]) -> Self { .command { $0.command(parts) } }
 }
 
 /// The commands that callers have submitted and the event loop has not taken yet.

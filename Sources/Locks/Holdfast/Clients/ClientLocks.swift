@@ -13,7 +13,7 @@ package struct ClientLocks: Sendable {
     package enum Answer: Sendable {
         /// The client holds the lock.
         case held(Grant)
-        /// The request waits in the queue, and stays there for ``placeTimeout``.
+        /// The request waits in the queue, and stays there for ``queueTimeout``.
         case waiting(AcquireReply.Waiting)
         /// The lock is not free, and the request does not wait.
         case busy(blockers: [Holder])
@@ -22,7 +22,7 @@ package struct ClientLocks: Sendable {
     }
 
     /// How long a request stays in the queue after its client was last connected.
-    package static let placeTimeout: Duration = .seconds(20)
+    package static let queueTimeout: Duration = .seconds(20)
     /// How long a client that is not connected has to ask for a lock that was handed over to it.
     package static let claimTimeout: Duration = .seconds(10)
 
@@ -86,7 +86,7 @@ package struct ClientLocks: Sendable {
             owner: request.owner,
             lease: self.engine.effectiveLease(request.lease),
             contention: contention,
-            waitLimit: Self.placeTimeout,
+            waitLimit: Self.queueTimeout,
             claimTimeout: Self.claimTimeout,
             lockDelay: request.lockDelay,
             priority: request.priority,

@@ -147,7 +147,7 @@ extension Engine {
     ///
     /// - Returns: Whether the service is running. After its end, leases are no longer renewed.
     func adopt(_ lease: LeaseCore) -> Bool {
-        let check = lease.nextLook(gridFrom: self.origin)
+        let check = lease.nextCheck(gridFrom: self.origin)
         var mustWake = false
         var loss: LossReason?
         let isRunning = self.state.withLock { state in
@@ -203,7 +203,7 @@ extension Engine {
 
     /// Schedules the next renewal if the lease is still held.
     private func schedule(_ core: LeaseCore) {
-        let check = core.nextLook(gridFrom: self.origin)
+        let check = core.nextCheck(gridFrom: self.origin)
         let mustWake = self.state.withLock { state -> Bool in
             guard state.leases[core.key.id] != nil else { return false }
             return Self.setTimer(.lease(core.key.id), at: check, in: &state)

@@ -216,7 +216,7 @@ extension Engine {
                 // The safety margin is monitored while the renewal is in progress.
                 checks.append((core.key.id, core.stopAt))
             case .stop: work.losses.append(core)
-            case .wait: checks.append((core.key.id, core.nextLook(gridFrom: self.origin)))
+            case .wait: checks.append((core.key.id, core.nextCheck(gridFrom: self.origin)))
             }
         }
         let next = self.state.withLock { state -> Instant? in

@@ -111,7 +111,7 @@ struct StoreWait {
         if self.caller == .client {
             // The request has to stay in the queue, also if this process ends.
             if isFirst { try await self.engine.detach(self.request.key) }
-            delay = min(delay, ClientLocks.placeTimeout / 2)
+            delay = min(delay, ClientLocks.queueTimeout / 2)
         }
         let asked = self.engine.now
         let check = asked.advanced(by: delay)

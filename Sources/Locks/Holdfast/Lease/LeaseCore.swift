@@ -145,9 +145,9 @@ final class LeaseCore: Sendable {
     /// The time at which the holder's work must be stopped.
     var stopAt: Instant { self.state.withLock { $0.timeline.stop } }
 
-    /// Returns when the lease needs attention next; see `LeaseTimeline.nextLook(gridFrom:)`.
-    func nextLook(gridFrom origin: Instant) -> Instant {
-        self.state.withLock { $0.timeline.nextLook(gridFrom: origin) }
+    /// Returns when the lease needs attention next; see `LeaseTimeline.nextCheck(gridFrom:)`.
+    func nextCheck(gridFrom origin: Instant) -> Instant {
+        self.state.withLock { $0.timeline.nextCheck(gridFrom: origin) }
     }
 
     /// Records the error of a renewal.

@@ -75,10 +75,10 @@ package struct MigratingKey: Sendable, Hashable {
         record: String,
         by deadline: NIODeadline
     ) async -> Bool {
-        let asking = CommandRequest.texts(["ASKING"])
+        let asking = CommandRequest.strings(["ASKING"])
         if !self.isRecord {
             // Without a record on either node, the holder uses another library, and the key is not moved.
-            let found = await target.send(all: [asking, .texts(["EXISTS", record])], by: deadline)
+            let found = await target.send(all: [asking, .strings(["EXISTS", record])], by: deadline)
             guard case .success(.integer(1))? = found.last else { return false }
         }
         let copied = await target.send(all: [asking, .command(self.copy)], by: deadline)
@@ -87,7 +87,7 @@ package struct MigratingKey: Sendable, Hashable {
         case .success(.null):
             // Another holder has the lock on the target, unless the value is the copy of a client that died before
             // deleting the original.
-            let there = await target.send(all: [asking, .texts(["GET", self.key])], by: deadline)
+            let there = await target.send(all: [asking, .strings(["GET", self.key])], by: deadline)
             guard case .success(.string(self.value))? = there.last else { return false }
         case .success(.error), .failure, nil: return false
         case .success: break
@@ -137,7 +137,7 @@ extension LockKeys {
         node: (ClusterRedirect) -> CommandConnection?
     ) async -> KeyLocation {
         let answers = await source.send(
-            all: [.texts(["GET", self.lock]), .texts(["PTTL", self.lock]), .texts(["GET", self.record])],
+            all: [.strings(["GET", self.lock]), .strings(["PTTL", self.lock]), .strings(["GET", self.record])],
             by: deadline
         )
         let replies = answers.compactMap { try? $0.get() }

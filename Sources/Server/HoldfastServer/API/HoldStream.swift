@@ -61,7 +61,7 @@ struct HoldStream: Sendable {
         var grant: Grant?
         do {
             try self.call.caller.require(.lock, on: self.body.name)
-            await self.call.connection?.closeIfUnreachable(for: ClientLocks.placeTimeout)
+            await self.call.connection?.closeIfUnreachable(for: ClientLocks.queueTimeout)
             repeat {
                 grant = try await self.step(&wait)
             } while grant == nil && (self.endsWithConnection || wait.waited < Self.silentWait)

@@ -101,7 +101,7 @@ final class LockOperations: Sendable {
             let wait: JSONObject = [
                 "state": .string("waiting"), "position": .integer(Int64(queued.position + 1)),
                 "held_by": .array(queued.blockers.map { .string($0.name) }),
-                "place_kept_s": .decimal(ClientLocks.placeTimeout.inSeconds, places: 3),
+                "place_kept_s": .decimal(ClientLocks.queueTimeout.inSeconds, places: 3),
             ]
             return Answer(status: 202, body: wait)
         case .busy(let blockers):

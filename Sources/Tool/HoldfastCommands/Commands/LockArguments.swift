@@ -58,11 +58,8 @@ package struct LockArguments: ParsableArguments {
     /// The wait limit from `-w`.
     @Option(
         name: [.customShort("w", allowingJoined: true), .long],
-        help: ArgumentHelp(
-            "The same as --wait, but a number without a unit is seconds, as for flock.",
-            valueName: "seconds"
-        ),
-        transform: { try DurationText.parse($0.last?.isLetter ?? true ? $0 : $0 + "s") }
+        help: ArgumentHelp("The same as --wait, as for flock.", valueName: "duration"),
+        transform: DurationText.parse
     )
     package var timeout: Duration?
 

@@ -100,11 +100,11 @@ struct ServerFaultTests {
         defer { server.resume() }
         let (answers, answered) = AsyncStream<Bool>.makeStream()
         for _ in 0..<2 {
-            connection.submit(.texts(["ECHO", "a"]), by: deadline) { outcome in
+            connection.submit(.strings(["ECHO", "a"]), by: deadline) { outcome in
                 answered.yield((try? outcome.get()) != nil)
             }
         }
-        let outcomes = await connection.send(all: [.texts(["INCR", "n"]), .texts(["INCR", "n"])], by: deadline)
+        let outcomes = await connection.send(all: [.strings(["INCR", "n"]), .strings(["INCR", "n"])], by: deadline)
         #expect(outcomes.count == 2)
         for outcome in outcomes {
             guard case .failure(let error) = outcome else {
@@ -137,7 +137,7 @@ struct ServerFaultTests {
                     group.addTask {
                         let stall = index == 0 && isHasty
                         let command = stall ? ["DEBUG", "SLEEP", "0.03"] : ["ECHO", text]
-                        switch await connection.send(.texts(command), by: .now() + patience) {
+                        switch await connection.send(.strings(command), by: .now() + patience) {
                         case .success(let reply): return reply.text == (stall ? "OK" : text)
                         case .failure: return nil
                         }

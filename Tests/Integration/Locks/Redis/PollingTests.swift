@@ -37,7 +37,7 @@ struct PollingTests {
         deinit { self.connection.close() }
 
         func send(_ command: String..., within limit: TimeAmount = .seconds(60)) async throws -> RedisReply {
-            try await self.connection.send(.texts(command), by: .now() + limit).get()
+            try await self.connection.send(.strings(command), by: .now() + limit).get()
         }
 
         func expectEcho(_ text: String = "hello", sourceLocation: SourceLocation = #_sourceLocation) async throws {
@@ -66,7 +66,7 @@ struct PollingTests {
     func `a single caller gets its replies by polling, also those of a pipeline`() async throws {
         let subject = try await self.onRedis()
         for number in 0..<20 { try await subject.expectEcho("\(number)") }
-        let pipeline = ["a", "b", "c"].map { CommandRequest.texts(["ECHO", $0]) }
+        let pipeline = ["a", "b", "c"].map { CommandRequest.strings(["ECHO", $0]) }
         let outcomes = await subject.connection.send(all: pipeline, by: .now() + .seconds(60))
         #expect(try outcomes.map { try $0.get().text } == ["a", "b", "c"])
         #expect(subject.poller.exchanges == 21)

@@ -37,7 +37,7 @@ struct ClientLockTests {
             wait.cancel()
             await #expect(throws: CancellationError.self) { try await wait.value }
             #expect(try await bench.store.status(of: "a").waiters.count == 1)
-            try await bench.sleep(ClientLocks.placeTimeout + .seconds(1))
+            try await bench.sleep(ClientLocks.queueTimeout + .seconds(1))
             #expect(try await bench.store.status(of: "a").waiters.isEmpty)
         }
     }

@@ -11,7 +11,7 @@ struct CommandStatisticsTests {
     }
 
     private static func add(_ parts: [String], to pending: inout PendingCommands<Int>) {
-        let isAdded = pending.add(.texts(parts), for: 0, by: .distantFuture)
+        let isAdded = pending.add(.strings(parts), for: 0, by: .distantFuture)
         #expect(isAdded)
     }
 

@@ -50,14 +50,14 @@ struct WriteQueueTests {
         var bench = Bench { $0.maximumBatch = 2 }
         bench.offer("a", "1")
         #expect(bench.batch().isEmpty)
-        #expect(bench.queue.nextLook == 1_000_000_000)
+        #expect(bench.queue.nextCheck == 1_000_000_000)
         bench.advance(1)
         #expect(bench.batch().map(\.key) == ["a"])
         bench.offer("b", "1")
         #expect(bench.batch().isEmpty)
         bench.offer("c", "1")
         #expect(bench.batch().map(\.key) == ["b", "c"])
-        #expect(bench.queue.nextLook == nil)
+        #expect(bench.queue.nextCheck == nil)
     }
 
     @Test("changes do not wait for others while the queue drains")
@@ -116,7 +116,7 @@ struct WriteQueueTests {
         for key in ["a", "b", "c", "d"] { bench.offer(key, "1") }
         _ = bench.finish(bench.batch(), broken)
         #expect(bench.batch().isEmpty)
-        let next = try #require(bench.queue.nextLook)
+        let next = try #require(bench.queue.nextCheck)
         #expect(next >= 1_000_000_000)
         bench.now = next
         #expect(bench.batch().count == 1)
@@ -220,7 +220,7 @@ struct WriteQueueTests {
         bench.advance(1)
         #expect(bench.batch().map(\.version) == [2])
         bench.advance(100)
-        #expect(bench.queue.nextLook == nil && bench.queue.letters.isEmpty)
+        #expect(bench.queue.nextCheck == nil && bench.queue.letters.isEmpty)
     }
 
     @Test("an interrupted call does not count as an attempt")
@@ -342,7 +342,7 @@ private struct Harness {
             #expect(self.source[key]?.version == last.version)
             #expect(self.source[key]?.action == last.action)
         }
-        #expect(self.queue.nextLook == nil)
+        #expect(self.queue.nextCheck == nil)
     }
 }
 
