@@ -135,7 +135,7 @@ public struct LeaseTimeline: Sendable, Hashable {
     ///
     /// - Parameter origin: The start of the grid, which is the same for all leases of a service.
     /// - Returns: The time of the next renewal or of the safety margin.
-    package func nextLook(gridFrom origin: LeaseInstant) -> LeaseInstant {
+    package func nextCheck(gridFrom origin: LeaseInstant) -> LeaseInstant {
         let offset = origin.duration(to: self.renewal).nanoseconds
         return min(origin.advanced(by: .nanoseconds(offset - offset % self.spans.window)), self.stop)
     }

@@ -48,12 +48,12 @@ package enum TerminalText {
         }
     }
 
-    /// The approximate width of a text in columns: wide East Asian characters and emoji have two.
+    /// The approximate width of a string in columns: wide East Asian characters and emoji have two.
     package static func width(of text: String) -> Int {
         text.unicodeScalars.reduce(0) { $0 + Self.width(of: $1) }
     }
 
-    /// The beginning of a text that fits into some columns.
+    /// The beginning of a string that fits into some columns.
     package static func prefix(of text: String, columns: Int) -> String {
         var (width, end) = (0, text.startIndex)
         while end < text.endIndex {

@@ -40,7 +40,7 @@ package final class RedisCluster: Sendable {
     /// The pause before another attempt to subscribe if no node serves slots.
     private static let secondRefresh: TimeAmount = .milliseconds(500)
     /// The number of consecutive older maps after which one is accepted, because the cluster was created again.
-    private static let olderMapsBelieved = 3
+    private static let olderMapLimit = 3
     /// How many nodes of each kind to ask at the same time: masters, replicas, and nodes of the URL.
     private static let asked = 5
 
@@ -294,7 +294,7 @@ package final class RedisCluster: Sendable {
             let isOlder = self.state.withLock { state in
                 // The nodes that replied may be cut off from those with a later map.
                 guard state.map != nil, report.epoch != 0, report.epoch < state.epoch,
-                    state.olderMaps < Self.olderMapsBelieved
+                    state.olderMaps < Self.olderMapLimit
                 else {
                     (state.epoch, state.olderMaps) = (report.epoch, 0)
                     return false

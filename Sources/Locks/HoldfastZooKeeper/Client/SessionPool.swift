@@ -2,7 +2,7 @@
 
 import Synchronization
 
-/// A text that neither `print` nor `dump` shows.
+/// A string that neither `print` nor `dump` shows.
 struct Secret: Sendable, Hashable, CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {
     let text: String
 
