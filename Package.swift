@@ -2,12 +2,25 @@
 import CompilerPluginSupport
 import PackageDescription
 
+// The area Tool, and the tests that run the program or ZooKeeper from Debian's jars, need Linux.
+#if os(Linux)
+let isLinux = true
+#else
+let isLinux = false
+#endif
+
 let libraries = [
     "HoldfastCore", "Holdfast", "HoldfastSQLite", "HoldfastSQLiteLocks", "HoldfastRedis", "HoldfastZooKeeper",
     "HoldfastCache", "HoldfastFileCache", "HoldfastMemcached", "HoldfastNATS", "HoldfastHazelcast",
     "HoldfastCodec", "HoldfastCompression", "HoldfastEncryption",
     "HoldfastHummingbird", "HoldfastHTTPClient", "HoldfastGRDB", "HoldfastMacros", "HoldfastPrometheus",
-    "HoldfastAlerts", "HoldfastServer", "HoldfastAccess", "HoldfastAudit", "HoldfastCommands", "HoldfastTesting",
+    "HoldfastAlerts", "HoldfastServer", "HoldfastAccess", "HoldfastAudit", "HoldfastTesting",
+]
+let tools: [Product] = [
+    .library(name: "HoldfastCommands", targets: ["HoldfastCommands"]),
+    .executable(name: "holdfast", targets: ["HoldfastTool"]),
+    .executable(name: "holdfast-serve", targets: ["HoldfastServeTool"]),
+    .executable(name: "holdfast-demo", targets: ["HoldfastDemoTool"]),
 ]
 
 let package = Package(
@@ -18,10 +31,7 @@ let package = Package(
         .library(name: "HoldfastRedisCache", targets: ["HoldfastRedisCache", "HoldfastRedis"]),
         // Programs that share values with Python may import HoldfastCodec too, for PythonValue.
         .library(name: "HoldfastPython", targets: ["HoldfastPython", "HoldfastCodec"]),
-        .executable(name: "holdfast", targets: ["HoldfastTool"]),
-        .executable(name: "holdfast-serve", targets: ["HoldfastServeTool"]),
-        .executable(name: "holdfast-demo", targets: ["HoldfastDemoTool"]),
-    ],
+    ] + (isLinux ? tools : []),
     traits: [
         .trait(name: "Logging", description: "LoggingObserver, CacheLoggingObserver: to swift-log."),
         .trait(name: "Metrics", description: "MetricsObserver, CacheMetricsObserver: to swift-metrics."),
@@ -115,15 +125,15 @@ area("C") {
     Target.systemLibrary(name: "CProcessor")
     Target.target(name: "CHiredisReader", dependencies: ["CHiredis"], linkerSettings: [.linkedLibrary("hiredis")])
     Target.target(name: "CHoldfastSQLite", linkerSettings: [.linkedLibrary("sqlite3")])
-    Target.target(name: "CHoldfastProcess")
 }
+area("C", if: isLinux) { Target.target(name: "CHoldfastProcess") }
 area("Base") {
     Target.target(name: "HoldfastCore", dependencies: deque, swiftSettings: strict())
     Target.target(name: "HoldfastSystem", dependencies: ["HoldfastCore", "CProcessor"], swiftSettings: strict())
     Target.target(name: "HoldfastSupport", dependencies: ["HoldfastCore", "HoldfastSystem"], swiftSettings: strict())
 }
 area("Clients") {
-    module("HoldfastRedisClient", uses: ["CHiredisReader"] + deque + nio + tls + metrics, marksUnsafeCode: true)
+    module("HoldfastRedisClient", uses: ["CHiredisReader"] + deque + nio + tls + metrics, isUnsafe: true)
     module("HoldfastConnection", uses: nio)
     module("HoldfastMemcachedClient", uses: ["HoldfastConnection"] + deque + nio)
     module("HoldfastSQLiteClient", uses: ["CHoldfastSQLite"])
@@ -132,8 +142,8 @@ area("Locks") {
     module("Holdfast", uses: deque + telemetry)
     module("HoldfastSQLiteLocks", uses: ["HoldfastSQLiteClient"])
     module("HoldfastSQLite", uses: locks + ["HoldfastSQLiteLocks"] + grdb)
-    module("HoldfastRedis", uses: ["HoldfastRedisClient"] + nio, embeds: "Scripts", marksUnsafeCode: true)
-    module("HoldfastZooKeeper", uses: ["CZooKeeper"] + logging, marksUnsafeCode: true)
+    module("HoldfastRedis", uses: ["HoldfastRedisClient"] + nio, embeds: "Scripts", isUnsafe: true)
+    module("HoldfastZooKeeper", uses: ["CZooKeeper"] + logging, isUnsafe: true)
 }
 area("Cache") {
     module("HoldfastCache", uses: locks + heap + telemetry)
@@ -151,7 +161,7 @@ area("Values") {
     module("HoldfastMessagePack", uses: cache + ["HoldfastPickle"])
     module("HoldfastJSONSchema", uses: cache)
     module("HoldfastCodec", uses: cache + formats + ["HoldfastJSONSchema"] + protobuf + yams)
-    module("HoldfastCompression", uses: cache + ["CZlib"] + compressors, marksUnsafeCode: true)
+    module("HoldfastCompression", uses: cache + ["CZlib"] + compressors, isUnsafe: true)
     module("HoldfastEncryption", uses: cache + encryption)
     module("HoldfastPython", uses: python + crypto, embeds: "Scripts")
 }
@@ -171,7 +181,7 @@ area("Server") {
     module("HoldfastViews", uses: locks)
     module("HoldfastServer", uses: cache + operations + ["HoldfastHTTP"] + hummingbird, embeds: "Page")
 }
-area("Tool") {
+area("Tool", if: isLinux) {
     let terminal: Uses = ["HoldfastConsole", "HoldfastDemo"]
     // Without the trait, holdfast-serve has nothing to do and links nothing.
     let served = use("HoldfastCommands", "HoldfastHummingbird", "HoldfastServer", if: "Hummingbird")
@@ -203,7 +213,6 @@ support("CacheTestSupport", in: "Cache")
 support("RedisTestSupport", in: "Redis", uses: ["HoldfastTestSupport"] + redis)
 support("TierTestSupport", in: "Tiers", uses: ["HoldfastTestSupport"] + tiers, exclude: ["hazelcast_member.py"])
 support("ZooKeeperTestSupport", in: "ZooKeeper", uses: ["HoldfastTestSupport", "HoldfastZooKeeper"])
-support("CommandTestSupport", in: "Command", uses: ["HoldfastTestSupport", "HoldfastCommands"])
 support("WebTestSupport", in: "Web", uses: ["HoldfastTestSupport", "HoldfastHummingbird"] + web)
 
 tests("Base/Core", .unit)
@@ -213,12 +222,10 @@ tests("Base/Processes", .integration)
 tests("Base/System", .unit)
 tests("Clients/Connection", .unit, .integration, uses: ["HoldfastConnection"] + nio)
 tests("Locks/Engine", .unit, uses: recorders)
-tests("Locks/Stores", .integration, .fault, uses: stores + ["HoldfastSQLite", "HoldfastViews", "RedisTestSupport"])
 tests("Locks/SQLite", .integration, uses: ["HoldfastSQLite"])
-tests("Locks/SQLite", .fault, uses: ["HoldfastSQLite"] + commands)
 tests("Locks/Redis", .unit, .integration, uses: ["RedisTestSupport"])
 tests("Locks/Redis", .fault, uses: ["RedisTestSupport"], scripts: ["Partners"])
-tests("Locks/ZooKeeper", .unit, .integration, uses: ["ZooKeeperTestSupport"] + recorders)
+tests("Locks/ZooKeeper", .unit, uses: ["ZooKeeperTestSupport"] + recorders)
 tests("Locks/ZooKeeper", .fault, uses: ["ZooKeeperTestSupport"] + recorders, scripts: ["Partners"])
 tests("Cache/Cache", .unit, .fault, uses: ["CacheTestSupport"] + recorders)
 tests("Cache/RedisCache", .integration, .fault, uses: ["RedisTestSupport"])
@@ -227,13 +234,10 @@ tests("Cache/Memcached", .unit, uses: ["HoldfastMemcached"])
 tests("Cache/Memcached", .integration, uses: ["HoldfastMemcached"], scripts: ["Partners"])
 tests("Cache/NATS", .unit, .integration, .trait, uses: ["HoldfastNATS"] + tls)
 tests("Cache/Tiers", .unit, uses: ["HoldfastHazelcast", "HoldfastNATS"])
-tests("Cache/Tiers", .integration, uses: ["TierTestSupport"] + commands)
-tests("Cache/Tiers", .fault, uses: ["TierTestSupport", "CacheWorker"] + commands, scripts: ["Partners"])
 tests("Values/Codec", .unit, uses: ["HoldfastCodec"])
 tests("Values/Codec", .integration, uses: ["HoldfastCodec"], scripts: ["Pickle/Partners"])
 tests("Values/Python", .unit, uses: ["HoldfastPython", "HoldfastCodec"])
 tests("Values/Python", .trait, uses: ["HoldfastPython", "HoldfastCodec"], scripts: ["Partners"])
-tests("Values/Values", .trait, uses: values + commands)
 tests("Integrations/Alerts", .unit, .integration, uses: ["HoldfastAlerts"])
 tests("Integrations/Prometheus", .unit, uses: ["HoldfastPrometheus"] + recorders)
 tests("Integrations/GRDB", .integration, uses: ["HoldfastGRDB"])
@@ -243,8 +247,17 @@ tests("Integrations/Hummingbird", .trait, uses: ["WebTestSupport", "HoldfastGRDB
 tests("Server/Access", .unit, uses: ["HoldfastAccess"])
 tests("Server/Audit", .unit, uses: ["HoldfastAudit"])
 tests("Server/Server", .unit, uses: ["HoldfastServer"])
-tests("Server/Server", .trait, uses: server + commands, scripts: ["Clients", "Conformance", "Load", "Outage"])
-tests("Tool/Commands", .unit, .integration, .fault, uses: commands + ["RedisTestSupport"])
+if isLinux {
+    support("CommandTestSupport", in: "Command", uses: ["HoldfastTestSupport", "HoldfastCommands"])
+    tests("Locks/Stores", .integration, .fault, uses: stores + ["HoldfastSQLite", "HoldfastViews", "RedisTestSupport"])
+    tests("Locks/ZooKeeper", .integration, uses: ["ZooKeeperTestSupport"] + recorders)
+    tests("Locks/SQLite", .fault, uses: ["HoldfastSQLite"] + commands)
+    tests("Cache/Tiers", .integration, uses: ["TierTestSupport"] + commands)
+    tests("Cache/Tiers", .fault, uses: ["TierTestSupport", "CacheWorker"] + commands, scripts: ["Partners"])
+    tests("Values/Values", .trait, uses: values + commands)
+    tests("Server/Server", .trait, uses: server + commands, scripts: ["Clients", "Conformance", "Load", "Outage"])
+    tests("Tool/Commands", .unit, .integration, .fault, uses: commands + ["RedisTestSupport"])
+}
 
 if kinds.contains("fault") {
     let uses: Uses = cache + tiers + ["HoldfastTesting", "CacheTestSupport"]
@@ -269,8 +282,6 @@ if kinds.contains("example") {
     example("MixedLanguages", uses: redis, exclude: ["demo.sh", "letters.py"])
 }
 if kinds.contains("trait") { example("CacheGuard", uses: cache + hummingbird) }
-// All of Sources/Tool needs CHoldfastProcess and so Linux. The two test targets start ZooKeeper from Debian's jars.
-if !isLinux() { remove(["CHoldfastProcess", "StoresIntegrationTests", "ZooKeeperIntegrationTests"]) }
 
 // MARK: The functions that the lists above use
 
@@ -298,52 +309,22 @@ func use(_ names: String..., from package: String? = nil, if traits: String...) 
 
 @resultBuilder enum Targets { static func buildBlock(_ targets: Target...) -> [Target] { targets } }
 
-@MainActor func area(_ name: String, @Targets _ targets: () -> [Target]) {
-    for target in targets() {
+@MainActor func area(_ name: String, if isPresent: Bool = true, @Targets _ targets: () -> [Target]) {
+    for target in targets() where isPresent {
         target.path = "Sources/\(name)/\(target.name)"
         package.targets.append(target)
     }
 }
 
-/// Only Homebrew's libraries need pkg-config.
-///
-/// On Debian, SwiftPM would warn of the flags in `hiredis.pc`.
-func system(_ name: String, apt: String, brew: String? = nil, pkgConfig: String? = nil) -> Target {
+/// Only Homebrew's libraries need pkg-config; on Debian, SwiftPM would warn of the flags in `hiredis.pc`.
+@MainActor func system(_ name: String, apt: String, brew: String? = nil, pkgConfig: String? = nil) -> Target {
     let providers: [SystemPackageProvider] = [.apt([apt])] + (brew.map { [.brew([$0])] } ?? [])
-    return .systemLibrary(name: name, pkgConfig: isLinux() ? nil : pkgConfig, providers: providers)
+    return .systemLibrary(name: name, pkgConfig: isLinux ? nil : pkgConfig, providers: providers)
 }
 
-func isLinux() -> Bool {
-    #if os(Linux)
-    true
-    #else
-    false
-    #endif
-}
-
-/// Removes targets, with the targets and products that need them.
-@MainActor func remove(_ names: [String]) {
-    package.targets.removeAll { names.contains($0.name) }
-    package.products.removeAll {
-        (($0 as? Product.Library)?.targets ?? ($0 as? Product.Executable)?.targets ?? []).contains(
-            where: names.contains
-        )
-    }
-    let users = package.targets.filter { target in
-        target.dependencies.contains {
-            switch $0 {
-            case .byNameItem(let name, _), .targetItem(let name, _): names.contains(name)
-            default: false
-            }
-        }
-    }
-    if !users.isEmpty { remove(users.map(\.name)) }
-}
-
-/// With `marksUnsafeCode`, every use of a pointer must say `unsafe` (SE-0458).
-@MainActor func module(_ name: String, uses: Uses = [], embeds: String? = nil, marksUnsafeCode: Bool = false) -> Target
-{
-    let settings = strict() + (marksUnsafeCode ? [.strictMemorySafety()] : [])
+/// In an unsafe module, every use of a pointer must say `unsafe` (SE-0458).
+@MainActor func module(_ name: String, uses: Uses = [], embeds: String? = nil, isUnsafe: Bool = false) -> Target {
+    let settings = strict() + (isUnsafe ? [.strictMemorySafety()] : [])
     let resources = embeds.map { [Resource.embedInCode($0)] }
     return .target(name: name, dependencies: base + uses, resources: resources, swiftSettings: settings)
 }

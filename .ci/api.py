@@ -30,8 +30,9 @@ EXPORTED = {
     "HoldfastRedis": ["HoldfastRedisClient"],
     "HoldfastSQLite": ["HoldfastSQLiteLocks"],
 }
-# The manifest names its libraries before its programs.
-LIBRARIES = sorted(set(re.findall(r'"(Holdfast\w*)"', (ROOT / "Package.swift").read_text(encoding="utf-8").split(".executable(")[0])))
+MANIFEST = (ROOT / "Package.swift").read_text(encoding="utf-8")
+LISTED = re.findall(r'"(\w+)"', re.search(r"let libraries = \[(.*?)\]", MANIFEST, re.DOTALL)[1])
+LIBRARIES = LISTED + re.findall(r'\.library\(name: "(\w+)"', MANIFEST)
 
 
 # Conformances that the compiler adds by itself.

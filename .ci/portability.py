@@ -163,7 +163,7 @@ class Check:
         flags += ["-diagnostic-style", "llvm", "-module-name", module, "-plugin-path", RESOURCES / "host" / "plugins"]
         flags += ["-in-process-plugin-server-path", RESOURCES / "host" / "libSwiftInProcPluginServer.so"]
         flags += [f"-D{trait}" for trait in re.findall(r'\.trait\(name: "(\w+)"', MANIFEST)]
-        flags += ["-strict-memory-safety"] if re.search(rf'"{module}", uses: .*marksUnsafeCode: true', MANIFEST) else []
+        flags += ["-strict-memory-safety"] if re.search(rf'"{module}", uses: .*isUnsafe: true', MANIFEST) else []
         # These headers are not modules, so a member of a C type seems to belong to whichever module included it first.
         features.remove("MemberImportVisibility")
         flags += [word for feature in features for word in ("-enable-upcoming-feature", feature)]

@@ -43,6 +43,22 @@ struct ClientLockTests {
     }
 
     @Test
+    func `a waiter asks again when the store suggests it`() throws {
+        try Bench.run { bench in
+            let (clients, holder) = (bench.locks.clients, Make.request("a"))
+            _ = try await clients.acquire(holder, waitingAtMost: .zero)
+            // The store does not hand the lock to a barging request, but tells it to check.
+            let request = Make.request("a", fairness: .barging)
+            let wait = bench.start { try await clients.acquire(request, waitingAtMost: .seconds(25)).word }
+            try await bench.sleep(.seconds(1))
+            _ = await clients.release(holder.key)
+            try await bench.sleep(.milliseconds(200))
+            #expect(try await bench.store.status(of: "a").holders.first?.reference == request.id.reference)
+            #expect(try await wait.value == "held")
+        }
+    }
+
+    @Test
     func `a request that has ended does not start again with another id`() throws {
         try Bench.run { bench in
             let (clients, request) = (bench.locks.clients, Make.request("a"))
