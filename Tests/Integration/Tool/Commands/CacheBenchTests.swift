@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CommandTestSupport
+import HoldfastBench
 import HoldfastCommands
 import HoldfastSystem
 import HoldfastTestSupport
