@@ -127,12 +127,8 @@ struct StoreWait {
                 let blockers = waiting.blockers.map { $0.aged(by: asked.duration(to: now)) }
                 throw self.engine.timeout(of: self.request, blockers: blockers)
             }
-            guard now < check else { return nil }
-            guard self.deadlocks.isDue(at: now) else {
-                // The store has suggested an earlier check. A client keeps to its regular ones.
-                if self.caller == .client { continue }
-                return nil
-            }
+            // The time for a regular check has come, or for one that the store has suggested.
+            guard now < check, self.deadlocks.isDue(at: now) else { return nil }
             guard let deadlock = await self.engine.findDeadlock(of: Suspect(self.request), watch: &self.deadlocks)
             else { continue }
             // If the lock was handed over at this moment, the deadlock is resolved, and the request has ended.

@@ -47,13 +47,13 @@ struct ClientLockTests {
         try Bench.run { bench in
             let (clients, holder) = (bench.locks.clients, Make.request("a"))
             _ = try await clients.acquire(holder, waitingAtMost: .zero)
-            // The store does not hand the lock to a barging request, but tells it to check.
-            let request = Make.request("a", fairness: .barging)
-            let wait = bench.start { try await clients.acquire(request, waitingAtMost: .seconds(25)).word }
+            // This waiter never claims the lock, so the store tells the next one when to check.
+            _ = try await bench.store.acquire(Make.request("a", claimTimeout: .milliseconds(300)))
+            let wait = bench.start { try await clients.acquire(Make.request("a"), waitingAtMost: .seconds(25)).word }
             try await bench.sleep(.seconds(1))
             _ = await clients.release(holder.key)
-            try await bench.sleep(.milliseconds(200))
-            #expect(try await bench.store.status(of: "a").holders.first?.reference == request.id.reference)
+            try await bench.sleep(.milliseconds(500))
+            #expect(bench.events.count("acquired waited") == 1)
             #expect(try await wait.value == "held")
         }
     }
