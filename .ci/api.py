@@ -28,7 +28,8 @@ EXPORTED = {
     "HoldfastHummingbird": ["HoldfastHTTP"],
     "HoldfastMemcached": ["HoldfastMemcachedClient"],
     "HoldfastRedis": ["HoldfastRedisClient"],
-    "HoldfastSQLite": ["HoldfastSQLiteLocks"],
+    # The client is not exported, but the page lists conformances to its internal protocol SQLiteValue.
+    "HoldfastSQLite": ["HoldfastSQLiteLocks", "HoldfastSQLiteClient"],
 }
 MANIFEST = (ROOT / "Package.swift").read_text(encoding="utf-8")
 LISTED = re.findall(r'"(\w+)"', re.search(r"let libraries = \[(.*?)\]", MANIFEST, re.DOTALL)[1])
