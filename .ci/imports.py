@@ -11,8 +11,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[1]
 AREAS = ["C", "Base", "Clients", "Locks", "Cache", "Values", "Integrations", "Server", "Tool"]
 # In Locks and Cache, all modules but these are stores, tiers and buses, which do not import each other.
 ENGINES = {"Holdfast", "HoldfastCache", "HoldfastKeyValue"}
-# The product HoldfastSQLite is the store and a table for GRDB.
-EXCEPTIONS = {("HoldfastSQLite", "HoldfastSQLiteLocks")}
+# The product HoldfastSQLite is the store and a table for GRDB. The tier for Python takes a RedisCacheConnection.
+EXCEPTIONS = {("HoldfastSQLite", "HoldfastSQLiteLocks"), ("HoldfastPython", "HoldfastRedisCache")}
 TESTING = "HoldfastTesting"
 C_LIBRARIES = {"Glibc", "Musl", "Darwin"}
 IMPORT = re.compile(r"\s*(?:@\w+(?:\(\w+\))? )*(?:\w+ )?import (?:(?:struct|class|enum|protocol|func|var|let|typealias) )?(\w+)")
@@ -28,7 +28,8 @@ def arrow_problem(module: str, imported: str) -> str | None:
     area, other = AREA_OF[module], AREA_OF[imported]
     if AREAS.index(other) > AREAS.index(area):
         return f"the area {area} must not import {imported} of the area {other}"
-    if {area, other} <= {"Locks", "Cache"} and imported not in ENGINES and (module, imported) not in EXCEPTIONS:
+    is_store_or_tier = other in ("Locks", "Cache") and imported not in ENGINES
+    if is_store_or_tier and area != "Tool" and (module, imported) not in EXCEPTIONS:
         return f"{module} must not import the store or tier {imported}"
     if module == "HoldfastCore":
         return "HoldfastCore imports no other module of Holdfast"
@@ -57,6 +58,7 @@ def main() -> int:
         for path in (ROOT / "Sources").iterdir()
         if path.is_dir() and path.name not in [*AREAS, TESTING]
     ]
+    findings += [f"{path.relative_to(ROOT)}:1: a file belongs in a module" for path in ROOT.glob("Sources/*/*.swift") if path.parent.name in AREAS]
     for kind in ("Unit", "Integration", "Traits", "Faults"):
         findings += [
             f"Tests/{kind}/{path.name}:1: tests belong in a folder with the name of an area"

@@ -141,12 +141,10 @@ package final class TestServer: Sendable {
 
     /// Creates or replaces a file.
     package static func write(_ text: String, to path: String) throws {
-        guard let file = fopen(path, "w") else {
-            throw LockError(.storeUnavailable, "cannot write \(path): error \(errno)")
-        }
-        let isWritten = fputs(text, file) >= 0
-        guard fclose(file) == 0, isWritten else {
-            throw LockError(.storeUnavailable, "cannot write \(path): error \(errno)")
+        do {
+            try FileDescriptor(opening: path, flags: O_WRONLY | O_CREAT | O_TRUNC, mode: 0o666).write(text.utf8)
+        } catch {
+            throw LockError(error)
         }
     }
 }

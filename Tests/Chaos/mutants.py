@@ -55,7 +55,7 @@ MUTANTS = [
         "return reply end",
     ),
     Mutant(
-        "downgrade", "a downgrade does not keep the holder's place", "redis", "Locks/HoldfastRedis/Scripts/convert.lua",
+        "downgrade", "a downgrade does not keep the lock", "redis", "Locks/HoldfastRedis/Scripts/convert.lua",
         "call('ZADD', lock.ends_key, ends, id)", "& lock.remove_holder(id)",
     ),
     Mutant(

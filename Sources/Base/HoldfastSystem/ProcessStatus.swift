@@ -4,6 +4,8 @@
 package struct ProcessStatus: Sendable {
     /// The process ID, which on Linux is that in the PID namespace of `/proc`.
     let pid: Int64
+    /// The ID of the parent process.
+    package let parent: pid_t
     /// The start time, which never changes: clock ticks since boot on Linux, microseconds since 1970 on macOS.
     package let started: Int64
     /// Whether the process has ended and is not reaped yet.
@@ -31,6 +33,7 @@ extension ProcessStatus {
         guard start.tv_sec > 0 else { return nil }
         self.init(
             pid: Int64(pid),
+            parent: info.kp_eproc.e_ppid,
             started: Int64(start.tv_sec) * 1_000_000 + Int64(start.tv_usec),
             isZombie: Int32(info.kp_proc.p_stat) == SZOMB
         )
@@ -56,12 +59,12 @@ extension ProcessStatus {
             let end = text.utf8.lastIndex(of: UInt8(ascii: ")"))
         else { return nil }
         let fields = text.utf8[text.utf8.index(after: end)...].split(separator: UInt8(ascii: " "))
-        guard fields.count >= 20, let started = Int64(Substring(fields[19])),
+        guard fields.count >= 20, let parent = pid_t(Substring(fields[1])), let started = Int64(Substring(fields[19])),
             let threads = Int64(Substring(fields[17])), let state = fields.first?.first
         else { return nil }
         // If the main thread ends before other threads, the process looks like a zombie but still has several threads.
         let isZombie = (state == UInt8(ascii: "Z") || state == UInt8(ascii: "X")) && threads <= 1
-        self.init(pid: pid, started: started, isZombie: isZombie)
+        self.init(pid: pid, parent: parent, started: started, isZombie: isZombie)
     }
 }
 #endif

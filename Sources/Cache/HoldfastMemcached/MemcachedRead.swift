@@ -73,7 +73,7 @@ struct MemcachedRead: Sendable {
     private func readWithCachedGenerations(_ cached: CachedGenerations) async throws(CacheError) -> TierReading? {
         let answers = try await self.askServers(tableCommand: self.tier.tableCommand(self.names, cached: cached))
         guard let current = self.generations(in: answers, cached: cached) else { return nil }
-        // From 1.6.40, a server sends a changed table at once. Entries of other servers can be older than that table.
+        // From Memcached 1.6.40, a server sends a changed table at once. Entries of other servers can be older than that table.
         guard current.cas == cached.cas || self.isOnTableServer else { return nil }
         return self.reading(of: answers, with: current.table)
     }
@@ -110,8 +110,9 @@ struct MemcachedRead: Sendable {
         var answers: Answers = [:]
         for case (let server, .success(let answer)) in results { answers[server] = answer }
         let hasEntries = answers.keys.contains { self.batches[$0] != nil }
-        for case (let server, .failure(let error)) in results where server == self.tableServer || !hasEntries {
-            throw error
+        for case (let server, .failure(let error)) in results {
+            let isFatal = server == self.tableServer || !hasEntries
+            if isFatal { throw error }
         }
         return answers
     }

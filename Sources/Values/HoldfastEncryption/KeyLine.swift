@@ -2,6 +2,7 @@
 
 #if Encryption
 import HoldfastCache
+import HoldfastCore
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials
@@ -107,11 +108,7 @@ struct KeyLine: Sendable {
 
     /// Decodes base64 of both alphabets, with or without padding, and 64 hexadecimal digits.
     private static func bytes(_ field: String) -> [UInt8]? {
-        let digits = Array(field.utf8)
-        if digits.count == 2 * EncryptionAlgorithm.keyLength, field.allSatisfy(\.isHexDigit) {
-            return stride(from: 0, to: digits.count, by: 2)
-                .compactMap { UInt8(String(decoding: digits[$0..<$0 + 2], as: UTF8.self), radix: 16) }
-        }
+        if let bytes = Hex.bytes(of: field), bytes.count == EncryptionAlgorithm.keyLength { return bytes }
         var plain = field.replacing("-", with: "+").replacing("_", with: "/")
         while plain.hasSuffix("=") { plain.removeLast() }
         plain += String(repeating: "=", count: (4 - plain.utf8.count % 4) % 4)

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCore
+
 /// The notations of text and bytes in pickles.
 enum PickleText {
     /// Returns the UTF-8 of a string in which characters are written as `\u1234` or `\U00012345`, and others as Latin-1.
@@ -100,12 +102,8 @@ enum PickleText {
         guard text.count == digits else { return nil }
         var code: UInt32 = 0
         for digit in text {
-            switch digit {
-            case UInt8(ascii: "0")...UInt8(ascii: "9"): code = code << 4 | UInt32(digit - UInt8(ascii: "0"))
-            case UInt8(ascii: "a")...UInt8(ascii: "f"): code = code << 4 | UInt32(digit - UInt8(ascii: "a") + 10)
-            case UInt8(ascii: "A")...UInt8(ascii: "F"): code = code << 4 | UInt32(digit - UInt8(ascii: "A") + 10)
-            default: return nil
-            }
+            guard let value = Hex.value(of: digit) else { return nil }
+            code = code << 4 | UInt32(value)
         }
         return code
     }

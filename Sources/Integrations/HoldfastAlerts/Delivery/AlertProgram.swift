@@ -81,13 +81,8 @@ final class AlertProgram: Sendable {
             guard file >= 0 else { continue }
             _ = fcntl(file, F_SETFD, FD_CLOEXEC)
             unlink(path)
-            var written = 0
-            while written < bytes.count {
-                let count = bytes[written...].withUnsafeBytes { write(file, $0.baseAddress, $0.count) }
-                if count <= 0, errno != EINTR { break }
-                written += max(count, 0)
-            }
-            if written == bytes.count, lseek(file, 0, SEEK_SET) == 0 { return file }
+            let isWritten = (try? FileDescriptor(borrowing: file).write(bytes)) != nil
+            if isWritten, lseek(file, 0, SEEK_SET) == 0 { return file }
             close(file)
         }
         throw AlertDeliveryFailure(description: "no temporary file can be written")

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCore
+
 #if canImport(FoundationEssentials)
 import FoundationEssentials
 #else
@@ -113,8 +115,7 @@ struct AlertmanagerMessage: Encodable, Sendable {
                 for byte in Array(text.utf8) + [0xFF] { hash = (hash ^ UInt64(byte)) &* 1_099_511_628_211 }
             }
         }
-        let digits = String(hash, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
+        return Hex.text(of: hash)
     }
 }
 

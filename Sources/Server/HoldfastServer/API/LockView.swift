@@ -6,7 +6,7 @@ import HoldfastViews
 
 /// Locks as the API shows them.
 ///
-/// The members are those of `holdfast ls --format json`, but fencing tokens are texts, because JavaScript changes large
+/// The members are those of `holdfast ls --format json`, but fencing tokens are strings, because JavaScript changes large
 /// numbers.
 enum LockView {
     /// A lock with its holders and waiters.

@@ -34,7 +34,7 @@ struct AcquireBody: Decodable {
         self.fairness = try fields.flag("barging") == true ? .barging : .fair
         self.lockDelay = try fields.duration("lock_delay") ?? .zero
         self.owner = try fields.text("owner")
-        self.holding = try (fields.texts("holding") ?? []).map { text in
+        self.holding = try (fields.strings("holding") ?? []).map { text in
             guard let id = RequestFields.requestID(in: text) else {
                 throw Problem.invalid("holding must list the ids of requests")
             }

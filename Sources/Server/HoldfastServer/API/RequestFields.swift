@@ -53,9 +53,9 @@ struct RequestFields {
     /// Reads true or false.
     func flag(_ name: String) throws -> Bool? { try self.value(name, as: Bool.self, expected: "true or false") }
 
-    /// Reads a list of texts.
-    func texts(_ name: String) throws -> [String]? {
-        try self.value(name, as: [String].self, expected: "a list of texts")
+    /// Reads a list of strings.
+    func strings(_ name: String) throws -> [String]? {
+        try self.value(name, as: [String].self, expected: "a list of strings")
     }
 
     /// Reads a list of objects.

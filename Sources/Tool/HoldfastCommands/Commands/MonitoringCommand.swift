@@ -65,11 +65,9 @@ package struct MonitoringExportCommand: ParsableCommand {
     }
 
     private static func write(_ text: String, to path: String) throws {
-        let file = fopen(path, "w")
-        let isWritten = file.map { fputs(text, $0) >= 0 && fclose($0) == 0 } ?? false
-        guard isWritten else {
-            let reason = String(cString: strerror(errno))
-            throw CommandFailure(ExitStatus.inputOutput, message: "\(path) cannot be written: \(reason)")
+        let flags = O_WRONLY | O_CREAT | O_TRUNC
+        do { try FileDescriptor(opening: path, flags: flags, mode: 0o666, followsLinks: true).write(text.utf8) } catch {
+            throw CommandFailure(ExitStatus.inputOutput, message: "\(path) cannot be written: \(error.reason)")
         }
     }
 }

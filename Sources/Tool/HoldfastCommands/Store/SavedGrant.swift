@@ -60,18 +60,10 @@ struct SavedGrant: Codable, Sendable {
     /// The parent of this process, its parent, and so on, as far as `/proc` shows them.
     private static func ancestors() -> [String] {
         var ancestors: [String] = []
-        var pid = String(getppid())
-        while ancestors.count < Self.maximumProcesses {
-            let descriptor = open("/proc/\(pid)/stat", O_RDONLY | O_CLOEXEC)
-            guard descriptor >= 0 else { break }
-            defer { close(descriptor) }
-            // The fields are counted from the end of the name, which can contain anything.
-            let fields = (try? SecretFile.text(from: descriptor, named: pid))?.split(separator: ")").last?.split(
-                separator: " "
-            )
-            guard let fields, fields.count > 19 else { break }
-            ancestors.append("\(pid)/\(fields[19])")
-            pid = String(fields[1])
+        var pid = getppid()
+        while ancestors.count < Self.maximumProcesses, let status = ProcessStatus(of: pid) {
+            ancestors.append("\(pid)/\(status.started)")
+            pid = status.parent
         }
         return ancestors
     }

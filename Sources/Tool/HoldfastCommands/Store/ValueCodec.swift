@@ -13,7 +13,13 @@ import Foundation
 /// The codecs of this library, with their ids.
 enum ValueCodec: UInt8, CaseIterable, ExpressibleByArgument {
     case json = 1
-    case http, messagepack, protobuf, pickle, plist, yaml, python
+    case http = 2
+    case messagepack = 3
+    case protobuf = 4
+    case pickle = 5
+    case plist = 6
+    case yaml = 7
+    case python = 8
 
     /// The codecs whose values can be made of JSON, without knowing their types.
     static var writable: [ValueCodec] {
