@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Dispatch
-import Synchronization
+public import Dispatch
+public import Synchronization
 
 /// A queue that runs jobs one after the other, in batches: on the thread of a caller if that is quick, otherwise on a
 /// thread of its own.
@@ -10,8 +10,12 @@ import Synchronization
 /// submits it, if the queue is idle. The queue's own thread takes over when other jobs arrive meanwhile, or when the job
 /// would block. While it has several callers, it polls for new jobs for a short time before it sleeps, and so runs many in
 /// one transaction. Jobs ignore the cancellation of their callers.
+///
+/// The code is inlinable so that it is specialised for the jobs of other modules.
+@usableFromInline
 package final class CommandQueue<Job: Sendable>: Sendable {
     /// The thread on which a batch runs.
+    @usableFromInline
     package enum Thread {
         /// The thread of a caller, which must not block.
         case caller
@@ -19,25 +23,26 @@ package final class CommandQueue<Job: Sendable>: Sendable {
         case queue
     }
 
-    private struct State {
-        var jobs: [Job] = []
-        var isRunning = false
+    @usableFromInline
+    struct State {
+        @usableFromInline var jobs: [Job] = []
+        @usableFromInline var isRunning = false
     }
 
     /// How long to poll for another job before the thread sleeps.
     ///
     /// The time is about as long as a caller needs to wake up, which is 50 µs or more on a virtual machine.
-    private static var spinLimit: Duration { .microseconds(100) }
+    @inlinable static var spinLimit: Duration { .microseconds(100) }
     /// For how many batches a batch with several jobs counts as a sign of several callers.
-    private static var memory: Int { 16 }
+    @inlinable static var memory: Int { 16 }
     /// The maximum number of jobs in one batch, which blocks other processes for about 5 ms.
-    private static var maximumBatch: Int { 64 }
+    @inlinable static var maximumBatch: Int { 64 }
 
-    private let queue = DispatchQueue(label: "holdfast.sqlite.commands", qos: .userInitiated)
-    private let state = Mutex(State())
-    private let arrivals = Atomic<Int>(0)
-    private let spins: Bool
-    private let run: @Sendable ([Job], Thread) -> Bool
+    @usableFromInline let queue = DispatchQueue(label: "holdfast.sqlite.commands", qos: .userInitiated)
+    @usableFromInline let state = Mutex(State())
+    @usableFromInline let arrivals = Atomic<Int>(0)
+    @usableFromInline let spins: Bool
+    @usableFromInline let run: @Sendable ([Job], Thread) -> Bool
 
     /// Creates a queue.
     ///
@@ -56,6 +61,7 @@ package final class CommandQueue<Job: Sendable>: Sendable {
     /// - Parameters:
     ///   - job: The job.
     ///   - isShort: Whether the job takes so little time that it can run on this thread.
+    @inlinable
     package func submit(_ job: Job, isShort: Bool = false) {
         let mustStart = self.state.withLock { state in
             defer { state.isRunning = true }
@@ -68,7 +74,8 @@ package final class CommandQueue<Job: Sendable>: Sendable {
     }
 
     /// Runs a job on this thread, and leaves those that arrive meanwhile to the thread of the queue.
-    private func runHere(_ job: Job) {
+    @inlinable
+    func runHere(_ job: Job) {
         if !self.run([job], .caller) {
             self.queue.async {
                 _ = self.run([job], .queue)
@@ -79,7 +86,8 @@ package final class CommandQueue<Job: Sendable>: Sendable {
         }
     }
 
-    private func drain() {
+    @inlinable
+    func drain() {
         // The number of batches after which a single caller gets its own thread back.
         var batchesLeft = 0
         while true {
@@ -96,7 +104,8 @@ package final class CommandQueue<Job: Sendable>: Sendable {
     /// Polls for a new job for a short time.
     ///
     /// - Returns: Whether a job arrived.
-    private func spin(while seen: Int) -> Bool {
+    @inlinable
+    func spin(while seen: Int) -> Bool {
         let start = ContinuousClock.now
         repeat {
             for _ in 0..<64 where self.arrivals.load(ordering: .relaxed) != seen { return true }
@@ -104,7 +113,8 @@ package final class CommandQueue<Job: Sendable>: Sendable {
         return false
     }
 
-    private func nextBatch() -> [Job]? {
+    @inlinable
+    func nextBatch() -> [Job]? {
         self.state.withLock { state in
             guard !state.jobs.isEmpty else { return nil }
             let batch = Array(state.jobs.prefix(Self.maximumBatch))
@@ -114,7 +124,8 @@ package final class CommandQueue<Job: Sendable>: Sendable {
     }
 
     /// Ends a run, unless more jobs have arrived.
-    private func end() -> Bool {
+    @inlinable
+    func end() -> Bool {
         self.state.withLock { state in
             guard state.jobs.isEmpty else { return false }
             state.isRunning = false

@@ -14,6 +14,7 @@ import HoldfastCore
 ///
 /// The type is `@unchecked Sendable` because a connection can move between threads, but only one thread may use it at a
 /// time. A ``CommandQueue`` ensures that.
+@usableFromInline
 package final class SQLiteDatabase: @unchecked Sendable {
     private let connection: OpaquePointer
     private let busyTimeout: BusyTimeout
@@ -94,6 +95,7 @@ package final class SQLiteDatabase: @unchecked Sendable {
     }
 
     /// Returns all rows of a statement.
+    @inlinable
     package func rows<Value>(
         _ sql: String,
         binding values: [(any SQLiteValue)?] = [],
@@ -108,6 +110,7 @@ package final class SQLiteDatabase: @unchecked Sendable {
     }
 
     /// Returns the first row of a statement, or `nil`; runs to completion, so that all changes are made.
+    @inlinable
     package func first<Value>(
         _ sql: String,
         binding values: [(any SQLiteValue)?] = [],
@@ -137,6 +140,7 @@ package final class SQLiteDatabase: @unchecked Sendable {
     }
 
     /// Runs a statement, and calls the body for each row until the body returns `false`.
+    @usableFromInline
     package func forEachRow(of sql: String, binding values: [(any SQLiteValue)?], body: (SQLiteRow) throws -> Bool)
         throws
     {
@@ -253,6 +257,7 @@ package final class SQLiteDatabase: @unchecked Sendable {
 }
 
 /// The current row of a running statement, which is valid only until the next step.
+@usableFromInline
 package struct SQLiteRow {
     fileprivate let statement: OpaquePointer
 
@@ -285,6 +290,7 @@ package struct SQLiteRow {
 }
 
 /// A parameter of a prepared statement.
+@usableFromInline
 package struct Parameter {
     fileprivate let statement: OpaquePointer
     fileprivate let index: Int32
@@ -322,22 +328,26 @@ package struct Parameters {
 }
 
 /// A type whose values can be bound to a parameter; `nil` stands for null.
+@usableFromInline
 package protocol SQLiteValue: Sendable {
     /// Binds the value to a parameter, and returns SQLite's result code.
     func bind(to parameter: Parameter) -> Int32
 }
 
 extension Int64: SQLiteValue {
+    @usableFromInline
     package func bind(to parameter: Parameter) -> Int32 {
         sqlite3_bind_int64(parameter.statement, parameter.index, self)
     }
 }
 
 extension Int: SQLiteValue {
+    @usableFromInline
     package func bind(to parameter: Parameter) -> Int32 { Int64(self).bind(to: parameter) }
 }
 
 extension String: SQLiteValue {
+    @usableFromInline
     package func bind(to parameter: Parameter) -> Int32 {
         var text = self
         return text.withUTF8 { bytes in
@@ -349,6 +359,7 @@ extension String: SQLiteValue {
 }
 
 extension [UInt8]: SQLiteValue {
+    @usableFromInline
     package func bind(to parameter: Parameter) -> Int32 {
         self.withUnsafeBytes {
             hf_sqlite_bind_bytes(parameter.statement, parameter.index, $0.baseAddress, Int32($0.count))
