@@ -98,16 +98,16 @@ struct CacheTransaction {
         for change in changes {
             let key = Array(change.write.key.utf8)
             let before = try self.slot(key, in: namespace)
-            var ground: UInt64?
+            var baseVersion: UInt64?
             if case .version(let seen) = change.write.condition {
-                ground = seen
+                baseVersion = seen
                 if let before, before.isPresent {
-                    ground = before.origin.groundOfReplacement(
+                    baseVersion = before.origin.baseVersionOfReplacement(
                         token: change.write.token,
                         seen: seen,
                         version: before.version
                     )
-                    guard ground != nil else {
+                    guard baseVersion != nil else {
                         outcome.replies.append(.refused(version: before.version))
                         if let file = change.file { outcome.unused.append(file) }
                         continue
@@ -126,7 +126,7 @@ struct CacheTransaction {
                 """,
                 binding: [
                     namespace, key, Int64(bitPattern: version), Int64(bitPattern: change.write.token),
-                    ground.map(Int64.init(bitPattern:)), self.now, self.end(after: change.write.timeToLive), 0,
+                    baseVersion.map(Int64.init(bitPattern:)), self.now, self.end(after: change.write.timeToLive), 0,
                     self.now,
                     size, change.file, change.file == nil ? change.write.payload : nil,
                 ]
@@ -202,7 +202,7 @@ struct CacheTransaction {
                 version: UInt64(bitPattern: row.integer(0)),
                 origin: EntryOrigin(
                     token: isValid ? UInt64(bitPattern: row.integer(1)) : 0,
-                    ground: row.optionalInteger(2).map(UInt64.init(bitPattern:))
+                    baseVersion: row.optionalInteger(2).map(UInt64.init(bitPattern:))
                 ),
                 size: row.integer(3),
                 file: row.optionalText(4)

@@ -21,7 +21,7 @@ struct EntryRecord: Sendable {
     private static let grace: Duration = .seconds(60)
 
     private(set) var version: UInt64 = 0
-    private var origin = EntryOrigin(token: 0, ground: nil)
+    private var origin = EntryOrigin(token: 0, baseVersion: nil)
     /// The epoch of the generation table under which the entry was written.
     private(set) var epoch: UInt64 = 0
     private var writtenAt: UInt64 = 0
@@ -41,7 +41,7 @@ struct EntryRecord: Sendable {
         guard reader.number(8) == FNV1a.hash(value.prefix(Self.headLength)), numbers[0] < CacheLimits.highestVersion
         else { return nil }
         self.version = numbers[0]
-        self.origin = EntryOrigin(token: numbers[1], ground: numbers[2] == .max ? nil : numbers[2])
+        self.origin = EntryOrigin(token: numbers[1], baseVersion: numbers[2] == .max ? nil : numbers[2])
         (self.epoch, self.writtenAt) = (numbers[3], numbers[4])
         (self.entryEnd, self.tombstoneEnd) = (numbers[5], numbers[6])
         self.payload = reader.rest
@@ -49,7 +49,7 @@ struct EntryRecord: Sendable {
 
     var encoded: [UInt8] {
         let numbers = [
-            self.version, self.origin.token, self.origin.ground ?? .max, self.epoch, self.writtenAt, self.entryEnd,
+            self.version, self.origin.token, self.origin.baseVersion ?? .max, self.epoch, self.writtenAt, self.entryEnd,
             self.tombstoneEnd,
         ]
         var bytes: [UInt8] = []
@@ -89,16 +89,17 @@ struct EntryRecord: Sendable {
         (next.epoch, next.entryEnd, next.payload) = (epoch, now.end(after: write.timeToLive), write.payload[...])
         next.origin.token = write.token
         guard case .version(let seen) = write.condition else { return .store(next) }
-        next.origin.ground = seen
+        next.origin.baseVersion = seen
         let isValid = self.hasEntry(at: now) && self.epoch == epoch
         guard isValid || self.hasTombstone(at: now) else { return .store(next) }
-        let origin = EntryOrigin(token: isValid ? self.origin.token : 0, ground: self.origin.ground)
-        guard let ground = origin.groundOfReplacement(token: write.token, seen: seen, version: self.version) else {
+        let origin = EntryOrigin(token: isValid ? self.origin.token : 0, baseVersion: self.origin.baseVersion)
+        guard let baseVersion = origin.baseVersionOfReplacement(token: write.token, seen: seen, version: self.version)
+        else {
             // An earlier copy of the same write, whose reply was lost.
             let isOwn = isValid && self.origin == next.origin && self.payload == next.payload
             return .reply(isOwn ? .written(version: self.version) : .refused(version: self.version))
         }
-        next.origin.ground = ground
+        next.origin.baseVersion = baseVersion
         return .store(next)
     }
 

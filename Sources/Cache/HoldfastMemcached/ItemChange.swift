@@ -60,7 +60,7 @@ struct ItemChange: Sendable {
         let left = now.duration(to: miss.tombstoneEnd).components.seconds
         self.process = miss.process
         self.step = .write(
-            .entry(write, ground: miss.version, epoch: epoch),
+            .entry(write, baseVersion: miss.version, epoch: epoch),
             .unchanged(miss.cas),
             over: left < 0 ? 0 : UInt32(clamping: left + 1)
         )
@@ -120,7 +120,7 @@ struct ItemChange: Sendable {
         else { return }
         self.step =
             hasLostNothing
-            ? .write(.entry(write, ground: seen, epoch: epoch), .unchanged(item.cas), over: 0)
+            ? .write(.entry(write, baseVersion: seen, epoch: epoch), .unchanged(item.cas), over: 0)
             : .done(.refused(version: process.version(of: item.cas)))
     }
 
@@ -134,7 +134,7 @@ struct ItemChange: Sendable {
             return
         }
         guard case .version(let seen) = write.condition else {
-            let content = StoredItem.Content.entry(write, ground: StoredItem.noGround, epoch: epoch)
+            let content = StoredItem.Content.entry(write, baseVersion: StoredItem.noBaseVersion, epoch: epoch)
             self.step = .write(content, condition, over: item.tombstoneLeft)
             return
         }
@@ -142,9 +142,9 @@ struct ItemChange: Sendable {
         if item.kind == .nothing {
             // Somebody removed or deleted what this process has read, or the server evicted it.
             self.step = self.followsMiss ? .done(.refused(version: version)) : .confirm(item)
-        } else if let ground = item.ground(for: write.token, seen: seen, version: version) {
+        } else if let baseVersion = item.baseVersion(for: write.token, seen: seen, version: version) {
             self.step = .write(
-                .entry(write, ground: ground, epoch: epoch),
+                .entry(write, baseVersion: baseVersion, epoch: epoch),
                 .unchanged(item.cas),
                 over: item.tombstoneLeft
             )
@@ -157,7 +157,7 @@ struct ItemChange: Sendable {
 
     /// Whether an entry is an earlier copy of this write, whose answer was lost.
     private func isOwn(_ item: StoredItem, seen: UInt64, write: TierWrite) -> Bool {
-        item.kind == .entry && item.token == write.token && item.ground == seen
+        item.kind == .entry && item.token == write.token && item.baseVersion == seen
             && item.payload?.readableBytesView.elementsEqual(write.payload) == true
     }
 }

@@ -14,7 +14,7 @@ import NIOCore
 /// | 24–31 | the ``Marker`` |
 /// | 0–23 | how many seconds before the item the entry ends (``Marker/ending``), or the tombstone (``Marker/over``) |
 ///
-/// The value of an entry is `HFM1`, token, ground, epoch (8 bytes each), the time to live of the item in seconds (4),
+/// The value of an entry is `HFM1`, token, base version, epoch (8 bytes each), the time to live of the item in seconds (4),
 /// the length of the key if the name of the item has only its digest (2), that key, and the envelope. Numbers are
 /// big-endian. An item without value and number is a placeholder: a client has asked for the entry, and there was none.
 struct StoredItem: Sendable {
@@ -40,7 +40,7 @@ struct StoredItem: Sendable {
     }
 
     /// The base version of an entry that was written without a condition.
-    static let noGround = UInt64.max
+    static let noBaseVersion = UInt64.max
     private static let magic: UInt32 = 0x4846_4D31
 
     private(set) var kind = Kind.nothing
@@ -48,7 +48,7 @@ struct StoredItem: Sendable {
     let exists: Bool
     let cas: UInt64
     private(set) var token: UInt64 = 0
-    private(set) var ground = StoredItem.noGround
+    private(set) var baseVersion = StoredItem.noBaseVersion
     /// The epoch of the generation table under which the entry was written.
     private(set) var epoch: UInt64 = 0
     private(set) var age = Duration.zero
@@ -85,7 +85,10 @@ struct StoredItem: Sendable {
 
     private mutating func read(_ value: ByteBuffer, left: UInt32, long: String?) {
         var value = value
-        guard let (magic, token, ground, epoch) = value.readMultipleIntegers(as: (UInt32, UInt64, UInt64, UInt64).self),
+        guard
+            let (magic, token, baseVersion, epoch) = value.readMultipleIntegers(
+                as: (UInt32, UInt64, UInt64, UInt64).self
+            ),
             magic == Self.magic, let (timeToLive, length) = value.readMultipleIntegers(as: (UInt32, UInt16).self),
             let key = value.readString(length: Int(length)), long == nil || key.utf8.elementsEqual((long ?? "").utf8)
         else {
@@ -96,7 +99,7 @@ struct StoredItem: Sendable {
         // The server counts whole seconds.
         self.age = .seconds(Int64(timeToLive > left ? timeToLive - left : 0) + 1)
         guard self.kind == .entry else { return }
-        (self.token, self.ground, self.epoch, self.payload) = (token, ground, epoch, value)
+        (self.token, self.baseVersion, self.epoch, self.payload) = (token, baseVersion, epoch, value)
     }
 
     // MARK: - Rules
@@ -110,9 +113,12 @@ struct StoredItem: Sendable {
     ///   - seen: The version that the writer has read.
     ///   - version: The version of this item.
     /// - Returns: The base version.
-    func ground(for token: UInt64, seen: UInt64, version: UInt64) -> UInt64? {
-        let origin = EntryOrigin(token: self.token, ground: self.ground == Self.noGround ? nil : self.ground)
-        return origin.groundOfReplacement(token: token, seen: seen, version: version)
+    func baseVersion(for token: UInt64, seen: UInt64, version: UInt64) -> UInt64? {
+        let origin = EntryOrigin(
+            token: self.token,
+            baseVersion: self.baseVersion == Self.noBaseVersion ? nil : self.baseVersion
+        )
+        return origin.baseVersionOfReplacement(token: token, seen: seen, version: version)
     }
 
     // MARK: - Writing
@@ -121,7 +127,7 @@ struct StoredItem: Sendable {
     enum Content: Sendable {
         case tombstone(timeToLive: UInt32)
         /// An entry: its write, base version and epoch.
-        case entry(TierWrite, ground: UInt64, epoch: UInt64)
+        case entry(TierWrite, baseVersion: UInt64, epoch: UInt64)
     }
 
     /// Returns the command that writes an item.
@@ -140,19 +146,19 @@ struct StoredItem: Sendable {
     ) -> MetaSet {
         let (marker, timeToLive, gap): (Marker, UInt32, UInt32)
         var command = MetaSet(name.text, value: [], condition: condition)
-        var numbers: (token: UInt64, ground: UInt64, epoch: UInt64) = (0, Self.noGround, 0)
+        var numbers: (token: UInt64, baseVersion: UInt64, epoch: UInt64) = (0, Self.noBaseVersion, 0)
         switch content {
         case .tombstone(let own): (marker, timeToLive, gap) = (.tombstone, max(own, left, 1), 0)
-        case .entry(let write, let ground, let epoch):
+        case .entry(let write, let baseVersion, let epoch):
             let own = self.seconds(write.timeToLive)
             (marker, timeToLive, gap) =
                 left == 0 ? (.entry, own, 0) : own >= left ? (.over, own, own - left) : (.ending, left, left - own)
-            numbers = (write.token, ground, epoch)
+            numbers = (write.token, baseVersion, epoch)
             command.value = write.payload
         }
         var head = ByteBuffer()
         let key = name.long ?? ""
-        head.writeMultipleIntegers(self.magic, numbers.token, numbers.ground, numbers.epoch)
+        head.writeMultipleIntegers(self.magic, numbers.token, numbers.baseVersion, numbers.epoch)
         head.writeMultipleIntegers(timeToLive, UInt16(clamping: key.utf8.count))
         head.writeString(key)
         command.head = Array(head.readableBytesView)

@@ -149,7 +149,7 @@ public final class MemoryCacheTier: CacheTier {
                 payload: nil,
                 version: state.next(),
                 writtenAt: now,
-                origin: EntryOrigin(token: 0, ground: nil),
+                origin: EntryOrigin(token: 0, baseVersion: nil),
                 entryEnd: now,
                 tombstoneEnd: now.advanced(by: CacheLimits.tombstoneTTL)
             )
@@ -201,16 +201,16 @@ public final class MemoryCacheTier: CacheTier {
                 writes.map { write in
                     let slotKey = SlotKey(write.key, in: namespace)
                     let was = state.slot(at: slotKey, now: now)
-                    var ground: UInt64?
+                    var baseVersion: UInt64?
                     if case .version(let version) = write.condition {
-                        ground = version
+                        baseVersion = version
                         if let was {
-                            ground = was.origin.groundOfReplacement(
+                            baseVersion = was.origin.baseVersionOfReplacement(
                                 token: write.token,
                                 seen: version,
                                 version: was.version
                             )
-                            if ground == nil { return .refused(version: was.version) }
+                            if baseVersion == nil { return .refused(version: was.version) }
                         }
                     }
                     let version = state.next()
@@ -219,7 +219,7 @@ public final class MemoryCacheTier: CacheTier {
                         payload: write.payload,
                         version: version,
                         writtenAt: now,
-                        origin: EntryOrigin(token: write.token, ground: ground),
+                        origin: EntryOrigin(token: write.token, baseVersion: baseVersion),
                         entryEnd: end,
                         tombstoneEnd: was?.tombstoneEnd
                     )
@@ -245,7 +245,7 @@ public final class MemoryCacheTier: CacheTier {
                         payload: nil,
                         version: version,
                         writtenAt: now,
-                        origin: EntryOrigin(token: 0, ground: nil),
+                        origin: EntryOrigin(token: 0, baseVersion: nil),
                         entryEnd: now,
                         tombstoneEnd: max(end, before ?? end)
                     )

@@ -50,7 +50,7 @@ extension Fuzzer {
         name: "hfm1",
         seeds: {
             let contents: [StoredItem.Content] = [
-                .tombstone(timeToLive: 30), .entry(write([1, 2]), ground: 3, epoch: 4),
+                .tombstone(timeToLive: 30), .entry(write([1, 2]), baseVersion: 3, epoch: 4),
             ]
             return contents.flatMap { content in
                 [0, 10, 100].map { (left: UInt32) in
@@ -70,9 +70,15 @@ extension Fuzzer {
             guard let payload = item.payload else { return }
             require(item.kind == .entry, "\(item.kind) has a value")
             let write = write(Array(payload.readableBytesView), token: item.token)
-            let again = stored(.entry(write, ground: item.ground, epoch: item.epoch), over: item.tombstoneLeft).item
+            let again = stored(
+                .entry(write, baseVersion: item.baseVersion, epoch: item.epoch),
+                over: item.tombstoneLeft
+            ).item
             require(again.payload == payload && again.tombstoneLeft == item.tombstoneLeft, "\(item) is now \(again)")
-            require((again.token, again.ground, again.epoch) == (item.token, item.ground, item.epoch), "\(again)")
+            require(
+                (again.token, again.baseVersion, again.epoch) == (item.token, item.baseVersion, item.epoch),
+                "\(again)"
+            )
         }
     )
 

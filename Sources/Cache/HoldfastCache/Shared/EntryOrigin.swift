@@ -7,12 +7,12 @@ package struct EntryOrigin: Sendable, Hashable {
     /// The fencing token of the lock under which the value was loaded; 0 without one, and for a tombstone.
     package var token: UInt64
     /// The version on which the write was based; `nil` for a write without a condition.
-    package var ground: UInt64?
+    package var baseVersion: UInt64?
 
     /// Creates the origin of an entry.
-    package init(token: UInt64, ground: UInt64?) {
+    package init(token: UInt64, baseVersion: UInt64?) {
         self.token = token
-        self.ground = ground
+        self.baseVersion = baseVersion
     }
 
     /// Returns the version on which a replacement of the entry is based.
@@ -22,11 +22,13 @@ package struct EntryOrigin: Sendable, Hashable {
     ///   - seen: The version that the writer has read.
     ///   - version: The version of the entry.
     /// - Returns: The base version, or `nil` if the writer must not replace the entry.
-    package func groundOfReplacement(token: UInt64, seen: UInt64, version: UInt64) -> UInt64? {
+    package func baseVersionOfReplacement(token: UInt64, seen: UInt64, version: UInt64) -> UInt64? {
         let areBothHeld = self.token != 0 && token != 0
         if areBothHeld, self.token > token { return nil }
         if version == seen { return seen }
-        guard areBothHeld, self.token < token, let ground = self.ground, ground <= seen else { return nil }
-        return ground
+        guard areBothHeld, self.token < token, let baseVersion = self.baseVersion, baseVersion <= seen else {
+            return nil
+        }
+        return baseVersion
     }
 }

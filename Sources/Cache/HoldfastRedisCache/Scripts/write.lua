@@ -7,30 +7,30 @@
 -- Returns { 1, new version }, or { 0, current version } if the condition is not met. An entry that ends before the
 -- tombstone it replaces leaves the tombstone for the remaining time. A writer with a higher token may replace an entry
 -- with the same or an older base version, because the writer of that entry had lost the lock.
-local ground, content = ARGV[1], ARGV[5]
+local base, content = ARGV[1], ARGV[5]
 local is_empty = entry.kind == 'N' or entry.kind == 'P'
-if ground ~= 'always' and is_empty then
+if base ~= 'always' and is_empty then
   -- What the writer has read is gone. The server may have evicted a tombstone or a newer entry.
-  if content ~= 'other' and tonumber(ground) ~= 0 and ground ~= entry.text then
+  if content ~= 'other' and tonumber(base) ~= 0 and base ~= entry.text then
     -- This changes nothing, and reports a server that could not store the placeholder.
     if entry.kind == 'N' then redis.call('SET', KEYS[1], '', 'XX') end
     return { 0, 0 }
   end
-elseif ground ~= 'always' then
+elseif base ~= 'always' then
   local have_tokens = entry.token ~= ZERO and ARGV[2] ~= ZERO
   if have_tokens and entry.token > ARGV[2] then return { 0, entry.version } end
-  if entry.text ~= ground then
-    local is_outdated = have_tokens and entry.token < ARGV[2] and entry.ground <= ground
+  if entry.text ~= base then
+    local is_outdated = have_tokens and entry.token < ARGV[2] and entry.base <= base
     if not is_outdated then return { 0, entry.version } end
-    ground = entry.ground
+    base = entry.base
   end
 end
 local ttl = tonumber(ARGV[3])
 local version = math.max(entry.version + 1, now)
 -- The version is odd if the tombstone may be needed again, when an entry with a shorter TTL replaces this one.
 if entry.remaining <= ttl and (version % 2 == 1) ~= (entry.remaining > 0) then version = version + 1 end
-if ground == 'always' then ground = digits(version) end
-local head = ' ' .. digits(version) .. ' ' .. ARGV[2] .. ' ' .. ground
+if base == 'always' then base = digits(version) end
+local head = ' ' .. digits(version) .. ' ' .. ARGV[2] .. ' ' .. base
 if entry.remaining > ttl then
   head, ttl = sealed('HFC2G' .. head .. ' ' .. digits(now + ttl * 1000)), entry.remaining
 else

@@ -99,7 +99,7 @@ import Testing
     func `an entry and the tombstone below it end on their own`(timeToLive: Int, tombstone: UInt32) {
         let write = TierWrite(key: "x", payload: [1, 2], timeToLive: .seconds(timeToLive), token: 5)
         let command = StoredItem.command(
-            .entry(write, ground: 3, epoch: 9),
+            .entry(write, baseVersion: 3, epoch: 9),
             name: ItemNames.Name(text: "x", long: nil),
             over: tombstone,
             if: .always
@@ -111,7 +111,7 @@ import Testing
             #expect(item.kind == (lives ? .entry : refuses ? .tombstone : .nothing))
             #expect(item.tombstoneLeft == (refuses ? tombstone - second : 0))
             guard lives else { continue }
-            #expect((item.token, item.ground, item.epoch) == (5, 3, 9))
+            #expect((item.token, item.baseVersion, item.epoch) == (5, 3, 9))
             #expect(item.payload == ByteBuffer(bytes: [1, 2]))
             #expect(item.age == .seconds(Int(second) + 1))
         }
@@ -121,7 +121,7 @@ import Testing
         let key = String(repeating: "k", count: 300)
         let write = TierWrite(key: key, payload: [1], timeToLive: .seconds(9))
         let name = ItemNames(prefix: "", namespace: "n").entry(key)
-        let command = StoredItem.command(.entry(write, ground: 0, epoch: 0), name: name, over: 0, if: .always)
+        let command = StoredItem.command(.entry(write, baseVersion: 0, epoch: 0), name: name, over: 0, if: .always)
         #expect(StoredItem(self.reply(command, after: 0), long: key).kind == .entry)
         #expect(StoredItem(self.reply(command, after: 0), long: key + "x").kind == .foreign)
         #expect(StoredItem(self.reply(command, after: 0)).longKey == key)
