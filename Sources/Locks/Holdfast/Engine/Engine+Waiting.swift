@@ -9,12 +9,17 @@ extension Engine {
     ///
     /// A signal that arrived earlier wakes it at once.
     ///
+    /// - Parameters:
+    ///   - id: The request.
+    ///   - call: For a client, the key of this call and its timer; a task uses the id of its request.
+    ///   - deadline: The end of the wait limit.
     /// - Returns: The event that is woken by signals, timers and the end of the service.
-    func beginWaiting(_ id: RequestID, until deadline: Instant?) -> OneShotEvent {
+    func beginWaiting(_ id: RequestID, call: RequestID? = nil, until deadline: Instant?) -> OneShotEvent {
         let event = OneShotEvent()
         let isEarly = self.state.withLock { state in
             let early = state.earlyGrants.take(id)
-            state.waiting[id] = Waiting(event: event, deadline: deadline, handOver: early.flatMap(\.self))
+            state.waiting[call ?? id] = Waiting(event: event, deadline: deadline, handOver: early.flatMap(\.self))
+            if let call { state.clientCalls[id, default: []].append(call) }
             // After the end of the service, nothing else wakes a new request.
             if state.phase == .stopped { event.wake(.stopped) }
             return early != nil
@@ -33,11 +38,14 @@ extension Engine {
         }
     }
 
-    /// Removes a request that no longer waits.
-    func stopWaiting(_ id: RequestID) {
+    /// Removes a request, or one call of a client, that no longer waits.
+    func stopWaiting(_ id: RequestID, call: RequestID? = nil) {
         self.state.withLock { state in
-            state.waiting[id] = nil
-            state.wheel.clear(.wait(id))
+            state.waiting[call ?? id] = nil
+            state.wheel.clear(.wait(call ?? id))
+            guard let call else { return }
+            let others = state.clientCalls[id]?.filter { $0 != call } ?? []
+            state.clientCalls[id] = others.isEmpty ? nil : others
         }
     }
 

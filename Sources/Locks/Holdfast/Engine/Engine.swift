@@ -68,6 +68,10 @@ final class Engine: Sendable {
         var clientLeasesEnd: Instant?
         var localQueue = LocalWaitQueue()
         var waiting: [RequestID: Waiting] = [:]
+        /// For each request of a client, the keys in ``waiting`` of the calls that wait for it.
+        ///
+        /// There are several if the client repeats a call before the first one has ended.
+        var clientCalls: [RequestID: [RequestID]] = [:]
         /// Hand-overs whose signals arrived before the reply "waiting".
         ///
         /// The number of hand-overs in progress is far smaller than the capacity.
@@ -274,15 +278,18 @@ final class Engine: Sendable {
     ///
     /// The request takes the hand-over, or asks the store if there is none.
     private func granted(_ id: RequestID, handOver: HandOver?) {
+        var calls: [OneShotEvent] = []
         let event = self.state.withLock { state -> OneShotEvent? in
             guard let event = state.waiting[id]?.event else {
-                state.earlyGrants.insert(handOver, for: id)
+                calls = state.clientCalls[id]?.compactMap { state.waiting[$0]?.event } ?? []
+                if calls.isEmpty { state.earlyGrants.insert(handOver, for: id) }
                 return nil
             }
             if let handOver { state.waiting[id]?.handOver = handOver }
             return event
         }
         event?.wake(.signal)
+        for call in calls { call.wake(.signal) }
     }
 
     /// The time over which waiting requests spread their checks after an interruption of signals.
@@ -291,9 +298,9 @@ final class Engine: Sendable {
     private func checkLater(_ id: RequestID, after delay: Duration) {
         let instant = self.now.advanced(by: delay)
         let mustWake = self.state.withLock { state -> Bool in
-            guard state.waiting[id] != nil else { return false }
+            guard let keys = state.waiting[id] != nil ? [id] : state.clientCalls[id] else { return false }
             // An earlier check is kept.
-            state.wheel.pull(.wait(id), to: instant)
+            for key in keys { state.wheel.pull(.wait(key), to: instant) }
             return Self.armed(for: instant, in: &state)
         }
         if mustWake { self.timerEvent.wake(.timer) }

@@ -42,6 +42,8 @@ struct StoreWait {
     private var request: LockRequest
     /// The event that the request waits for; `nil` until it has to wait.
     private var event: OneShotEvent?
+    /// The key under which a client's call waits, because two calls can wait for one request.
+    private var call: RequestID?
     /// Whether the store may know the request, so that it has to be withdrawn.
     private var mayBeKnown = false
     private var restarts = 0
@@ -95,7 +97,7 @@ struct StoreWait {
 
     /// Stops the signals, the timer and the deadlock checks of the request.
     mutating func end() {
-        if self.event != nil { self.engine.stopWaiting(self.request.id) }
+        if self.event != nil { self.engine.stopWaiting(self.request.id, call: self.call) }
         self.deadlocks.end()
     }
 
@@ -113,13 +115,13 @@ struct StoreWait {
             if isFirst { try await self.engine.detach(self.request.key) }
             delay = min(delay, ClientLocks.queueTimeout / 2)
         }
-        let asked = self.engine.now
+        let (asked, key) = (self.engine.now, self.call ?? self.request.id)
         let check = asked.advanced(by: delay)
         while true {
-            self.engine.setTimer(.wait(self.request.id), atFirstOf: [check, self.deadline, self.deadlocks.next])
+            self.engine.setTimer(.wait(key), atFirstOf: [check, self.deadline, self.deadlocks.next])
             let reasons = await event.wait()
             try await self.checkEnd(reasons)
-            if reasons.contains(.signal) { return self.engine.takeHandOver(of: self.request.id) }
+            if reasons.contains(.signal) { return self.engine.takeHandOver(of: key) }
             let now = self.engine.now
             if let deadline = self.deadline, now >= deadline {
                 guard self.caller == .task else { return nil }
@@ -147,7 +149,8 @@ struct StoreWait {
 
     private mutating func beginSleeping() -> OneShotEvent {
         if let event = self.event { return event }
-        let event = self.engine.beginWaiting(self.request.id, until: self.deadline)
+        if self.caller == .client { self.call = self.engine.identifiers.requestID() }
+        let event = self.engine.beginWaiting(self.request.id, call: self.call, until: self.deadline)
         self.event = event
         return event
     }

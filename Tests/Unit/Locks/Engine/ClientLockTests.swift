@@ -58,6 +58,27 @@ struct ClientLockTests {
         }
     }
 
+    @Test(arguments: [0, 1])
+    func `each of two calls for one request gets its answer`(leaving: Int) throws {
+        try Bench.run { bench in
+            let (clients, holder, request) = (bench.locks.clients, Make.request("a"), Make.request("a"))
+            _ = try await clients.acquire(holder, waitingAtMost: .zero)
+            var calls: [Task<String, any Error>] = []
+            for number in 0..<2 {
+                let limit: Duration = .seconds(number == leaving ? 1 : 20)
+                calls.append(bench.start { try await clients.acquire(request, waitingAtMost: limit).word })
+                try await bench.sleep(.milliseconds(300))
+            }
+            try await bench.sleep(.seconds(1))
+            _ = await clients.release(holder.key)
+            try await bench.sleep(.milliseconds(10))
+            #expect(bench.events.count("acquired waited") == 1)
+            for call in calls { call.cancel() }
+            #expect(try await calls[leaving].value == "waiting")
+            #expect(try await calls[1 - leaving].value == "held")
+        }
+    }
+
     @Test
     func `a request that has ended does not start again with another id`() throws {
         try Bench.run { bench in
