@@ -163,7 +163,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
   if refusal then return refusal end
   local verdict, channel = 1, request.channel
   if position then
-    lock.restart_wait(id, request.wait_limit)
+    lock.restart_wait(id, request.wait_limit, channel)
   elseif not request.waits then
     verdict, position = 2, 0
   elseif lock.is_migrating and lock.has_queue == 0 then

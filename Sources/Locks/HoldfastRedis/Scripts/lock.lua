@@ -356,10 +356,16 @@ local function open_lock(keys, minimum_token)
     return limit
   end
 
-  -- Starts a new wait limit for a request in the queue.
-  function lock.restart_wait(id, wait_limit)
+  -- Starts a new wait limit for a request in the queue. If another process has sent the request, as after a restart of
+  -- an HTTP server, messages go to the channel of that process from now on.
+  function lock.restart_wait(id, wait_limit, channel)
     local waiter = lock.get_waiter(id)
-    if not waiter or (waiter.limit == '0' and wait_limit == '0') then return end
+    if not waiter then return end
+    if channel and channel ~= '' and channel ~= waiter.channel then
+      waiter.channel = channel
+    elseif waiter.limit == '0' and wait_limit == '0' then
+      return
+    end
     call('HSET', lock.waiters_key, id, lock.write_waiter(waiter, waiter.since, lock.end_of_wait(wait_limit)))
   end
 

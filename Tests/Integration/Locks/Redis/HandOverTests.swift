@@ -13,6 +13,20 @@ import Testing
 @Suite("Handing over within one store", .timeLimit(.minutes(15)))
 struct HandOverTests {
     @Test
+    func `a request that another store sends again is told of its grant there`() async throws {
+        let redis = try await RedisSandbox()
+        let (first, second) = (try redis.store(), try redis.store())
+        let (holder, waiter) = (Make.request("x"), Make.request("x", claimTimeout: .seconds(30)))
+        #expect(try await first.acquire(holder).token != nil)
+        #expect(try await first.acquire(waiter).queued != nil)
+        #expect(try await second.acquire(Make.request("x")).queued?.position == 1)
+        #expect(try await second.acquire(waiter).queued?.position == 0)
+        let signals = Signals(of: second)
+        #expect(try await first.release(holder.key) == .released)
+        #expect(await signals.first(within: .seconds(60)) { $0 == .granted(waiter.id) } != nil)
+    }
+
+    @Test
     func `who waits by another store, or does not accept unasked, is told by message and accepts, in order`()
         async throws
     {
