@@ -34,6 +34,12 @@ package enum DurationText {
         return .nanoseconds(Int64(total))
     }
 
+    /// Whether a number is more likely a point in time than seconds: a year, `202601`, `20260131`, or a Unix time.
+    package static func looksLikeDate(_ text: String) -> Bool {
+        guard text.utf8.allSatisfy({ (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }) else { return false }
+        return text.count >= 10 || text.hasPrefix("20") && [4, 6, 8].contains(text.count)
+    }
+
     /// Reads a duration as a number of milliseconds, which has no upper limit.
     static func milliseconds(_ text: String) throws(Problem) -> Double {
         try Self.terms(of: text).reduce(0) { $0 + (Double($1.number) ?? .infinity) * (Double($1.scale) / 1e6) }

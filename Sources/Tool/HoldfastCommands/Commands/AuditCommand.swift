@@ -208,8 +208,7 @@ package struct AuditFilter: ParsableArguments {
         if text.wholeMatch(of: /[0-9]{4}-[0-9]{2}-[0-9]{2}([T ][0-9]{2}(:[0-9]{2}){0,2})?Z?/) != nil {
             return text.replacing(" ", with: "T").replacing("Z", with: "")
         }
-        // A number such as 2026 or 20260131 is more likely a date than a number of seconds.
-        if text.wholeMatch(of: /20[0-9]{2}([0-9]{4})?/) == nil, let duration = try? DurationText.parse(text) {
+        if !DurationText.looksLikeDate(text), let duration = try? DurationText.parse(text) {
             return (now - duration / .seconds(1)).formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true))
         }
         throw ValidationError("--since is a time such as 2026-01-31T14:00, or a duration such as 2h")

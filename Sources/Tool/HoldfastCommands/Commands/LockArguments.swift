@@ -59,7 +59,8 @@ package struct LockArguments: ParsableArguments {
     @Option(
         name: [.customShort("w", allowingJoined: true), .long],
         help: ArgumentHelp("The same as --wait, as for flock.", valueName: "duration"),
-        transform: DurationText.parse
+        // Here the last number can lack its unit too, as in `1m30`.
+        transform: { try DurationText.parse($0.last?.isLetter ?? true ? $0 : $0 + "s") }
     )
     package var timeout: Duration?
 

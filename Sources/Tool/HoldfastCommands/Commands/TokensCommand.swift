@@ -83,6 +83,9 @@ struct PolicyFileOption: ParsableArguments {
 
     /// Reads the time after which a token expires.
     static func lifetime(_ text: String) throws -> Duration {
+        guard !DurationText.looksLikeDate(text) else {
+            throw ValidationError("\(text) looks like a date; write how long the token lasts, such as 90d or \(text)s")
+        }
         let lifetime = try DurationText.parse(text)
         guard lifetime > .zero else { throw ValidationError("a token needs some time; write 90d") }
         return lifetime

@@ -55,4 +55,10 @@ struct DurationTextTests {
     func `a URL refuses what is no duration, or longer than a day`(text: String) {
         #expect(URLText.duration(text) == nil)
     }
+
+    @Test
+    func `dates are told from numbers of seconds`() {
+        #expect(["2027", "202612", "20270131", "1830000000"].allSatisfy(DurationText.looksLikeDate))
+        #expect(!["20", "3600", "86400", "31536000", "2027s", "20.5"].contains(where: DurationText.looksLikeDate))
+    }
 }
