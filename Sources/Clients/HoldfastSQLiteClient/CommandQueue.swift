@@ -16,7 +16,7 @@ public import Synchronization
 package final class CommandQueue<Job: Sendable>: Sendable {
     /// The thread on which a batch runs.
     @usableFromInline
-    package enum Thread {
+    package enum Thread: Sendable, Hashable {
         /// The thread of a caller, which must not block.
         case caller
         /// The thread of the queue.
