@@ -276,7 +276,7 @@ if kinds.contains("fuzzer") || kinds.contains("fuzz") {
 if kinds.contains("example") {
     example("QuickStart", uses: ["HoldfastSQLite"])
     example("FencedStorage", uses: ["HoldfastSQLite"])
-    example("WorkerService", uses: ["HoldfastSQLite"] + telemetry)
+    example("WorkerService", uses: ["HoldfastSQLite"] + telemetry + recorders)
     example("QueueConsumer", uses: redis)
     example("SharedCache", uses: redis)
     example("MixedLanguages", uses: redis, exclude: ["demo.sh", "letters.py"])
