@@ -134,7 +134,6 @@ private final class ProxyLoop: Sendable {
         let client: Int32
         let server: Int32
         var toServer: [UInt8] = []
-        var toClient: [UInt8] = []
         var hasBegun = false
         var isHeld = false
         /// Whether one of the ends is closed.

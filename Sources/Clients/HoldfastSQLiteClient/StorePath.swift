@@ -172,7 +172,7 @@ package struct StorePath: Sendable {
             if mayBeMissing, errno == ENOENT { return }
             throw PathFailure.error(errno, path: path)
         }
-        guard info.st_mode & S_IFMT == S_IFREG else {
+        guard info.isRegularFile else {
             throw LockError(
                 .storeRefused,
                 "\(path) is a symbolic link or not a regular file; use the path of the file itself"

@@ -76,7 +76,7 @@ extension SQLiteLockStore: DiagnosableStore {
             )
         }
         let mode = info.st_mode & 0o777
-        let isFile = info.st_mode & S_IFMT == S_IFREG
+        let isFile = info.isRegularFile
         // Write permission for the group means that the file is shared on purpose.
         let isShared = mode & 0o060 == 0o060
         let isOpen = isFile ? mode & 0o007 != 0 || (mode & 0o070 != 0 && !isShared) : mode & 0o002 != 0

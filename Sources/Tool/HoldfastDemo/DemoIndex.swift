@@ -38,7 +38,7 @@ package enum DemoIndex {
             var status = stat()
             guard lstat(path, &status) == 0 else { continue }
             if status.st_mode & S_IFMT == S_IFDIR { Self.collect(path, into: &paths) }
-            if status.st_mode & S_IFMT == S_IFREG { paths.append(path) }
+            if status.isRegularFile { paths.append(path) }
         }
     }
 }

@@ -16,16 +16,6 @@ public enum TraceFormat: String, Sendable, CaseIterable {
     case u32
     /// libCacheSim's `oracleGeneral`: little-endian records of 24 bytes, `u32` time, `u64` key, `u32` size, `i64` next use.
     case oracle
-
-    /// The length of a record in bytes; `nil` for text.
-    var recordLength: Int? {
-        switch self {
-        case .lirs, .arc: nil
-        case .b32, .u32: 4
-        case .b64: 8
-        case .oracle: 24
-        }
-    }
 }
 
 /// An access.

@@ -119,7 +119,7 @@ package struct StartProblem: Sendable {
     private static func find(_ path: String) -> File? {
         var status = stat()
         guard stat(path, &status) == 0 else { return nil }
-        let isFile = status.st_mode & S_IFMT == S_IFREG
+        let isFile = status.isRegularFile
         return File(
             path: path,
             isDirectory: status.st_mode & S_IFMT == S_IFDIR,
