@@ -1,0 +1,325 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import HoldfastCore
+import Synchronization
+
+/// A tier in the memory of this process: the tier of `memory:`, and the state of the tier for tests.
+package final class MemoryTier: CacheTier {
+    // Keys are compared by their bytes. Swift regards some strings with different bytes as equal, but a server does
+    // not.
+    private struct SlotKey: Hashable {
+        let namespace: [UInt8]
+        let key: [UInt8]
+
+        init(_ key: String, in namespace: String) {
+            self.namespace = Array(namespace.utf8)
+            self.key = Array(key.utf8)
+        }
+    }
+
+    private struct Slot {
+        var payload: [UInt8]?
+        let version: UInt64
+        let writtenAt: ContinuousClock.Instant
+        var origin: EntryOrigin
+        /// The time at which the entry expires.
+        let entryEnd: ContinuousClock.Instant
+        /// The time at which the tombstone of the last removal expires.
+        let tombstoneEnd: ContinuousClock.Instant?
+
+        /// The time from which nothing of the slot is needed.
+        var end: ContinuousClock.Instant { max(self.entryEnd, self.tombstoneEnd ?? self.entryEnd) }
+    }
+
+    private struct Invalidation {
+        let generation: UInt64
+        let end: ContinuousClock.Instant
+    }
+
+    private struct Namespace {
+        var current: UInt64 = 0
+        var all: UInt64 = 0
+        var prefixes: [[UInt8]: Invalidation] = [:]
+        var tags: [[UInt8]: Invalidation] = [:]
+
+        /// Invalidates all keys.
+        ///
+        /// The generations of prefixes are then no longer needed.
+        mutating func setAll(_ generation: UInt64) {
+            self.all = generation
+            self.prefixes = [:]
+        }
+
+        mutating func removeExpiredTags(at now: ContinuousClock.Instant) {
+            self.tags = self.tags.filter { $0.value.end > now }
+        }
+    }
+
+    private struct State {
+        let maximumSize: Int
+        /// The bytes that were added since the last sweep.
+        var added = 0
+        var last: UInt64 = 0
+        var slots: [SlotKey: Slot] = [:]
+        var namespaces: [[UInt8]: Namespace] = [:]
+
+        /// Returns the next version or generation, which is higher than all previous ones, even if they have expired.
+        mutating func next() -> UInt64 {
+            self.last += 1
+            return self.last
+        }
+
+        mutating func slot(at slotKey: SlotKey, now: ContinuousClock.Instant) -> Slot? {
+            guard var slot = self.slots[slotKey] else { return nil }
+            if slot.end <= now {
+                self.slots[slotKey] = nil
+                return nil
+            }
+            if slot.entryEnd <= now {
+                slot.payload = nil
+                slot.origin.token = 0
+                self.slots[slotKey] = slot
+            }
+            return slot
+        }
+
+        /// Replaces an entry by a tombstone, so that loads that have begun before it was written are not stored.
+        mutating func evict(_ slotKey: SlotKey, at now: ContinuousClock.Instant) {
+            guard let slot = self.slots[slotKey] else { return }
+            self.slots[slotKey] = Slot(
+                payload: nil,
+                version: self.next(),
+                writtenAt: now,
+                origin: EntryOrigin(token: 0, baseVersion: nil),
+                entryEnd: now,
+                tombstoneEnd: max(now.advanced(by: CacheLimits.tombstoneTTL), slot.tombstoneEnd ?? now)
+            )
+        }
+
+        /// Counts new bytes, and sweeps each time that they reach half of the maximum size.
+        mutating func grow(by size: Int, at now: ContinuousClock.Instant) {
+            self.added += size
+            if self.added > self.maximumSize / 2 { self.sweep(at: now) }
+        }
+
+        /// Removes what has expired, and evicts the oldest entries beyond half of the maximum size.
+        mutating func sweep(at now: ContinuousClock.Instant) {
+            self.added = 0
+            for name in self.namespaces.keys {
+                self.namespaces[name]?.removeExpiredTags(at: now)
+            }
+            self.slots = self.slots.filter { $0.value.end > now }
+            let entries = self.slots.filter { $0.value.payload != nil }.map { slotKey, slot in
+                (slotKey, version: slot.version, size: overhead + slotKey.key.count + (slot.payload?.count ?? 0))
+            }
+            var excess = entries.reduce(0) { $0 + $1.size } - self.maximumSize / 2
+            guard excess > 0 else { return }
+            for (slotKey, _, size) in entries.sorted(by: { $0.version < $1.version }) where excess > 0 {
+                self.evict(slotKey, at: now)
+                excess -= size
+            }
+        }
+    }
+
+    /// The number of keys in one page.
+    private static let keysPerPage = 100
+
+    /// The bytes that an entry needs beside its key and payload.
+    private static let overhead = 256
+    private static let sweepInterval: Duration = .seconds(60)
+
+    package let name = "memory"
+    private let clock: any LeaseClock
+    private let state: Mutex<State>
+
+    /// Creates an empty tier.
+    ///
+    /// - Parameters:
+    ///   - maximumSize: The most bytes of entries.
+    ///   - clock: The clock that measures times to live.
+    package init(maximumSize: Int = 256 << 20, clock: any LeaseClock = ContinuousClock()) {
+        self.clock = clock
+        self.state = Mutex(State(maximumSize: maximumSize))
+    }
+
+    /// The number of keys that have an entry or a tombstone.
+    package var count: Int { self.state.withLock { $0.slots.count } }
+
+    /// Removes all entries, tombstones and generations.
+    package func forget() {
+        self.state.withLock { state in
+            state.slots = [:]
+            state.namespaces = [:]
+        }
+    }
+
+    /// Drops the entry of a key; loads that have begun before are not stored.
+    package func evict(_ key: String, in namespace: String) {
+        let now = self.clock.now
+        self.state.withLock { $0.evict(SlotKey(key, in: namespace), at: now) }
+    }
+
+    // MARK: - CacheTier
+
+    /// Removes what has expired, until the task is cancelled.
+    package func run() async {
+        while (try? await self.clock.sleep(for: Self.sweepInterval)) != nil {
+            let now = self.clock.now
+            self.state.withLock { $0.sweep(at: now) }
+        }
+    }
+
+    package func read(_ keys: [String], in namespace: String) throws -> TierReading {
+        try CacheLimits.check(keys, in: namespace)
+        let now = self.clock.now
+        return self.state.withLock { state in
+            let entries = keys.map { key in
+                state.slot(at: SlotKey(key, in: namespace), now: now)
+                    .map { slot in
+                        let age = slot.writtenAt.duration(to: now)
+                        return TierEntry(payload: slot.payload, version: slot.version, age: age)
+                    } ?? .absent
+            }
+            let known = state.namespaces[Array(namespace.utf8)] ?? Namespace()
+            var generations = TierMarks(current: known.current, all: known.all)
+            for (bytes, invalidation) in known.prefixes where invalidation.end > now {
+                let prefix = String(decoding: bytes, as: UTF8.self)
+                if let other = generations.prefixes[prefix] {
+                    generations.all = max(generations.all, invalidation.generation, other)
+                }
+                generations.prefixes[prefix] = invalidation.generation
+            }
+            return TierReading(entries: entries, marks: generations)
+        }
+    }
+
+    package func write(_ writes: [TierWrite], in namespace: String) throws -> [TierWriteReply] {
+        try CacheLimits.check(writes.map(\.key), in: namespace)
+        let now = self.clock.now
+        return self.state.withLock { state in
+            state.grow(by: writes.reduce(0) { $0 + Self.size(of: $1.key, payload: $1.payload) }, at: now)
+            return writes.map { write in
+                let slotKey = SlotKey(write.key, in: namespace)
+                let was = state.slot(at: slotKey, now: now)
+                var baseVersion: UInt64?
+                if case .version(let version) = write.condition {
+                    baseVersion = version
+                    if let was {
+                        baseVersion = was.origin.baseVersionOfReplacement(
+                            token: write.token,
+                            seen: version,
+                            version: was.version
+                        )
+                        if baseVersion == nil { return .refused(version: was.version) }
+                    }
+                }
+                let version = state.next()
+                let end = now.advanced(by: Self.clampedTTL(write.timeToLive))
+                state.slots[slotKey] = Slot(
+                    payload: write.payload,
+                    version: version,
+                    writtenAt: now,
+                    origin: EntryOrigin(token: write.token, baseVersion: baseVersion),
+                    entryEnd: end,
+                    tombstoneEnd: was?.tombstoneEnd
+                )
+                return .written(version: version)
+            }
+        }
+    }
+
+    package func remove(_ keys: [String], in namespace: String, keepFor: Duration) throws -> [UInt64] {
+        try CacheLimits.check(keys, in: namespace)
+        let now = self.clock.now
+        return self.state.withLock { state in
+            state.grow(by: keys.reduce(0) { $0 + Self.size(of: $1) }, at: now)
+            return keys.map { key in
+                let slotKey = SlotKey(key, in: namespace)
+                let end = now.advanced(by: Self.clampedTTL(keepFor))
+                let before = state.slot(at: slotKey, now: now)?.tombstoneEnd
+                let version = state.next()
+                state.slots[slotKey] = Slot(
+                    payload: nil,
+                    version: version,
+                    writtenAt: now,
+                    origin: EntryOrigin(token: 0, baseVersion: nil),
+                    entryEnd: now,
+                    tombstoneEnd: max(end, before ?? end)
+                )
+                return version
+            }
+        }
+    }
+
+    package func invalidate(
+        _ scope: InvalidationScope,
+        in namespace: String,
+        keepFor: Duration
+    ) throws -> UInt64 {
+        try CacheLimits.check(scope, in: namespace)
+        let now = self.clock.now
+        return self.state.withLock { state in
+            state.grow(by: Self.overhead, at: now)
+            let generation = state.next()
+            let end = now.advanced(by: Self.clampedTTL(keepFor))
+            var known = state.namespaces[Array(namespace.utf8)] ?? Namespace()
+            known.current = generation
+            switch scope {
+            case .all: known.setAll(generation)
+            case .tag(let tag):
+                let bytes = Array(tag.utf8)
+                known.tags[bytes] = Invalidation(
+                    generation: generation,
+                    end: max(end, known.tags[bytes]?.end ?? end)
+                )
+            case .prefix(let prefix):
+                let bytes = Array(prefix.utf8)
+                known.prefixes = known.prefixes.filter { $0.value.end > now && !$0.key.starts(with: bytes) }
+                if bytes.isEmpty || known.prefixes.count >= CacheLimits.maximumPrefixes {
+                    known.setAll(generation)
+                } else {
+                    known.prefixes[bytes] = Invalidation(generation: generation, end: end)
+                }
+            }
+            state.namespaces[Array(namespace.utf8)] = known
+            return generation
+        }
+    }
+
+    package func marks(of tags: [String], in namespace: String) throws -> [UInt64] {
+        try CacheLimits.check(tags: tags, in: namespace)
+        let now = self.clock.now
+        return self.state.withLock { state in
+            let known = state.namespaces[Array(namespace.utf8)]?.tags ?? [:]
+            return tags.map { tag in known[Array(tag.utf8)].flatMap { $0.end > now ? $0.generation : nil } ?? 0 }
+        }
+    }
+
+    package func keys(in namespace: String, prefix: String, after cursor: String?) throws -> TierKeyPage {
+        try CacheLimits.check([prefix], in: namespace)
+        guard let start = Int(cursor ?? "0"), start >= 0 else {
+            throw CacheError(.invalidArgument, "the cursor is not a position in the list of keys of the memory tier")
+        }
+        let now = self.clock.now
+        let (space, text) = (Array(namespace.utf8), Array(prefix.utf8))
+        let found = self.state.withLock { state in
+            state.slots.filter { slotKey, slot in
+                slotKey.namespace == space && slotKey.key.starts(with: text) && slot.payload != nil
+                    && slot.entryEnd > now
+            }
+        }
+        let keys = found.keys.map(\.key).sorted { $0.lexicographicallyPrecedes($1) }.dropFirst(start)
+        return TierKeyPage(
+            keys: keys.prefix(Self.keysPerPage).map { String(decoding: $0, as: UTF8.self) },
+            next: keys.count > Self.keysPerPage ? String(start + Self.keysPerPage) : nil
+        )
+    }
+
+    private static func size(of key: String, payload: [UInt8] = []) -> Int {
+        Self.overhead + key.utf8.count + payload.count
+    }
+
+    private static func clampedTTL(_ duration: Duration) -> Duration {
+        min(max(duration, .milliseconds(1)), .seconds(10 * 365 * 24 * 60 * 60))
+    }
+}
