@@ -35,7 +35,7 @@ TESTS := $(TRAITS) --scratch-path "$(BUILD)"
 ALSO ?=
 # What `make traits` tests: all traits, most of them with packages that nothing else needs.
 EXTRAS := --scratch-path "$(TRAITS_BUILD)" $(INDEX) $(UNCHECKED) \
-	--traits Logging,Metrics,Tracing,ServiceLifecycle,Macros,Hummingbird,HTTPClient,LZ4,Snappy,Zstd,Encryption,Protobuf,YAML,RedisTLS,ServerTLS
+	--traits Logging,Metrics,Tracing,ServiceLifecycle,Configuration,Macros,Hummingbird,HTTPClient,LZ4,Snappy,Zstd,Encryption,Protobuf,YAML,RedisTLS,ServerTLS
 
 # What `make sanitize` and `make fuzz` compile with: whole modules without optimisation, which compiles fastest.
 INSTRUMENTED := -c release -Xswiftc -Onone -Xswiftc -enable-testing -Xswiftc -gline-tables-only

@@ -12,7 +12,7 @@ let isLinux = false
 let libraries = [
     "HoldfastCore", "Holdfast", "HoldfastSQLite", "HoldfastSQLiteLocks", "HoldfastRedis", "HoldfastZooKeeper",
     "HoldfastCache", "HoldfastFileCache", "HoldfastMemcached", "HoldfastNATS", "HoldfastHazelcast",
-    "HoldfastCodec", "HoldfastCompression", "HoldfastEncryption",
+    "HoldfastCodec", "HoldfastCompression", "HoldfastEncryption", "HoldfastKit",
     "HoldfastHummingbird", "HoldfastHTTPClient", "HoldfastGRDB", "HoldfastMacros", "HoldfastPrometheus",
     "HoldfastAlerts", "HoldfastServer", "HoldfastAccess", "HoldfastAudit", "HoldfastTesting",
 ]
@@ -37,6 +37,7 @@ let package = Package(
         .trait(name: "Metrics", description: "MetricsObserver, CacheMetricsObserver: to swift-metrics."),
         .trait(name: "Tracing", description: "TracingObserver: lock events to swift-distributed-tracing."),
         .trait(name: "ServiceLifecycle", description: "LockService conforms to ServiceLifecycle.Service."),
+        .trait(name: "Configuration", description: "HoldfastService(config:), with swift-configuration."),
         .trait(name: "RedisTLS", description: "rediss://, with swift-nio-ssl, which compiles BoringSSL."),
         .trait(name: "ServerTLS", description: "TLS of holdfast-serve.", enabledTraits: ["Hummingbird", "RedisTLS"]),
         .trait(name: "Macros", description: "@Cached and @Locked of HoldfastMacros, with swift-syntax."),
@@ -53,6 +54,7 @@ let package = Package(
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser.git", from: "1.8.2"),
         .package(url: "https://github.com/apple/swift-collections.git", from: "1.6.0"),
+        .package(url: "https://github.com/apple/swift-configuration.git", from: "1.4.0", traits: []),
         .package(url: "https://github.com/apple/swift-crypto.git", from: "4.5.2"),
         .package(url: "https://github.com/apple/swift-distributed-tracing.git", from: "1.7.3"),
         .package(url: "https://github.com/apple/swift-log.git", from: "1.16.2"),
@@ -76,6 +78,7 @@ let package = Package(
 // MARK: Products of other packages. With `if`, only those who enable one of the traits compile them.
 
 let arguments = use("ArgumentParser", from: "swift-argument-parser")
+let configuration = use("Configuration", from: "swift-configuration", if: "Configuration")
 let deque = use("DequeModule", from: "swift-collections")
 let heap = use("HeapModule", from: "swift-collections")
 let crypto = use("Crypto", from: "swift-crypto")
@@ -166,6 +169,8 @@ area("Values") {
     module("HoldfastPython", uses: python + crypto, embeds: "Scripts")
 }
 area("Integrations") {
+    let usualStores: Uses = ["HoldfastRedis", "HoldfastRedisCache", "HoldfastSQLiteLocks", "HoldfastFileCache"]
+    module("HoldfastKit", uses: cache + usualStores + configuration)
     module("HoldfastHTTP", uses: cache + http)
     module("HoldfastHTTPClient", uses: cache + ["HoldfastHTTP"] + httpClient)
     module("HoldfastHummingbird", uses: cache + ["HoldfastHTTP", "HoldfastPrometheus"] + hummingbird)
@@ -189,7 +194,8 @@ area("Tool", if: isLinux) {
     module("HoldfastConsole", uses: ["CHoldfastProcess"])
     module("HoldfastDemo", uses: cache + ["HoldfastConsole"])
     module("HoldfastBench", uses: cache + ["HoldfastConsole", "HoldfastCodec", "CZlib", "CLzma"])
-    module("HoldfastCommands", uses: stores + tiers + values + operations + terminal + ["HoldfastBench"] + arguments)
+    let parts = stores + tiers + values + operations + ["HoldfastKit"]
+    module("HoldfastCommands", uses: parts + terminal + ["HoldfastBench"] + arguments)
     program("HoldfastTool", uses: ["HoldfastCommands"])
     program("HoldfastServeTool", uses: ["HoldfastConsole"] + served + serverPackages + arguments)
     program("HoldfastDemoTool", uses: terminal + ["HoldfastSQLiteLocks"])
@@ -238,6 +244,7 @@ tests("Values/Codec", .unit, uses: ["HoldfastCodec"])
 tests("Values/Codec", .integration, uses: ["HoldfastCodec"], scripts: ["Pickle/Partners"])
 tests("Values/Python", .unit, uses: ["HoldfastPython", "HoldfastCodec"])
 tests("Values/Python", .trait, uses: ["HoldfastPython", "HoldfastCodec"], scripts: ["Partners"])
+tests("Integrations/Kit", .integration, .trait, uses: ["HoldfastKit", "RedisTestSupport"] + configuration + lifecycle)
 tests("Integrations/Alerts", .unit, .integration, uses: ["HoldfastAlerts"])
 tests("Integrations/Prometheus", .unit, uses: ["HoldfastPrometheus"] + recorders)
 tests("Integrations/GRDB", .integration, uses: ["HoldfastGRDB"])
@@ -274,12 +281,12 @@ if kinds.contains("fuzzer") || kinds.contains("fuzz") {
 }
 // Examples that are compiled with the modules of the tests: `make check-examples` and `make traits`.
 if kinds.contains("example") {
-    example("QuickStart", uses: ["HoldfastSQLite"])
-    example("FencedStorage", uses: ["HoldfastSQLite"])
-    example("WorkerService", uses: ["HoldfastSQLite"] + telemetry + recorders)
-    example("QueueConsumer", uses: redis)
-    example("SharedCache", uses: redis)
-    example("MixedLanguages", uses: redis, exclude: ["demo.sh", "letters.py"])
+    example("QuickStart", uses: ["HoldfastSQLiteLocks"])
+    example("FencedStorage", uses: ["HoldfastSQLiteLocks"])
+    example("WorkerService", uses: ["HoldfastKit"] + telemetry + recorders)
+    example("QueueConsumer", uses: ["HoldfastKit"] + redis)
+    example("SharedCache", uses: ["HoldfastKit"])
+    example("MixedLanguages", uses: ["HoldfastKit"], exclude: ["demo.sh", "letters.py"])
 }
 if kinds.contains("trait") { example("CacheGuard", uses: cache + hummingbird) }
 

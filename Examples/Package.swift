@@ -7,16 +7,16 @@ func example(_ name: String, _ dependencies: [Target.Dependency], exclude: [Stri
 }
 
 let locks = Target.Dependency.product(name: "Holdfast", package: "holdfast")
-let sqlite = Target.Dependency.product(name: "HoldfastSQLite", package: "holdfast")
+let sqlite = Target.Dependency.product(name: "HoldfastSQLiteLocks", package: "holdfast")
 let redis = Target.Dependency.product(name: "HoldfastRedis", package: "holdfast")
 let cache = Target.Dependency.product(name: "HoldfastCache", package: "holdfast")
-let redisCache = Target.Dependency.product(name: "HoldfastRedisCache", package: "holdfast")
+let kit = Target.Dependency.product(name: "HoldfastKit", package: "holdfast")
 
 let package = Package(
     name: "holdfast-examples",
     platforms: [.macOS(.v15)],
     dependencies: [
-        // In your own package: .package(url: "https://…/holdfast.git", branch: "main", traits: […])
+        // In your own package, `.package(url:from:traits:)` with the git address of Holdfast takes this place.
         .package(name: "holdfast", path: "..", traits: ["Logging", "Metrics", "ServiceLifecycle"]),
         // `traits: []` leaves out its optional parts, which these examples do not use.
         .package(url: "https://github.com/hummingbird-project/hummingbird.git", from: "2.28.1", traits: []),
@@ -30,8 +30,7 @@ let package = Package(
         example(
             "WorkerService",
             [
-                locks,
-                sqlite,
+                kit,
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "Metrics", package: "swift-metrics"),
                 .product(name: "MetricsTestKit", package: "swift-metrics"),
@@ -39,16 +38,16 @@ let package = Package(
             ]
         ),
         example("CacheGuard", [cache, .product(name: "Hummingbird", package: "hummingbird")]),
-        example("SharedCache", [locks, redis, cache, redisCache]),
+        example("SharedCache", [kit]),
         example("FencedStorage", [locks, sqlite]),
         example(
             "QueueConsumer",
             [
-                locks, redis, .product(name: "NIOCore", package: "swift-nio"),
+                kit, redis, .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
             ]
         ),
-        example("MixedLanguages", [locks, redis], exclude: ["letters.py", "demo.sh"]),
+        example("MixedLanguages", [kit], exclude: ["letters.py", "demo.sh"]),
     ],
     swiftLanguageModes: [.v6]
 )

@@ -5,7 +5,7 @@
 
 import Foundation
 import Holdfast
-import HoldfastSQLite
+import HoldfastSQLiteLocks
 
 // This process starts a second one, the late writer, with the directory of the files as its argument.
 let isLate = CommandLine.arguments.count > 1

@@ -4,7 +4,7 @@
 // message again; the invoice is booked once.
 
 import Foundation
-import Holdfast
+import HoldfastKit
 import HoldfastRedis
 import Synchronization
 
@@ -41,7 +41,7 @@ func consume(_ stream: RedisStream, locks: LockService) async throws {
     }
 }
 
-try await withLockService(store: RedisLockStore(url: url)) { locks in
+try await withHoldfast(url: url) { holdfast in
     try await withThrowingTaskGroup(of: Void.self) { group in
         try await RedisConnection.with(host: address.host, port: address.port) { connection in
             let producer = RedisStream(name: "invoices", group: "billing", consumer: "", connection: connection)
@@ -52,7 +52,7 @@ try await withLockService(store: RedisLockStore(url: url)) { locks in
             group.addTask {
                 try await RedisConnection.with(host: address.host, port: address.port) { connection in
                     let stream = RedisStream(name: "invoices", group: "billing", consumer: name, connection: connection)
-                    try await consume(stream, locks: locks)
+                    try await consume(stream, locks: holdfast.locks)
                 }
             }
         }

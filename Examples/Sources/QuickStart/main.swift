@@ -4,7 +4,7 @@
 
 import Foundation
 import Holdfast
-import HoldfastSQLite
+import HoldfastSQLiteLocks
 
 // The first process makes the file, and starts this program again with the file as its argument.
 let isFirst = CommandLine.arguments.count == 1

@@ -4,8 +4,7 @@
 // of them writes the reports.
 
 import Foundation
-import Holdfast
-import HoldfastSQLite
+import HoldfastKit
 import Logging
 import Metrics
 import MetricsTestKit
@@ -76,14 +75,14 @@ let metrics = TestMetrics()
 MetricsSystem.bootstrap(metrics)
 let logger = Logger(label: "worker")
 
-let locks = try LockService(
-    store: SQLiteLockStore(),
-    observer: ObserverGroup([LoggingObserver(logger: logger), MetricsObserver(store: "sqlite")])
-)
-// The locks come first: a group stops its services in reverse order.
+// The store is the one that HOLDFAST_STORE names, or else this user's SQLite file.
+let observer = ObserverGroup([LoggingObserver(logger: logger), MetricsObserver(store: "locks")])
+let holdfast = try HoldfastService.fromEnvironment(default: "sqlite:", configuration: .init(lockObserver: observer))
+let locks = holdfast.locks
+// Holdfast comes first: a group stops its services in reverse order.
 let group = ServiceGroup(
     services: [
-        locks, MailSender(locks: locks), ReportWriter(locks: locks, logger: logger),
+        holdfast, MailSender(locks: locks), ReportWriter(locks: locks, logger: logger),
         Supervisor(locks: locks, logger: logger), Demonstration(),
     ],
     gracefulShutdownSignals: [.sigterm, .sigint],

@@ -296,10 +296,10 @@ public final class CacheService: Sendable {
                 )
             }
         }
-        switch self.state.withLock({ $0.phase }) {
-        case .idle, .running: break
-        case .draining, .stopped: throw CacheError(.notRunning, "the cache service has stopped")
-        }
+        let (phase, failure) = self.state.withLock { ($0.phase, $0.failure) }
+        guard phase == .draining || phase == .stopped else { return }
+        let cause = failure.map { ": \(($0 as? CacheError)?.message ?? "\($0)")" } ?? ""
+        throw CacheError(.notRunning, "the cache service has stopped\(cause)", underlying: failure)
     }
 
     func observe(_ event: @autoclosure () -> CacheEvent) {
@@ -389,7 +389,7 @@ extension CacheService {
                     group.addTask { try await self.hold { await tier.run() } }
                     group.addTask { await tier.watch { self.caches.first { $0.recovery != nil }?.name } }
                 }
-                if let locks = self.tierLocks { group.addTask { try await self.hold { try await locks.run() } } }
+                if let locks = self.tierLocks { group.addTask { try await locks.runUntilStopped() } }
                 if let bus = self.bus { group.addTask { await self.listen(bus) } }
                 defer {
                     self.stop()

@@ -78,14 +78,20 @@ public final class LockService: Sendable {
     public func run() async throws {
         #if ServiceLifecycle
         try await withGracefulShutdownHandler {
-            try await self.engine.run()
+            try await self.runUntilStopped()
         } onGracefulShutdown: {
-            self.engine.stopRequest.wake(.stopped)
+            self.stop()
         }
         #else
-        try await self.engine.run()
+        try await self.runUntilStopped()
         #endif
     }
+
+    /// Runs the service as a part of another one, which stops it when its own graceful shutdown needs no more locks.
+    package func runUntilStopped() async throws { try await self.engine.run() }
+
+    /// Makes ``runUntilStopped()`` return.
+    package func stop() { self.engine.stopRequest.wake(.stopped) }
 
     // MARK: - Unscoped locks
 

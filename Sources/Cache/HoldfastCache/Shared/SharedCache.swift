@@ -155,7 +155,10 @@ extension CacheService {
         configure: (inout CacheConfiguration<Key, Value>) -> Void = { _ in }
     ) throws(CacheError) -> SharedCache<Key, Value> {
         guard let tier = self.tier else {
-            throw CacheError(.invalidArgument, "a shared cache needs a tier: CacheService(tier:bus:locks:)")
+            throw CacheError(
+                .invalidArgument,
+                "a shared cache needs a tier: CacheService(tier:bus:locks:), or a URL with redis:, file: or memory:"
+            )
         }
         guard codec.id > 0 else { throw CacheError(.invalidArgument, "a codec's id must be 1 to 255") }
         var configuration = CacheConfiguration<Key, Value>()

@@ -16,6 +16,7 @@ package struct HoldfastCommand: AsyncParsableCommand {
 
             --store or $HOLDFAST_STORE selects the store that keeps the locks:
               sqlite:PATH                           a file on this machine
+              file:/DIRECTORY                       the same, in the directory of a cache
               redis://HOST:PORT/DATABASE            a Redis server
               redis://HOST,HOST,HOST                a majority of several Redis servers
               redis+sentinel://HOST,HOST,HOST/NAME  the master that Redis Sentinel reports

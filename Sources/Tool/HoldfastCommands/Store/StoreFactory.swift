@@ -39,7 +39,8 @@ package enum StoreFactory {
             }
             return store
         case .zookeeper(let url): return try ZooKeeperLockStore(url: url)
-        case .directory, .cacheServer:
+        case .directory: return try Self.make(url.locks)
+        case .cacheServer:
             throw CommandFailure(
                 ExitStatus.configuration,
                 message: "\(url) keeps entries of caches and no locks; use a sqlite:, redis: or zookeeper: URL"
@@ -53,7 +54,7 @@ package enum StoreFactory {
     /// - Returns: The store.
     /// - Throws: ``CommandFailure`` if the store has no such thread, or `LockError`.
     package static func makeRunningCallers(_ url: StoreURL) throws -> any LockStore {
-        switch url {
+        switch url.locks {
         case .sqlite(let path): return SQLiteLockStore(path: path, offersExecutor: true)
         case .redis(let text) where !RedisQuorumConfiguration.names(severalIn: text):
             return try RedisLockStore(url: "\(text)\(text.contains("?") ? "&" : "?")executor=loop")
@@ -86,7 +87,7 @@ package enum StoreFactory {
 
     /// The path of a lock file that nobody made yet; `nil` for a store that exists or has no file.
     package static func missingFile(of url: StoreURL) -> String? {
-        guard case .sqlite(let path) = url, let file = SQLiteLockStore(path: path).path else { return nil }
+        guard case .sqlite(let path) = url.locks, let file = SQLiteLockStore(path: path).path else { return nil }
         return access(file, F_OK) != 0 && errno == ENOENT ? file : nil
     }
 

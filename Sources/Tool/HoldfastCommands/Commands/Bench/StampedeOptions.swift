@@ -145,7 +145,7 @@ extension Stampede {
         if parts.tier.keepsLoadLocks {
             return try await self.work(tier: parts.tier, bus: parts.bus, locks: nil, start: start)
         }
-        return try await withLockService(store: try StoreFactory.make(url.locks)) { locks in
+        return try await withLockService(store: try StoreFactory.make(url)) { locks in
             try await self.work(tier: parts.tier, bus: parts.bus, locks: locks, start: start)
         }
     }

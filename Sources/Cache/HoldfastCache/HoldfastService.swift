@@ -1,0 +1,201 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Holdfast
+import HoldfastCore
+import Synchronization
+
+#if ServiceLifecycle
+public import ServiceLifecycle
+#endif
+
+/// Locks and caches as one service, which starts them together and stops them in the right order.
+///
+/// ```swift
+/// let holdfast = try HoldfastService(url: "redis://localhost")  // with `import HoldfastKit`
+/// try await holdfast.start()
+/// try await holdfast.locks.withLock("nightly") { _ in try await report() }
+/// await holdfast.shutDown()
+/// ```
+///
+/// A service runs once, in one of three ways: during the closure of ``withHoldfast(_:_:)``, in a task of yours with
+/// ``run()``, or between ``start()`` and ``shutDown()``.
+public final class HoldfastService: Sendable {
+    private enum Phase {
+        case idle, running, ended
+    }
+
+    private struct State {
+        var phase = Phase.idle
+        var failure: (any Error)?
+        /// Callers of `shutDown()`.
+        var waiting: [CheckedContinuation<Void, Never>] = []
+    }
+
+    /// How long the store has to end the lock service, after it has refused the request of `start()`.
+    private static let refusalTimeout: Duration = .seconds(1)
+
+    /// The locks.
+    public let locks: LockService
+    /// The caches.
+    public let caches: CacheService
+    /// The lock service of ``caches``.
+    private let loadLocks: LockService
+    private let state = Mutex(State())
+
+    /// Joins two services that are not running yet, for any store and any tier.
+    ///
+    /// - Parameters:
+    ///   - locks: The lock service.
+    ///   - caches: The cache service, usually created with the same lock service.
+    public convenience init(locks: LockService, caches: CacheService) {
+        self.init(locks: locks, caches: caches, loadLocks: locks)
+    }
+
+    /// Joins services whose caches may have a lock service of their own, which accepts more servers.
+    ///
+    /// If only `locks` is refused by the store, its calls throw the reason and the caches go on.
+    package init(locks: LockService, caches: CacheService, loadLocks: LockService) {
+        self.locks = locks
+        self.caches = caches
+        self.loadLocks = loadLocks
+    }
+
+    /// The error that has ended the service, such as a journal that cannot be opened; otherwise `nil`.
+    public var failure: (any Error)? { self.state.withLock { $0.failure } }
+
+    /// Runs locks and caches in the current task.
+    ///
+    /// After ``shutDown()``, or a graceful shutdown of its service group, the function drains the caches, stops the
+    /// locks and returns. When its task is cancelled, it returns at once.
+    ///
+    /// - Throws: `LockError` when the store refuses this program, for example because of a wrong password, or when the
+    ///   service has run before; ``CacheError`` when a journal cannot be opened.
+    public func run() async throws {
+        guard self.begin() else { throw LockError(.invalidArgument, "a HoldfastService can run only once") }
+        try await self.work()
+    }
+
+    /// Runs locks and caches in a task of the service, until ``shutDown()``.
+    ///
+    /// The function returns when the store has answered, or when it has not within its timeout: a store that is down
+    /// is tried again later. Calling it for a running service starts nothing.
+    ///
+    /// - Throws: `LockError` when the store refuses this program, for example because of a wrong password, or when the
+    ///   service was shut down. It does not run then.
+    public func start() async throws {
+        self.launch()
+        if await self.isRefused() {
+            // Only the store knows whether a refusal lasts: a wrong password does, a full disk does not.
+            let end = ContinuousClock.now + Self.refusalTimeout
+            while !self.hasEnded, .now < end, (try? await Task.sleep(for: .milliseconds(5))) != nil {}
+        }
+        guard self.hasEnded else { return }
+        throw self.failure ?? LockError(.notRunning, "the HoldfastService was shut down, and cannot start again")
+    }
+
+    /// Stops the service, and waits until it has stopped, even if the current task is cancelled.
+    ///
+    /// Loads, writes, removals and messages of the caches have ``CacheServiceConfiguration/drainTimeout`` to end. Then
+    /// the locks stop, which cancels work that still holds one. Call it any number of times.
+    public func shutDown() async {
+        // A service that never ran stops its parts too, so that their callers do not wait for a start.
+        self.launch()
+        self.caches.shutDown()
+        await withCheckedContinuation { continuation in
+            let hasEnded = self.state.withLock { state in
+                if state.phase != .ended { state.waiting.append(continuation) }
+                return state.phase == .ended
+            }
+            if hasEnded { continuation.resume() }
+        }
+    }
+
+    private var hasEnded: Bool { self.state.withLock { $0.phase == .ended } }
+
+    private func begin() -> Bool {
+        self.state.withLock { state in
+            guard state.phase == .idle else { return false }
+            state.phase = .running
+            return true
+        }
+    }
+
+    /// Starts the work in a task that ``shutDown()`` waits for; ``failure`` keeps its error.
+    ///
+    /// The task is detached, so that it has neither the caller's locks nor its service group.
+    private func launch() {
+        if self.begin() { Task.detached { try? await self.work() } }
+    }
+
+    /// Whether the store answers a read with an error other than an outage.
+    private func isRefused() async -> Bool {
+        guard !self.hasEnded else { return false }
+        do {
+            _ = try await self.loadLocks.status(of: LockService.probeResource)
+            return false
+        } catch {
+            return (error as? LockError)?.code != .storeUnavailable
+        }
+    }
+
+    private func work() async throws {
+        defer { self.end() }
+        do {
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                group.addTask { try await self.loadLocks.runUntilStopped() }
+                // Each call of these locks throws the error that has ended them.
+                if self.locks !== self.loadLocks { group.addTask { try? await self.locks.runUntilStopped() } }
+                group.addTask {
+                    try await self.caches.run()
+                    self.locks.stop()
+                    self.loadLocks.stop()
+                }
+                while try await group.next() != nil {}
+            }
+        } catch {
+            self.state.withLock { $0.failure = error }
+            throw error
+        }
+    }
+
+    private func end() {
+        let waiting = self.state.withLock { state in
+            state.phase = .ended
+            defer { state.waiting = [] }
+            return state.waiting
+        }
+        for continuation in waiting { continuation.resume() }
+    }
+}
+
+#if ServiceLifecycle
+/// List the service before those that use it, so that they stop first.
+extension HoldfastService: Service {}
+#endif
+
+/// Runs locks and caches during a closure.
+///
+/// However the closure ends, ``HoldfastService/shutDown()`` follows. If the task is cancelled, the closure can still
+/// release its locks, and other processes learn of its changes.
+///
+/// - Parameters:
+///   - service: A service that is not running yet.
+///   - body: The work. It runs in the caller's task and isolation.
+/// - Returns: The result of the work.
+/// - Throws: The error of ``HoldfastService/start()``, of the work, or the ``HoldfastService/failure`` of the service.
+public func withHoldfast<Result>(
+    _ service: HoldfastService,
+    _ body: (HoldfastService) async throws -> Result
+) async throws -> Result {
+    try await service.start()
+    let result: Result
+    do {
+        result = try await body(service)
+    } catch {
+        await service.shutDown()
+        throw error
+    }
+    await service.shutDown()
+    if let failure = service.failure { throw failure }
+    return result
+}

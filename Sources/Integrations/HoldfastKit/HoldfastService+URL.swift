@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+public import HoldfastCache
+import HoldfastCore
+import HoldfastSupport
+import HoldfastSystem
+
+#if Configuration
+public import Configuration
+#endif
+
+extension HoldfastService {
+    /// Creates locks and caches in the store of a URL; nothing is sent before the service runs.
+    ///
+    /// | URL | locks and shared caches reach |
+    /// |---|---|
+    /// | `redis://HOST`, or any other Redis URL | all processes that use the server |
+    /// | `file:/DIRECTORY` | all processes of this machine that use the directory |
+    /// | `memory:` | this service |
+    /// | `sqlite:PATH` | locks: all processes of this machine that use the file; no shared caches |
+    ///
+    /// On a Redis that evicts keys, caches work. Calls of `locks` throw `storeRefused` there, unless the URL has
+    /// `eviction=allow`.
+    ///
+    /// - Parameters:
+    ///   - url: The URL, as `holdfast --store` takes it.
+    ///   - configuration: Settings and observers.
+    /// - Throws: `LockError` or `CacheError` with code `invalidArgument` when the URL or a setting is invalid.
+    public convenience init(url: String, configuration: HoldfastConfiguration = HoldfastConfiguration()) throws {
+        let parts = try ServiceParts.make(url)
+        let locks = try LockService(
+            store: parts.store,
+            configuration: configuration.locks,
+            observer: configuration.lockObserver
+        )
+        let loadLocks =
+            try parts.loadStore.map { try LockService(store: $0, configuration: configuration.locks) } ?? locks
+        let caches = try CacheService(
+            configuration: configuration.caches,
+            tier: parts.tier,
+            bus: parts.bus,
+            locks: loadLocks,
+            observer: configuration.cacheObserver
+        )
+        self.init(locks: locks, caches: caches, loadLocks: loadLocks)
+    }
+
+    /// Creates locks and caches in the store that the environment variable `HOLDFAST_STORE` names.
+    ///
+    /// - Parameters:
+    ///   - defaultURL: The URL to use if the variable is not set. Without one, that is an error, so that a forgotten
+    ///     variable cannot give each process locks of its own.
+    ///   - configuration: Settings and observers.
+    /// - Returns: The service, which is not running yet.
+    /// - Throws: As ``init(url:configuration:)``; also when the variable is empty, or is missing and has no default.
+    public static func fromEnvironment(
+        default defaultURL: String? = nil,
+        configuration: HoldfastConfiguration = HoldfastConfiguration()
+    ) throws -> HoldfastService {
+        let url = try Self.url(from: getenv("HOLDFAST_STORE").map { String(cString: $0) }, default: defaultURL)
+        return try HoldfastService(url: url, configuration: configuration)
+    }
+
+    /// Chooses between the value of `HOLDFAST_STORE` and a default.
+    package static func url(from variable: String?, default defaultURL: String?) throws(LockError) -> String {
+        let advice = "set it to a URL, such as redis://HOST or file:/DIRECTORY"
+        // A variable that was not filled in was meant to name a server, which the default does not replace.
+        if let variable, URLText.trimmed(variable).isEmpty {
+            throw LockError(.invalidArgument, "HOLDFAST_STORE is empty; \(advice)")
+        }
+        guard let url = variable ?? defaultURL else {
+            throw LockError(.invalidArgument, "HOLDFAST_STORE is not set; \(advice)")
+        }
+        return url
+    }
+
+    #if Configuration
+    /// Creates locks and caches in the store that the key `store` of a swift-configuration reader names.
+    ///
+    /// With a reader that is scoped to `holdfast`, the provider of environment variables reads `HOLDFAST_STORE`. The
+    /// value counts as a secret, because a URL can contain a password.
+    ///
+    /// - Parameters:
+    ///   - config: The reader.
+    ///   - configuration: Settings and observers.
+    /// - Throws: The reader's error when the key is missing; otherwise as ``init(url:configuration:)``.
+    public convenience init(config: ConfigReader, configuration: HoldfastConfiguration = HoldfastConfiguration()) throws
+    {
+        try self.init(url: try config.requiredString(forKey: "store", isSecret: true), configuration: configuration)
+    }
+    #endif
+}
+
+/// Runs locks and caches in the store of a URL during a closure.
+///
+/// ```swift
+/// try await withHoldfast(url: "redis://localhost") { holdfast in
+///     try await holdfast.locks.withLock("nightly") { _ in try await report() }
+/// }
+/// ```
+///
+/// However the closure ends, the caches are drained and the locks stop.
+///
+/// - Parameters:
+///   - url: A Redis URL, `file:/DIRECTORY`, `sqlite:PATH` or `memory:`.
+///   - configuration: Settings and observers.
+///   - body: The work. It runs in the caller's task and isolation.
+/// - Returns: The result of the work.
+/// - Throws: The error of the work; `LockError` when the URL is invalid or the store refuses this program.
+public func withHoldfast<Result>(
+    url: String,
+    configuration: HoldfastConfiguration = HoldfastConfiguration(),
+    _ body: (HoldfastService) async throws -> Result
+) async throws -> Result {
+    try await withHoldfast(HoldfastService(url: url, configuration: configuration), body)
+}
