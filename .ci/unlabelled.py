@@ -14,12 +14,14 @@ import sys
 FUNCTION = re.compile(r"\b(?:func +([A-Za-z_]\w*)|(init[?]?)) *(?:<[^({]*>)? *\(")
 
 MOST_ARGUMENTS = 5
-# Public functions that programs already call. LockOptions and CacheServiceConfiguration are the types for new ones.
+# Public functions that programs already call, and those that mirror them.
+# LockOptions and CacheServiceConfiguration are the types for new ones.
 RELEASED = {
     "CacheService.swift": {"withCacheService"},
     "LockRequest.swift": {"init"},
     "LockService+MultiLock.swift": {"acquireAll", "tryWithLocks", "withLocks"},
     "LockService+Scoped.swift": {"tryWithLock", "withLock"},
+    "LockService+WithLease.swift": {"tryWithLease", "tryWithLeases", "withLease", "withLeases"},
     "LockService.swift": {"acquire"},
     "Survey.swift": {"init"},
 }

@@ -49,9 +49,17 @@ public struct Fence: Sendable, Hashable, Codable {
     ///
     /// - Parameter token: The token of the write.
     /// - Throws: ``LockError`` with code ``LockError/Code/fenced`` when a higher token was accepted before.
-    public mutating func admit(_ token: FencingToken) throws(LockError) {
+    public mutating func admit(_ token: FencingToken) throws(LockError) { try self.admit(token, of: "write") }
+
+    /// Accepts or rejects a fenced read, after which lower tokens are rejected as after a write.
+    ///
+    /// - Parameter token: The token of the read.
+    /// - Throws: ``LockError`` with code ``LockError/Code/fenced`` when a higher token was accepted before.
+    public mutating func admitRead(_ token: FencingToken) throws(LockError) { try self.admit(token, of: "read") }
+
+    private mutating func admit(_ token: FencingToken, of access: String) throws(LockError) {
         guard token >= self.highest else {
-            throw LockError(.fenced, "the write carries token \(token), but \(self.highest) was already accepted")
+            throw LockError(.fenced, "the \(access) carries token \(token), but \(self.highest) was already accepted")
         }
         self.highest = token
     }

@@ -16,6 +16,9 @@ extension LockService {
     /// If the work acquires the same resource again with a scoped lock, it re-enters the lock: it gets the same lease
     /// and the same fencing token. Child tasks of the work inherit this.
     ///
+    /// For work that uses local variables or the state of an actor, call
+    /// ``withLease(_:mode:lease:waitingAtMost:priority:fairness:lockDelay:label:_:)``.
+    ///
     /// - Parameters:
     ///   - resource: The resource to lock.
     ///   - mode: The lock mode.

@@ -79,8 +79,38 @@ public final class FencedFile: FencedStore {
         guard value.count <= Self.maximumSize else {
             throw LockError(.invalidArgument, "a value of \(value.count) bytes; the limit is \(Self.maximumSize)")
         }
+        try await self.whileLocked { stored in
+            var fence = Fence(highest: stored.token)
+            try fence.admit(token)
+            try self.replace(with: Fenced(value: value, token: token))
+        }
+    }
+
+    /// Reads the value, and rejects reads and writes with lower tokens from then on.
+    ///
+    /// The first read with a new token costs as much as a write, because it replaces the file. It creates the file if
+    /// there is none.
+    ///
+    /// - Parameter token: The fencing token of the reader's grant.
+    /// - Returns: The value, or `nil` when nothing was written yet.
+    /// - Throws: The errors of ``write(_:fencedBy:)``. The value is unchanged in all cases.
+    @concurrent
+    public func read(fencedBy token: FencingToken) async throws -> Data? {
+        try await self.whileLocked { stored in
+            var fence = Fence(highest: stored.token)
+            try fence.admitRead(token)
+            if token > stored.token { try self.replace(with: Fenced(value: stored.value, token: token)) }
+            return stored.value
+        }
+    }
+
+    /// Waits for the lock of the file, and passes the content of the file to blocking work.
+    private func whileLocked<Outcome: Sendable>(
+        _ work: @escaping @Sendable (Fenced<Data?>) throws -> Outcome
+    ) async throws -> Outcome {
         let end = ContinuousClock.now.advanced(by: Self.lockTimeout)
-        while try await !self.onQueue({ try self.writeNow(value, fencedBy: token) }) {
+        while true {
+            if let outcome = try await self.onQueue({ try self.ifUnlocked(work) }) { return outcome }
             guard ContinuousClock.now < end else {
                 throw LockError(
                     .storeUnavailable,
@@ -98,7 +128,7 @@ public final class FencedFile: FencedStore {
     /// The pause between two attempts.
     private static let pause: Duration = .microseconds(500)
 
-    /// Reads the value and its fencing token.
+    /// Reads the value and the highest token accepted so far.
     ///
     /// The file is not locked, because it is replaced atomically.
     ///
@@ -107,7 +137,8 @@ public final class FencedFile: FencedStore {
     ///   or `storeUnavailable` when it cannot be read.
     @concurrent
     public func read() async throws -> Fenced<Data>? {
-        try await self.onQueue { try self.readNow() }
+        let stored = try await self.onQueue { try self.readNow() }
+        return stored.value.map { Fenced(value: $0, token: stored.token) }
     }
 
     /// Runs blocking work on the queue of the file, and turns its `FileError` into a ``LockError``.
@@ -121,25 +152,23 @@ public final class FencedFile: FencedStore {
         }
     }
 
-    /// - Returns: Whether the write was made; `false` when another process is writing.
-    private func writeNow(_ value: Data, fencedBy token: FencingToken) throws -> Bool {
+    /// - Returns: The result of the work, which runs under the lock; `nil` when another process is writing.
+    private func ifUnlocked<Outcome>(_ work: (Fenced<Data?>) throws -> Outcome) throws -> Outcome? {
         FileOwnership(for: self.path)?.create(self.path + ".lock")
         let lock = try FileDescriptor(opening: self.path + ".lock", flags: O_RDWR | O_CREAT)
-        guard try lock.tryLock() else { return false }
+        guard try lock.tryLock() else { return nil }
         defer { lock.unlock() }
         // If the lock file was removed meanwhile, another file is the lock now.
-        guard lock.isStill(at: self.path + ".lock") else { return false }
-        var fence = Fence(highest: try self.readNow()?.token ?? .zero)
-        try fence.admit(token)
-        try self.interrupt(.checked)
-        try self.replace(with: FencedFileFormat.bytes(of: Fenced(value: value, token: token)))
-        return true
+        guard lock.isStill(at: self.path + ".lock") else { return nil }
+        return try work(try self.readNow())
     }
 
     /// Writes a new file, flushes it and renames it.
     ///
     /// The lock must be held.
-    private func replace(with bytes: Data) throws {
+    private func replace(with content: Fenced<Data?>) throws {
+        try self.interrupt(.checked)
+        let bytes = FencedFileFormat.bytes(of: content)
         let draft = self.path + ".new"
         // Remove the remains of a write that crashed. No other process can be writing while the lock is held.
         unlink(draft)
@@ -156,8 +185,10 @@ public final class FencedFile: FencedStore {
         try FileReplacement.flushDirectory(of: self.path)
     }
 
-    private func readNow() throws -> Fenced<Data>? {
-        guard let file = try FileDescriptor(ifExists: self.path, flags: O_RDONLY | O_NONBLOCK) else { return nil }
+    private func readNow() throws -> Fenced<Data?> {
+        guard let file = try FileDescriptor(ifExists: self.path, flags: O_RDONLY | O_NONBLOCK) else {
+            return Fenced(value: nil, token: .zero)
+        }
         let bytes = try file.readAll(limit: Self.maximumSize + FencedFileFormat.maximumHeader)
         guard let fenced = FencedFileFormat.fenced(bytes) else {
             throw LockError(

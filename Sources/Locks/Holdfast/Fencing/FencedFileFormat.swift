@@ -13,13 +13,18 @@ enum FencedFileFormat {
     /// The largest length of the first line in bytes: the words and two 64-bit numbers.
     static let maximumHeader = 80
     private static let magic = "holdfast-fenced 1"
+    /// The length in a file that has a token but no value.
+    ///
+    /// Version 0.1.0 reads it as zero, so it sees an empty value and obeys the token.
+    private static let noValue = "-0"
 
-    static func bytes(of fenced: Fenced<Data>) -> Data {
-        Data("\(Self.magic) \(fenced.token) \(fenced.value.count)\n".utf8) + fenced.value
+    static func bytes(of fenced: Fenced<Data?>) -> Data {
+        let length = fenced.value.map { String($0.count) } ?? Self.noValue
+        return Data("\(Self.magic) \(fenced.token) \(length)\n".utf8) + (fenced.value ?? Data())
     }
 
     /// Parses the content of a file; returns `nil` for any other format, such as a truncated file.
-    static func fenced(_ bytes: [UInt8]) -> Fenced<Data>? {
+    static func fenced(_ bytes: [UInt8]) -> Fenced<Data?>? {
         guard let end = bytes.prefix(Self.maximumHeader).firstIndex(of: UInt8(ascii: "\n")) else { return nil }
         let words = String(decoding: bytes[..<end], as: UTF8.self).split(
             separator: " ",
@@ -30,6 +35,6 @@ enum FencedFileFormat {
         else { return nil }
         let value = bytes[bytes.index(after: end)...]
         guard value.count == length else { return nil }
-        return Fenced(value: Data(value), token: FencingToken(rawValue: token))
+        return Fenced(value: words[3] == Self.noValue ? nil : Data(value), token: FencingToken(rawValue: token))
     }
 }

@@ -37,4 +37,16 @@ public final class InMemoryFencedStore<Value: Sendable>: FencedStore {
     public func read() async throws -> Fenced<Value>? {
         self.state.withLock { state in state.value.map { Fenced(value: $0, token: state.fence.highest) } }
     }
+
+    /// Reads the value, and rejects reads and writes with lower tokens from then on.
+    ///
+    /// - Parameter token: The fencing token of the reader's grant.
+    /// - Returns: The value, or `nil` when nothing was written yet.
+    /// - Throws: `LockError` with code `fenced` when a higher token was accepted before.
+    public func read(fencedBy token: FencingToken) async throws -> Value? {
+        try self.state.withLock { state in
+            try state.fence.admitRead(token)
+            return state.value
+        }
+    }
 }

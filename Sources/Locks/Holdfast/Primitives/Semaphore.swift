@@ -119,6 +119,54 @@ public final class Semaphore: Sendable {
         try await self.locks.withLock(self.resource, mode: .permit(of: self.permits), options: options, work)
     }
 
+    /// Waits for a permit, runs work in the caller's isolation while the permit is held, and releases the permit.
+    ///
+    /// The work can change local variables, use the state of the calling actor without `await`, and return any type.
+    /// The parameters and errors are those of ``withPermit(lease:waitingAtMost:priority:label:_:)``.
+    public func withLease<Result>(
+        lease: Duration? = nil,
+        waitingAtMost: Duration? = nil,
+        priority: Int = 0,
+        label: String? = nil,
+        _ work: (Lease) async throws -> Result
+    ) async throws -> Result {
+        let options = LockOptions(waitLimit: waitingAtMost, lease: lease, priority: priority, label: label)
+        return try await self.withLease(options: options, work)
+    }
+
+    /// Waits for a permit, runs work in the caller's isolation while the permit is held, and releases the permit.
+    ///
+    /// The same as ``withLease(lease:waitingAtMost:priority:label:_:)``, with the settings as one value.
+    public func withLease<Result>(options: LockOptions, _ work: (Lease) async throws -> Result) async throws -> Result {
+        try await self.locks.withLease(self.resource, mode: .permit(of: self.permits), options: options, work)
+    }
+
+    /// Runs work in the caller's isolation under a permit, but only if one is free and no other request waits for it.
+    ///
+    /// - Parameters:
+    ///   - lease: How long the permit stays held after its holder died; `nil` for the configured lease.
+    ///   - label: A human-readable name of the owner, shown to operators who inspect the semaphore.
+    ///   - work: The work to run while the permit is held.
+    /// - Returns: The result of the work, or `nil` when no permit is free.
+    /// - Throws: The same errors as for a lock.
+    public func tryWithLease<Result>(
+        lease: Duration? = nil,
+        label: String? = nil,
+        _ work: (Lease) async throws -> Result
+    ) async throws -> Result? {
+        try await self.tryWithLease(options: LockOptions(lease: lease, label: label), work)
+    }
+
+    /// Runs work in the caller's isolation under a permit, but only if one is free and no other request waits for it.
+    ///
+    /// The same as ``tryWithLease(lease:label:_:)``, with the settings as one value.
+    public func tryWithLease<Result>(
+        options: LockOptions,
+        _ work: (Lease) async throws -> Result
+    ) async throws -> Result? {
+        try await self.locks.tryWithLease(self.resource, mode: .permit(of: self.permits), options: options, work)
+    }
+
     /// Waits for a permit and returns its lease.
     ///
     /// Takes one round trip if a permit is free. Prefer ``withPermit(lease:waitingAtMost:priority:label:_:)``, which

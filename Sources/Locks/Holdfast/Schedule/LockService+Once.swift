@@ -65,4 +65,21 @@ extension LockService {
             throw error
         }
     }
+
+    /// Runs work in the caller's isolation unless it was completed before.
+    ///
+    /// The work can change local variables, use the state of the calling actor without `await`, and return any type.
+    /// The parameters, guarantees and errors are those of ``once(_:keptFor:options:_:)``, and both functions use the
+    /// same records.
+    ///
+    /// - Returns: The result of the work, or `nil` if it was completed before.
+    @discardableResult
+    public func runOnce<Result>(
+        _ resource: Resource,
+        keptFor retention: Duration,
+        options: LockOptions = LockOptions(),
+        _ work: (Lease) async throws -> Result
+    ) async throws -> Result? {
+        try await lendIfCalled(work) { try await self.once(resource, keptFor: retention, options: options, $0) }
+    }
 }

@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Lends a plain closure to a scoped call that takes an escaping `@Sendable` one, and runs it in the caller's isolation.
+///
+/// Work under a lock needs a task of its own: a task stays cancelled, so the loss of a lock must not cancel the
+/// caller's. Swift lets only `@Sendable` closures into a child task, even if the parent does nothing but wait for it.
+/// This is the one place that tells the compiler otherwise. There is no data race, because:
+///
+/// - The caller is suspended until `scope` returns, and `scope` awaits the work. Only one of the two tasks at a time
+///   uses what the closure captures.
+/// - The child task moves to the caller's actor before it calls the closure, so other calls of that actor are excluded.
+/// - The closure and its result stay in a ``LentWork``, which the caller empties. The runtime destroys a child task
+///   at any later time and on any thread, and by then the task refers to neither of them.
+///
+/// - Parameters:
+///   - work: The closure.
+///   - isolation: The actor of the caller, if any.
+///   - scope: Calls the closure that it gets at most once, and awaits it.
+/// - Returns: The result of the work, or `nil` if `scope` did not call it.
+/// - Throws: The error of `scope`.
+func lendIfCalled<Argument: Sendable, Result>(
+    _ work: (Argument) async throws -> Result,
+    isolation: isolated (any Actor)? = #isolation,
+    to scope: (@escaping @Sendable (Argument) async throws -> Void) async throws -> Void
+) async throws -> Result? {
+    try await withoutActuallyEscaping(work) { work in
+        let lent = LentWork(work)
+        defer { lent.empty() }
+        try await scope { try await lent.run(with: $0, isolation: isolation) }
+        return lent.result
+    }
+}
+
+/// The same as ``lendIfCalled(_:isolation:to:)``, for a `scope` that throws unless it has run the work.
+func lend<Argument: Sendable, Result>(
+    _ work: (Argument) async throws -> Result,
+    isolation: isolated (any Actor)? = #isolation,
+    to scope: (@escaping @Sendable (Argument) async throws -> Void) async throws -> Void
+) async throws -> Result {
+    guard let result = try await lendIfCalled(work, isolation: isolation, to: scope) else {
+        preconditionFailure("the scope returned without the result of its work")
+    }
+    return result
+}
+
+/// A closure and its result while a child task runs it.
+private final class LentWork<Argument: Sendable, Result>: @unchecked Sendable {
+    private var work: ((Argument) async throws -> Result)?
+    private(set) var result: Result?
+
+    init(_ work: @escaping (Argument) async throws -> Result) { self.work = work }
+
+    func run(with argument: Argument, isolation: isolated (any Actor)?) async throws {
+        guard let work = self.work.take() else { preconditionFailure("lent work runs once, within its scope") }
+        self.result = .some(try await work(argument))
+    }
+
+    func empty() { (self.work, self.result) = (nil, nil) }
+}
