@@ -3,7 +3,6 @@
 import GRDB
 import Holdfast
 import HoldfastCore
-import ServiceLifecycle
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials
@@ -28,11 +27,6 @@ struct Jobs: Sendable {
     func next() async -> Job? { nil }
 }
 
-struct Worker: Service {
-    let locks: LockService
-    func run() async throws {}
-}
-
 let database: any DatabaseWriter = placeholder()
 let election: LeaderElection = placeholder()
 let id = 42
@@ -53,7 +47,6 @@ func report() async throws {}
 func report(for time: Date, fencedBy token: FencingToken) async throws {}
 func run(_ job: Job, fencedBy token: FencingToken) async throws {}
 func schedule(fencedBy token: FencingToken) async throws {}
-func serve(using locks: LockService) async throws {}
 func step() async throws {}
 func transfer(_ held: MultiLease, _ token: FencingToken?) async throws {}
 func upload() async throws {}
