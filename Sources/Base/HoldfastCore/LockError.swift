@@ -57,7 +57,7 @@ public struct LockError: Error, Sendable {
         ///
         /// No lock is held.
         public static let limitReached = Code(description: "limitReached")
-        /// A fenced store rejected a write, because it has already accepted a newer token.
+        /// A fenced store rejected a write or a fenced read, because it has already accepted a newer token.
         ///
         /// The stored value is unchanged.
         public static let fenced = Code(description: "fenced")
