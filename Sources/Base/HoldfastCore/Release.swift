@@ -2,6 +2,6 @@
 
 /// This release of Holdfast.
 package enum Release {
-    /// The version.
-    package static let version = "0.1.0"
+    /// The version of the programs, their manual pages and package, the metrics, and the tag that `make release` makes.
+    package static let version = "0.2.0"
 }

@@ -1,0 +1,128 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""Checks that the changelog and the docs name the version of Release.swift, and makes its tag.
+
+    release.py                        the checks of `make lint`; prints page:line for each finding
+    release.py --version              prints the version
+    release.py --tag BUILD COMMAND…   `make release`: the same checks; then COMMAND brings BUILD up to date, api.py compares
+                                      BUILD with Tests/API, and HEAD gets an annotated tag. Nothing is pushed.
+"""
+
+import pathlib
+import re
+import subprocess
+import sys
+from collections.abc import Iterator
+from typing import NoReturn
+
+ROOT = pathlib.Path(__file__).resolve().parents[1]
+SOURCE = "Sources/Base/HoldfastCore/Release.swift"
+NUMBER = r"(?:0|[1-9]\d*)\.(?:0|[1-9]\d*)\.(?:0|[1-9]\d*)"
+SECTION = re.compile(r"^## (.*?) *$(.*?)(?=^## |\Z)", re.MULTILINE | re.DOTALL)
+# A dependency on Holdfast by its address, and the first argument after the address.
+DEPENDENCY = re.compile(r'\.package\(\s*url:\s*"([^"]*(?:holdfast|…)[^"]*)"\s*,?\s*([^,)]*)', re.IGNORECASE)
+EXPLANATION = re.compile(r"git[\s/]+(address|URL)", re.IGNORECASE)
+DEBIAN_PACKAGE = re.compile(rf"holdfast_({NUMBER})_")
+
+
+def refuse(reason: str) -> NoReturn:
+    sys.exit(f"release: {reason}")
+
+
+def git(*arguments: str) -> str:
+    result = subprocess.run(["git", *arguments], cwd=ROOT, capture_output=True, encoding="utf-8", check=False)
+    if result.returncode != 0:
+        refuse(f"git {arguments[0]} failed: {result.stderr.strip()}")
+    return result.stdout.strip()
+
+
+def read(path: str) -> str:
+    file = ROOT / path
+    return file.read_text(encoding="utf-8") if file.exists() else ""
+
+
+def current_version() -> str:
+    found = re.search(rf'let version = "({NUMBER})"', read(SOURCE))
+    return found[1] if found else refuse(f'{SOURCE} has no version of three numbers; write one such as "1.2.0"')
+
+
+def ordered(version: str) -> list[int]:
+    return [int(part) for part in version.split(".")]
+
+
+def changelog_findings(version: str, allows_unreleased: bool) -> Iterator[str]:
+    sections = SECTION.findall(read("CHANGELOG.md"))
+    if allows_unreleased and sections and sections[0][0] == "Unreleased":
+        del sections[0]
+    titles = [title for title, _ in sections]
+    if not dict(sections).get(version, "").strip():
+        yield f"CHANGELOG.md: say under '## {version}' what a user gains and must do"
+    elif titles[0] != version:
+        yield f"CHANGELOG.md: '## {titles[0]}' stands above '## {version}'; give it and {SOURCE} the same number"
+    elif any(ordered(title) >= ordered(version) for title in titles[1:] if re.fullmatch(NUMBER, title)):
+        yield f"CHANGELOG.md: {version} is not the newest version; choose a higher one, also in {SOURCE}"
+
+
+def page_findings(page: str, version: str) -> Iterator[str]:
+    text = read(page)
+
+    def location(match: re.Match) -> str:
+        line = text.count("\n", 0, match.start()) + 1
+        return f"{page}:{line}"
+
+    for dependency in DEPENDENCY.finditer(text):
+        if (dependency[1], dependency[2].strip()) != ("HOLDFAST_URL", f'from: "{version}"'):
+            yield f'{location(dependency)}: write .package(url: "HOLDFAST_URL", from: "{version}"'
+        elif not EXPLANATION.search(text):
+            yield f"{location(dependency)}: say that HOLDFAST_URL stands for the git address of the repository"
+    for package in DEBIAN_PACKAGE.finditer(text):
+        if package[1] != version:
+            yield f"{location(package)}: write holdfast_{version}_ in the name of the Debian package"
+
+
+def check_pages(version: str, allows_unreleased: bool) -> None:
+    # The changelog may name older versions.
+    pages = git("ls-files", "-z", "*.md", "*.swift", ":!CHANGELOG.md").split("\0")
+    findings = list(changelog_findings(version, allows_unreleased))
+    findings += [finding for page in pages if page for finding in page_findings(page, version)]
+    if findings:
+        sys.exit("\n".join(findings))
+
+
+def clean_commit() -> str:
+    """The commit whose files are in the working tree."""
+    if changes := git("status", "--porcelain", "--untracked-files=normal").splitlines():
+        refuse(f"{changes[0].split(maxsplit=1)[1]} is not committed; commit or remove all that `git status` lists")
+    return git("rev-parse", "HEAD")
+
+
+def make_tag(version: str, build: str, command: list[str]) -> None:
+    commit = clean_commit()
+    # SwiftPM reads both spellings as the same version.
+    if tags := git("tag", "--list", version, f"v{version}").split():
+        refuse(f"the tag {tags[0]} exists already; choose a higher version in {SOURCE}")
+    check_pages(version, allows_unreleased=False)
+    if subprocess.run(command, cwd=ROOT, check=False).returncode != 0:
+        refuse("this commit does not compile; mend it, and run `make traits`")
+    if subprocess.run([ROOT / ".ci/api.py", build, "--exact"], cwd=ROOT, check=False).returncode != 0:
+        refuse("Tests/API is not the API of this commit; see the line above")
+    if clean_commit() != commit:
+        refuse("HEAD has changed during the checks; run `make release` again")
+    git("tag", "--annotate", "--message", f"Holdfast {version}", version, commit)
+    print(f"tagged {commit[:8]} as {version}; publish it with: git push origin {version}")
+
+
+def main() -> None:
+    match sys.argv[1:]:
+        case []:
+            check_pages(current_version(), allows_unreleased=True)
+        case ["--version"]:
+            print(current_version())
+        case ["--tag", build, *command] if command:
+            make_tag(current_version(), build, command)
+        case _:
+            sys.exit(__doc__)
+
+
+if __name__ == "__main__":
+    main()
