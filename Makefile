@@ -53,7 +53,7 @@ COMPRESSIONS := liblz4-dev libsnappy-dev libzstd-dev
 SERVERS := less tmux xz-utils redis-server memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples test traits conformance server-faults faults chaos mutants fuzz sanitize lint api portability format bench command program install install-server package clean
+.PHONY: help demo examples check-examples test traits conformance server-faults faults chaos mutants fuzz sanitize lint api release portability format bench command program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -147,10 +147,16 @@ lint: ## Check format, documentation and house rules
 	@$(SWIFT) format lint --strict --parallel --recursive Sources Tests Package.swift Examples/Sources Examples/Package.swift
 	@.ci/lint-scripts
 	@.ci/house-rules
+	@.ci/release.py
 	@python3 Tests/Chaos/mutants.py --check
 
 api: ## Compare the public API with the released one, after `make traits`
 	@.ci/api.py "$(TRAITS_BUILD)/debug"
+
+# The build is that of `make traits`; it runs again so that the API is read from this commit.
+release: ## Check the version, the changelog and the API pages, and tag the last commit; pushes nothing (after `make traits`)
+	@HOLDFAST_TESTS=trait,$(ALSO) $(COMPILE) .ci/release.py --tag "$(TRAITS_BUILD)/debug" \
+		.ci/quietly $(SWIFT) build $(EXTRAS) --build-tests
 
 portability: ## Type-check the libraries and their tests with the headers of macOS and musl, after `make traits` (5 minutes)
 	@.ci/bootstrap python3-pip

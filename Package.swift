@@ -298,7 +298,9 @@ func strict() -> [SwiftSetting] {
         "ExistentialAny", "MemberImportVisibility", "InternalImportsByDefault", "NonisolatedNonsendingByDefault",
         "InferIsolatedConformances", "ImmutableWeakCaptures",
     ]
-    return features.map { .enableUpcomingFeature($0) } + [.treatAllWarnings(as: .error)]
+    // Xcode suppresses the warnings of packages that it has fetched, and the compiler refuses both settings together.
+    let isFetched = Context.packageDirectory.split(separator: "/").dropLast().last == "checkouts"
+    return features.map { .enableUpcomingFeature($0) } + (isFetched ? [] : [.treatAllWarnings(as: .error)])
 }
 
 func use(_ names: String..., from package: String? = nil, if traits: String...) -> Uses {

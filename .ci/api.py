@@ -2,12 +2,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Compares the public API of the libraries with the released one.
 
-    api.py BUILD [--new | --write]
+    api.py BUILD [--new | --write | --exact]
 
 BUILD is a finished debug build with all traits, as `make traits` leaves it. Tests/API has a page for each library of
 Package.swift, with a line for each declaration that programs can use. A line that is gone is a break: keep the declaration,
-deprecated if need be, and add the better one. With --write the pages are written anew, for a release; --new lists what they do
-not have yet.
+deprecated if need be, and add the better one. --new lists what the pages do not have yet, and --write adds it, for a release.
+With --exact, as in `make release`, a declaration that they do not have is an error too.
 """
 
 import functools
@@ -88,6 +88,9 @@ def target() -> str:
 
 def declarations(module: str, build: pathlib.Path) -> list[str]:
     """The public declarations of a compiled module."""
+    # A build keeps the modules of earlier commits.
+    if not any(ROOT.glob(f"Sources/**/{module}")):
+        sys.exit(f"api.py: there is no module {module} in Sources; correct Package.swift or EXPORTED")
     maps = [
         *build.glob("*.build/module.modulemap"),
         *ROOT.glob("Sources/C/*/module.modulemap"),
@@ -109,25 +112,35 @@ def declarations(module: str, build: pathlib.Path) -> list[str]:
         return [re.sub(r"\bHoldfast\w*\.", "", line) for line in found]
 
 
-def main() -> int:
+def main() -> int | str:
     build = pathlib.Path(sys.argv[1])
-    breaks = 0
+    breaks, unwritten = 0, []
+    for library in sorted({page.stem for page in PAGES.glob("*.txt")} - set(LIBRARIES)):
+        print(f"{library}: the library is gone")
+        breaks += 1
     for library in LIBRARIES:
         present = {line for module in [library, *EXPORTED.get(library, [])] for line in declarations(module, build)}
         page = PAGES / f"{library}.txt"
-        if "--write" in sys.argv:
-            PAGES.mkdir(exist_ok=True)
-            page.write_text("".join(f"{line}\n" for line in sorted(present)), encoding="utf-8")
-            continue
         # A library that is not released yet has no page.
         released = set(page.read_text(encoding="utf-8").splitlines()) if page.exists() else set()
         for line in sorted(released - present):
             print(f"{library}: gone or changed: {line}")
             breaks += 1
-        print(f"{library}: {len(released)} declarations, {len(present - released)} new")
+        if "--exact" not in sys.argv:
+            print(f"{library}: {len(released)} declarations, {len(present - released)} new")
         if "--new" in sys.argv:
             print("".join(f"    {line}\n" for line in sorted(present - released)), end="")
-    return 1 if breaks else 0
+        if "--write" in sys.argv:
+            # What is gone stays on the page, so that writing hides no break.
+            PAGES.mkdir(exist_ok=True)
+            page.write_text("".join(f"{line}\n" for line in sorted(present | released)), encoding="utf-8")
+        elif present - released or not page.exists():
+            unwritten.append(library)
+    if breaks:
+        return "api.py: released programs use what is gone; put it back, deprecated if need be"
+    if unwritten and "--exact" in sys.argv:
+        return f"api.py: Tests/API lacks declarations of {', '.join(unwritten)}; run `.ci/api.py {build} --write` and commit"
+    return 0
 
 
 if __name__ == "__main__":

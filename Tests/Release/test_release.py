@@ -1,0 +1,146 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests `make release` in a small repository with this Makefile and these scripts, and stand-ins for the Swift tools."""
+
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+import tempfile
+import unittest
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+VERSION = "Sources/Base/HoldfastCore/Release.swift"
+# The "source" of the only library is what the digester prints for it, and the "compiler" copies it.
+SOURCE = "Sources/Locks/Holdfast/api.json"
+MODULE = ".build-traits/debug/Modules/Holdfast"
+SWIFT = f"""#!/bin/sh
+[ "$1" = build ] || exec echo '{{"target": {{"triple": "any"}}}}'
+install -D {SOURCE} {MODULE} && eval "${{DURING_BUILD:-}}"
+"""
+DIGESTER = f"""#!/bin/sh
+while [ "$1" != -o ]; do shift; done
+cp {MODULE} "$2"
+"""
+HINT = "HOLDFAST_URL is the git address of the repository.\n"
+
+
+def source(*types):
+    children = [{"declKind": "Struct", "moduleName": "Holdfast", "printedName": name} for name in types]
+    return json.dumps({"ABIRoot": {"children": children}})
+
+
+class ReleaseTests(unittest.TestCase):
+    def setUp(self):
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for name, text in {"swift": SWIFT, "swift-api-digester": DIGESTER}.items():
+            (folder / name).write_text(text)
+            (folder / name).chmod(0o755)
+        # Nothing of the caller's git or make may reach the repository of the test.
+        self.environment = {"PATH": f"{folder}:{os.environ['PATH']}", "HOME": str(folder), "GIT_CONFIG_NOSYSTEM": "1"}
+        (folder / ".gitconfig").write_text("[user]\nname = test\nemail = test@example.org\n")
+        self.clone = folder / "clone"
+        (self.clone / ".ci").mkdir(parents=True)
+        for path in ("Makefile", ".gitignore", ".ci/release.py", ".ci/api.py", ".ci/quietly"):
+            shutil.copy(ROOT / path, self.clone / path)
+        self.shell("git init -q && git init -q --bare ../origin && git remote add origin ../origin")
+        self.commit({
+            VERSION: 'package static let version = "1.10.0"\n',
+            SOURCE: source("Lease"),
+            "Package.swift": 'let libraries = ["Holdfast"]\n',
+            "Tests/API/Holdfast.txt": "struct Lease\n",
+            "CHANGELOG.md": "# Changelog\n\n## 1.10.0\n\nLeases.\n\n## 1.9.0\n\nholdfast_1.9.0_amd64.deb\n",
+            "README.md": HINT + '.package(url: "HOLDFAST_URL", from: "1.10.0", traits: []),\nholdfast_1.10.0_amd64.deb\n',
+        })
+
+    def shell(self, line, succeeds=True):
+        result = subprocess.run(line, shell=True, cwd=self.clone, env=self.environment, capture_output=True, text=True)
+        self.assertEqual(result.returncode == 0, succeeds, result.stdout + result.stderr)
+        return result.stdout + result.stderr
+
+    def commit(self, files):
+        for path, text in files.items():
+            (self.clone / path).parent.mkdir(parents=True, exist_ok=True)
+            (self.clone / path).write_text(text)
+        self.shell("git add -A && git commit -q -m change")
+
+    def refuses(self, message):
+        tags = self.shell("git tag")
+        self.assertIn(message, self.shell("make release", succeeds=False))
+        self.assertEqual(self.shell("git tag"), tags)
+
+    def test_makes_an_annotated_tag_once_and_pushes_nothing(self):
+        self.shell("make -n release")
+        self.assertEqual(self.shell("git tag"), "")
+        self.assertIn("git push origin 1.10.0", self.shell("make release"))
+        self.assertEqual(self.shell("git describe --exact-match"), "1.10.0\n")
+        self.assertEqual(self.shell("git ls-remote origin"), "")
+        self.refuses("the tag 1.10.0 exists already")
+
+    def test_refuses_what_is_not_committed(self):
+        self.shell("touch new.swift")
+        self.refuses("new.swift is not committed")
+        self.shell("rm new.swift && echo >>README.md")
+        self.refuses("README.md is not committed")
+
+    def test_refuses_a_version_that_is_not_three_numbers(self):
+        self.commit({VERSION: 'package static let version = "1.10"\n'})
+        self.refuses("has no version of three numbers")
+
+    def test_needs_the_newest_section_of_the_changelog(self):
+        for text, message in {
+            "## 1.9.0\nLocks.\n": "say under '## 1.10.0'",
+            "## 1.10.0\n\n## 1.9.0\nLocks.\n": "say under '## 1.10.0'",
+            "## 1.11.0\nMore.\n## 1.10.0\nLeases.\n": "'## 1.11.0' stands above",
+            "## 1.10.0\nLeases.\n## 2.0.0\nMore.\n": "1.10.0 is not the newest",
+        }.items():
+            self.commit({"CHANGELOG.md": text})
+            self.refuses(message)
+
+    def test_only_the_lint_accepts_unreleased_changes(self):
+        self.commit({"CHANGELOG.md": "## Unreleased\nMore.\n## 1.10.0\nLeases.\n"})
+        self.shell(".ci/release.py")
+        self.refuses("'## Unreleased' stands above")
+
+    def test_refuses_docs_that_name_another_version_or_no_address(self):
+        for text, message in {
+            HINT + '.package(\n    url: "HOLDFAST_URL",\n    from: "1.9.0"\n)': "Docs/Page.md:2: write .package",
+            HINT + '.package(url: "HOLDFAST_URL", branch: "main")': "Docs/Page.md:2: write .package",
+            HINT + '.package(url: "https://example.org/holdfast.git", from: "1.10.0")': "Docs/Page.md:2: write .package",
+            '.package(url: "HOLDFAST_URL", from: "1.10.0")': "Docs/Page.md:1: say that HOLDFAST_URL",
+            "./holdfast_1.9.0_amd64.deb": "Docs/Page.md:1: write holdfast_1.10.0_",
+        }.items():
+            self.commit({"Docs/Page.md": text})
+            self.assertIn(message, self.shell(".ci/release.py", succeeds=False))
+        self.refuses("Docs/Page.md:1:")
+
+    def test_needs_new_declarations_written_although_an_old_build_matches(self):
+        self.shell("swift build")
+        self.commit({SOURCE: source("Lease", "Semaphore")})
+        self.refuses("Tests/API lacks declarations of Holdfast")
+        self.shell("make api && .ci/api.py .build-traits/debug --write && git commit -qam pages && make release")
+
+    def test_refuses_a_lost_declaration_also_after_writing(self):
+        self.commit({SOURCE: source()})
+        self.refuses("gone or changed: struct Lease")
+        self.shell(".ci/api.py .build-traits/debug --write", succeeds=False)
+        self.refuses("gone or changed: struct Lease")
+
+    def test_refuses_a_lost_library(self):
+        self.commit({"Tests/API/HoldfastRedis.txt": "struct Store\n"})
+        self.refuses("HoldfastRedis: the library is gone")
+        self.commit({"Package.swift": 'let libraries = ["Holdfast", "HoldfastRedis"]\n'})
+        self.refuses("there is no module HoldfastRedis")
+
+    def test_refuses_a_failed_build_and_changes_during_it(self):
+        for line, message in {
+            "false": "this commit does not compile",
+            "git commit -q --allow-empty -m other": "HEAD has changed",
+            "touch new.swift": "new.swift is not committed",
+        }.items():
+            self.environment["DURING_BUILD"] = line
+            self.refuses(message)
+
+
+if __name__ == "__main__":
+    unittest.main()
