@@ -72,7 +72,7 @@ def page_findings(page: str, version: str) -> Iterator[str]:
 
     for dependency in DEPENDENCY.finditer(text):
         if (dependency[1], dependency[2].strip()) != ("HOLDFAST_URL", f'from: "{version}"'):
-            yield f'{location(dependency)}: write .package(url: "HOLDFAST_URL", from: "{version}"'
+            yield f'{location(dependency)}: write url: "HOLDFAST_URL", from: "{version}"'
         elif not EXPLANATION.search(text):
             yield f"{location(dependency)}: say that HOLDFAST_URL stands for the git address of the repository"
     for package in DEBIAN_PACKAGE.finditer(text):

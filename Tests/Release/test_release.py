@@ -54,7 +54,9 @@ class ReleaseTests(unittest.TestCase):
         })
 
     def shell(self, line, succeeds=True):
-        result = subprocess.run(line, shell=True, cwd=self.clone, env=self.environment, capture_output=True, text=True)
+        result = subprocess.run(
+            line, shell=True, cwd=self.clone, env=self.environment, capture_output=True, text=True, check=False
+        )
         self.assertEqual(result.returncode == 0, succeeds, result.stdout + result.stderr)
         return result.stdout + result.stderr
 
@@ -104,9 +106,9 @@ class ReleaseTests(unittest.TestCase):
 
     def test_refuses_docs_that_name_another_version_or_no_address(self):
         for text, message in {
-            HINT + '.package(\n    url: "HOLDFAST_URL",\n    from: "1.9.0"\n)': "Docs/Page.md:2: write .package",
-            HINT + '.package(url: "HOLDFAST_URL", branch: "main")': "Docs/Page.md:2: write .package",
-            HINT + '.package(url: "https://example.org/holdfast.git", from: "1.10.0")': "Docs/Page.md:2: write .package",
+            HINT + '.package(\n    url: "HOLDFAST_URL",\n    from: "1.9.0"\n)': "Docs/Page.md:2: write url:",
+            HINT + '.package(url: "HOLDFAST_URL", branch: "main")': "Docs/Page.md:2: write url:",
+            HINT + '.package(url: "https://example.org/holdfast.git", from: "1.10.0")': "Docs/Page.md:2: write url:",
             '.package(url: "HOLDFAST_URL", from: "1.10.0")': "Docs/Page.md:1: say that HOLDFAST_URL",
             "./holdfast_1.9.0_amd64.deb": "Docs/Page.md:1: write holdfast_1.10.0_",
         }.items():
