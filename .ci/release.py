@@ -71,10 +71,10 @@ def page_findings(page: str, version: str) -> Iterator[str]:
         return f"{page}:{line}"
 
     for dependency in DEPENDENCY.finditer(text):
-        if (dependency[1], dependency[2].strip()) != ("HOLDFAST_URL", f'from: "{version}"'):
-            yield f'{location(dependency)}: write url: "HOLDFAST_URL", from: "{version}"'
+        if (dependency[1], dependency[2].strip()) != ("HOLDFAST_GIT_URL", f'from: "{version}"'):
+            yield f'{location(dependency)}: write url: "HOLDFAST_GIT_URL", from: "{version}"'
         elif not EXPLANATION.search(text):
-            yield f"{location(dependency)}: say that HOLDFAST_URL stands for the git address of the repository"
+            yield f"{location(dependency)}: say that HOLDFAST_GIT_URL stands for the git address of the repository"
     for package in DEBIAN_PACKAGE.finditer(text):
         if package[1] != version:
             yield f"{location(package)}: write holdfast_{version}_ in the name of the Debian package"

@@ -22,7 +22,7 @@ DIGESTER = f"""#!/bin/sh
 while [ "$1" != -o ]; do shift; done
 cp {MODULE} "$2"
 """
-HINT = "HOLDFAST_URL is the git address of the repository.\n"
+HINT = "HOLDFAST_GIT_URL is the git address of the repository.\n"
 
 
 def source(*types):
@@ -50,7 +50,7 @@ class ReleaseTests(unittest.TestCase):
             "Package.swift": 'let libraries = ["Holdfast"]\n',
             "Tests/API/Holdfast.txt": "struct Lease\n",
             "CHANGELOG.md": "# Changelog\n\n## 1.10.0\n\nLeases.\n\n## 1.9.0\n\nholdfast_1.9.0_amd64.deb\n",
-            "README.md": HINT + '.package(url: "HOLDFAST_URL", from: "1.10.0", traits: []),\nholdfast_1.10.0_amd64.deb\n',
+            "README.md": HINT + '.package(url: "HOLDFAST_GIT_URL", from: "1.10.0", traits: []),\nholdfast_1.10.0_amd64.deb\n',
         })
 
     def shell(self, line, succeeds=True):
@@ -106,10 +106,10 @@ class ReleaseTests(unittest.TestCase):
 
     def test_refuses_docs_that_name_another_version_or_no_address(self):
         for text, message in {
-            HINT + '.package(\n    url: "HOLDFAST_URL",\n    from: "1.9.0"\n)': "Docs/Page.md:2: write url:",
-            HINT + '.package(url: "HOLDFAST_URL", branch: "main")': "Docs/Page.md:2: write url:",
+            HINT + '.package(\n    url: "HOLDFAST_GIT_URL",\n    from: "1.9.0"\n)': "Docs/Page.md:2: write url:",
+            HINT + '.package(url: "HOLDFAST_GIT_URL", branch: "main")': "Docs/Page.md:2: write url:",
             HINT + '.package(url: "https://example.org/holdfast.git", from: "1.10.0")': "Docs/Page.md:2: write url:",
-            '.package(url: "HOLDFAST_URL", from: "1.10.0")': "Docs/Page.md:1: say that HOLDFAST_URL",
+            '.package(url: "HOLDFAST_GIT_URL", from: "1.10.0")': "Docs/Page.md:1: say that HOLDFAST_GIT_URL",
             "./holdfast_1.9.0_amd64.deb": "Docs/Page.md:1: write holdfast_1.10.0_",
         }.items():
             self.commit({"Docs/Page.md": text})

@@ -611,7 +611,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             entityTag: result.settings.entityTag,
             tags: options.tags
         )
-        // Version 0.1.0 cannot read entries with other tags.
+        // Early 0.1.0 cannot read entries with other tags.
         let areShareable = (try? CacheOptions.check(options.tags)) != nil
         if areShareable, tierClient.mayReplace(lookup),
             var write = try? tierClient.write(

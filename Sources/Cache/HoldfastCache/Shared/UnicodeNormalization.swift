@@ -44,7 +44,7 @@ extension CacheKey {
 }
 
 extension InvalidationScope {
-    /// The scopes to invalidate in a tier: one for each Unicode form, because version 0.1.0 did not normalize strings.
+    /// The scopes to invalidate in a tier: one for each Unicode form, because early 0.1.0 did not normalize strings.
     var unicodeForms: [InvalidationScope] {
         switch self {
         case .all: [self]
