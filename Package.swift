@@ -241,6 +241,7 @@ tests("Values/Python", .trait, uses: ["HoldfastPython", "HoldfastCodec"], script
 tests("Integrations/Alerts", .unit, .integration, uses: ["HoldfastAlerts"])
 tests("Integrations/Prometheus", .unit, uses: ["HoldfastPrometheus"] + recorders)
 tests("Integrations/GRDB", .integration, uses: ["HoldfastGRDB"])
+tests("Integrations/Recipes", .integration, uses: ["HoldfastKit", "RedisTestSupport"])
 tests("Integrations/Macros", .trait, uses: ["HoldfastMacros", "HoldfastMacrosPlugin"] + syntax)
 tests("Integrations/HTTPClient", .trait, uses: ["HoldfastHTTPClient"])
 tests("Integrations/Hummingbird", .trait, uses: ["WebTestSupport", "HoldfastGRDB", "HoldfastMacros"] + redis)

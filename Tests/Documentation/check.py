@@ -23,6 +23,7 @@ CONTEXT = pathlib.Path(__file__).with_name("Context")
 WITH_TRAITS = {ROOT / "Docs" / name for name in ("HTTP.md", "Python.md", "Services.md", "Values.md")}
 SAMPLE = re.compile(r"^```swift *\n(.*?)^```", re.MULTILINE | re.DOTALL)
 STANDS_ALONE = re.compile(r"^(@main|(public |package |private )?(extension|protocol|actor) )", re.MULTILINE)
+STAND_INS = re.compile(r"^import (Vapor|Fluent|Queues|Jobs)$")  # Context/Vapor.swift declares what samples use of these
 
 
 def source(page: pathlib.Path) -> tuple[str, int]:
@@ -34,7 +35,7 @@ def source(page: pathlib.Path) -> tuple[str, int]:
         lines = sample[1].split("\n")
         for index, line in enumerate(lines):
             if re.match(r"(public )?import ", line):
-                imports.append(line)
+                imports.append(STAND_INS.sub("import Foundation", line))
                 lines[index] = ""
         first = text.count("\n", 0, sample.start(1)) + 1
         body = f'#sourceLocation(file: "{page.relative_to(ROOT)}", line: {first})\n' + "\n".join(lines)
