@@ -5,6 +5,7 @@ import HoldfastTestSupport
 import HoldfastTesting
 import RedisTestSupport
 import Synchronization
+import Testing
 
 /// Two replicas of a program on one store, started and shut down by their handles as in Docs/Vapor.md.
 struct Replicas: Sendable {
