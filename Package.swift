@@ -248,6 +248,7 @@ tests("Integrations/Kit", .integration, .trait, uses: ["HoldfastKit", "RedisTest
 tests("Integrations/Alerts", .unit, .integration, uses: ["HoldfastAlerts"])
 tests("Integrations/Prometheus", .unit, uses: ["HoldfastPrometheus"] + recorders)
 tests("Integrations/GRDB", .integration, uses: ["HoldfastGRDB"])
+tests("Integrations/Recipes", .integration, uses: ["HoldfastKit", "RedisTestSupport"])
 tests("Integrations/Macros", .trait, uses: ["HoldfastMacros", "HoldfastMacrosPlugin"] + syntax)
 tests("Integrations/HTTPClient", .trait, uses: ["HoldfastHTTPClient"])
 tests("Integrations/Hummingbird", .trait, uses: ["WebTestSupport", "HoldfastGRDB", "HoldfastMacros"] + redis)
