@@ -47,6 +47,12 @@ public struct CacheError: Error, Sendable {
     /// The cause.
     public let underlying: (any Error)?
 
+    /// Whether the same call can succeed later, as after a timeout, an overload or an outage.
+    public var isTemporary: Bool {
+        [.deadline, .conflict, .lockUnavailable, .tierUnavailable, .bulkheadFull, .writerFull, .notRunning]
+            .contains(self.code)
+    }
+
     /// Creates an error.
     public init(_ code: Code, _ message: String, underlying: (any Error)? = nil) {
         self.code = code

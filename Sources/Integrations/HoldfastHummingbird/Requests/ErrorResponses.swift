@@ -13,8 +13,7 @@ extension LockError: HTTPResponseError {
     public var status: HTTPResponse.Status {
         switch self.code {
         case .deadlock, .upgradeConflict, .fenced: .conflict
-        case .timeout, .lost, .storeUnavailable, .notRunning, .limitReached: .serviceUnavailable
-        default: .internalServerError
+        default: self.isTemporary ? .serviceUnavailable : .internalServerError
         }
     }
 
@@ -36,8 +35,7 @@ extension CacheError: HTTPResponseError {
     public var status: HTTPResponse.Status {
         switch self.code {
         case .conflict: .conflict
-        case .deadline, .lockUnavailable, .bulkheadFull, .tierUnavailable, .notRunning, .writerFull: .serviceUnavailable
-        default: .internalServerError
+        default: self.isTemporary ? .serviceUnavailable : .internalServerError
         }
     }
 
