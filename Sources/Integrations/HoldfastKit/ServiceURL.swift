@@ -23,6 +23,8 @@ package enum ServiceURL: Sendable {
     package struct Problem: Error, CustomStringConvertible {
         /// One sentence for the user.
         package let description: String
+
+        package init(description: String) { self.description = description }
     }
 
     /// Reads a URL.

@@ -3,6 +3,7 @@
 import HoldfastCache
 import HoldfastCore
 import HoldfastHazelcast
+import HoldfastKit
 import HoldfastMemcached
 import HoldfastNATS
 import HoldfastRedis

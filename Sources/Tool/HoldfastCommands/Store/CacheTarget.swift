@@ -3,6 +3,7 @@
 package import ArgumentParser
 package import HoldfastCache
 import HoldfastConsole
+import HoldfastKit
 
 /// The options that select the cache.
 package struct CacheTarget: ParsableArguments {

@@ -4,6 +4,7 @@ package import ArgumentParser
 package import Holdfast
 package import HoldfastConsole
 package import HoldfastCore
+import HoldfastKit
 import HoldfastSupport
 
 /// The options that select the store.
