@@ -53,7 +53,7 @@ COMPRESSIONS := liblz4-dev libsnappy-dev libzstd-dev
 SERVERS := less tmux xz-utils redis-server memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples test traits conformance server-faults faults chaos mutants fuzz sanitize lint api portability format bench command program install install-server package clean
+.PHONY: help demo examples check-examples test traits conformance server-faults faults chaos mutants fuzz sanitize lint api portability docs format bench command program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -157,6 +157,13 @@ portability: ## Type-check the libraries and their tests with the headers of mac
 	@.ci/portability.py "$(TRAITS_BUILD)/debug"
 	@.ci/portability.py "$(TRAITS_BUILD)/debug" macos tests
 
+docs: ## Build the API reference of all libraries in .build-docs (it compiles them as `make traits` does)
+	@.ci/bootstrap python3 $(LIBRARIES) $(COMPRESSIONS)
+	@.ci/say "$(TRAITS_BUILD)" "compiling the libraries with all traits" "10 minutes"
+	@$(COMPILE) .ci/quietly $(SWIFT) build $(EXTRAS)
+	@.ci/docs.py "$(TRAITS_BUILD)/debug" .build-docs
+	@echo "to read it, run 'python3 -m http.server --bind 127.0.0.1 --directory .build-docs' and open http://127.0.0.1:8000"
+
 format: ## Format the sources in place
 	@$(SWIFT) format --in-place --parallel --recursive Sources Tests Package.swift Examples/Sources Examples/Package.swift
 
@@ -189,4 +196,4 @@ package: program ## Build a Debian package with all that `make install` installs
 	@Packaging/package .build/release/holdfast "$(OUTPUT)"
 
 clean: ## Remove what was built
-	@rm -rf .build .build-chaos .build-demo .build-tls .build-optimised .build-traits .build-fuzz .build-thread .build-address
+	@rm -rf .build .build-chaos .build-demo .build-docs .build-tls .build-optimised .build-traits .build-fuzz .build-thread .build-address

@@ -19,6 +19,8 @@ import subprocess
 import sys
 import tempfile
 
+from modulemaps import module_map_flags
+
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 PAGES = ROOT / "Tests" / "API"
 # What a library brings: its own declarations, and those of modules that it exports again.
@@ -88,20 +90,11 @@ def target() -> str:
 
 def declarations(module: str, build: pathlib.Path) -> list[str]:
     """The public declarations of a compiled module."""
-    maps = [
-        *build.glob("*.build/module.modulemap"),
-        *ROOT.glob("Sources/C/*/module.modulemap"),
-        *build.parent.glob("checkouts/*/Sources/*/include/module.modulemap"),
-        *build.parent.glob("checkouts/*/Sources/*/module.modulemap"),
-    ]
-    # A module that is built for tools too, or whose sources have a map, is named once.
-    named = {re.search(r"module (\w+)", file.read_text(encoding="utf-8"))[1]: file for file in reversed(maps)}
-    shims = [flag for file in named.values() for flag in ("-Xcc", f"-fmodule-map-file={file}")]
     with tempfile.TemporaryDirectory() as folder:
         page = pathlib.Path(folder, "api.json")
         command = [digester(), "-dump-sdk", "-module", module, "-I", str(build / "Modules"), "-sdk", "/"]
         options = ["-target", target(), "-avoid-location", "-avoid-tool-args", "-o", str(page)]
-        result = subprocess.run([*command, *options, *shims], capture_output=True, text=True, check=False)
+        result = subprocess.run([*command, *options, *module_map_flags(build)], capture_output=True, text=True, check=False)
         if not page.exists() or "error:" in result.stderr:
             sys.exit(f"api.py: {module} cannot be read:\n{result.stderr}")
         found = lines(json.loads(page.read_text(encoding="utf-8"))["ABIRoot"], "", module)

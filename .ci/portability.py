@@ -23,6 +23,8 @@ import sys
 import tempfile
 from collections.abc import Iterable
 
+from modulemaps import module_maps
+
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 ZIG = ROOT / ".build" / "headers"
 HEADERS = ZIG / "ziglang" / "lib" / "libc" / "include"
@@ -145,14 +147,7 @@ class Check:
         own |= {file.stem: file for file in ROOT.glob("Sources/C/*/include/C*.h")}
         text = "".join(f'module {name} [system] {{ header "{header}" export * }}\n' for name, header in own.items())
         (self.folder / "own.modulemap").write_text(text)
-        maps = [
-            *ROOT.glob("Sources/C/*/module.modulemap"),
-            *self.build.glob("*.build/module.modulemap"),
-            *self.build.parents[1].glob("checkouts/*/Sources/*/include/module.modulemap"),
-            *self.build.parents[1].glob("checkouts/*/Sources/*/module.modulemap"),
-        ]
-        named = {re.search(r"module (\w+)", file.read_text(encoding="utf-8"))[1]: file for file in reversed(maps)}
-        others = [file for name, file in named.items() if name not in own]
+        others = [file for name, file in module_maps(self.build).items() if name not in own]
         self.clang += [f"-fmodule-map-file={file}" for file in [self.folder / "own.modulemap", *others]]
 
     def swift(self, module: str, *arguments: object) -> bool:

@@ -9,7 +9,7 @@ Docs/Values.md need those that `make traits` compiles, and are checked only when
 begins with ```swift manifest is a part of a Package.swift and is left out. The samples of a page are read in order: an import
 holds for those that follow. Statements become the body of an asynchronous function; a sample with @main or an extension stands
 by itself. Context/Common.swift, and Context/PAGE.swift for one page, declare what samples use without saying where it comes
-from.
+from. The pages of Docs/Reference.docc share Context/Reference.swift.
 """
 
 import pathlib
@@ -18,8 +18,12 @@ import subprocess
 import sys
 import tempfile
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / ".ci"))
+from modulemaps import module_map_flags
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CONTEXT = pathlib.Path(__file__).with_name("Context")
+REFERENCE = ROOT / "Docs" / "Reference.docc"
 WITH_TRAITS = {ROOT / "Docs" / name for name in ("HTTP.md", "Python.md", "Services.md", "Values.md")}
 SAMPLE = re.compile(r"^```swift *\n(.*?)^```", re.MULTILINE | re.DOTALL)
 STANDS_ALONE = re.compile(r"^(@main|(public |package |private )?(extension|protocol|actor) )", re.MULTILINE)
@@ -50,20 +54,13 @@ def check(page: pathlib.Path, modules: str, folder: pathlib.Path) -> bool:
     file = folder / f"{page.stem}Samples.swift"
     file.write_text(text, encoding="utf-8")
     built = pathlib.Path(modules).parent
-    maps = [
-        *built.glob("*.build/module.modulemap"),
-        *ROOT.glob("Sources/C/*/module.modulemap"),
-        *(built.parent / "checkouts").glob("*/Sources/*/include/module.modulemap"),
-        *(built.parent / "checkouts").glob("*/Sources/*/module.modulemap"),
-    ]
-    # A module that is built for tools too, or whose sources have a map, is named once.
-    named = {re.search(r"module (\w+)", map_file.read_text(encoding="utf-8"))[1]: map_file for map_file in reversed(maps)}
-    shims = [flag for map_file in named.values() for flag in ("-Xcc", f"-fmodule-map-file={map_file}")]
+    shims = module_map_flags(built)
     plugin = built / "HoldfastMacrosPlugin-tool"
     if plugin.exists():
         shims += ["-load-plugin-executable", f"{plugin}#HoldfastMacrosPlugin"]
     command = ["swiftc", "-typecheck", "-parse-as-library", "-swift-version", "6", "-suppress-warnings", "-I", modules]
-    context = [str(CONTEXT / name) for name in ("Common.swift", f"{page.stem}.swift") if (CONTEXT / name).exists()]
+    subject = REFERENCE.stem if REFERENCE in page.parents else page.stem
+    context = [str(CONTEXT / name) for name in ("Common.swift", f"{subject}.swift") if (CONTEXT / name).exists()]
     result = subprocess.run([*command, *shims, str(file), *context], capture_output=True, text=True, check=False)
     errors = [line for line in result.stderr.split("\n") if re.match(r"\S+:\d+:\d+: error: ", line)]
     if result.returncode:
@@ -75,7 +72,7 @@ def check(page: pathlib.Path, modules: str, folder: pathlib.Path) -> bool:
 def main() -> int:
     modules = sys.argv[1]
     pages = [pathlib.Path(name).resolve() for name in sys.argv[2:]]
-    pages = pages or [ROOT / "README.md", *sorted(set((ROOT / "Docs").glob("*.md")) - WITH_TRAITS)]
+    pages = pages or [ROOT / "README.md", *sorted(set((ROOT / "Docs").glob("*.md")) - WITH_TRAITS), *sorted(REFERENCE.rglob("*.md"))]
     with tempfile.TemporaryDirectory() as folder:
         pages = [page for page in pages if SAMPLE.search(page.read_text(encoding="utf-8"))]
         results = [check(page, modules, pathlib.Path(folder)) for page in pages]

@@ -253,7 +253,7 @@ extension Cache {
     ///   - options: Options of the entry; `nil` for the cache's options.
     ///   - loader: Loads the value; throws ``NotFound`` when there is none.
     /// - Returns: The value.
-    /// - Throws: As ``value(for:options:loader:)-(_,_,Loader)``.
+    /// - Throws: As ``value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)``.
     public func value(
         for key: Key,
         options: CacheOptions? = nil,
@@ -268,7 +268,7 @@ extension Cache {
     ///
     /// The loader is called once, with the keys that are neither in memory nor being loaded. Each key still has a load
     /// of its own: another caller that asks for one of the keys waits for that load, and this call waits for keys that
-    /// others load. ``value(for:options:loader:)-(_,_,Loader)`` describes the rules for each key.
+    /// others load. ``value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)`` describes the rules for each key.
     ///
     /// - Parameters:
     ///   - keys: The keys, in any order and any number.
@@ -340,7 +340,7 @@ extension Cache {
     ///   - options: Options of the entries; `nil` for the cache's options.
     ///   - loader: Loads the missing values.
     /// - Returns: The values of the keys that have one.
-    /// - Throws: As ``values(for:options:loader:)-(_,_,BatchLoader)``.
+    /// - Throws: As ``values(for:options:loader:)-(_,_,Cache<Key,Value>.BatchLoader)``.
     public func values(
         for keys: some Sequence<Key>,
         options: CacheOptions? = nil,

@@ -14,7 +14,7 @@ import Synchronization
 /// ```
 ///
 /// NATS does not store messages. A subscriber that is disconnected misses them, and learns this from the events
-/// ``HoldfastCache/CacheBusEvent/interrupted`` and ``HoldfastCache/CacheBusEvent/listening``. The bus detects a silent
+/// ``CacheBusEvent/interrupted`` and ``CacheBusEvent/listening``. The bus detects a silent
 /// connection after 10 s, and then uses the next server.
 public final class NATSCacheBus: CacheBus {
     private typealias Promise = CheckedContinuation<Result<Void, CacheError>, Never>

@@ -32,7 +32,7 @@ package struct FunctionFingerprint: Sendable, Hashable {
 extension Cache {
     /// Returns the value of a key for a function.
     ///
-    /// - Throws: ``FunctionFingerprint/Conflict``, or as ``value(for:options:loader:)-(_,_,Loader)``.
+    /// - Throws: ``FunctionFingerprint/Conflict``, or as ``value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)``.
     package func value(for key: Key, of function: FunctionFingerprint, loader: @escaping Loader) async throws -> Value {
         var read = KeyRead(cache: self, key: key, hash: Self.hash(key), options: self.options) { _, context in
             context.entityTag = function.entityTag

@@ -272,7 +272,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     ///   - deadline: When the caller gives up.
     ///   - soft: The time from which a stale value is enough; `nil` for ``CacheOptions/softTimeout`` from now on.
     /// - Returns: The value.
-    /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Loader)``.
+    /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)``.
     func finish(_ step: Step, by deadline: Int64, soft: Int64? = nil) async throws -> Value {
         var step = step
         var (limit, soft) = (Int64?.none, soft)

@@ -68,7 +68,7 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
     ///   - key: The key.
     ///   - options: Options of the entry and of those that are loaded ahead; `nil` for the cache's options.
     /// - Returns: The value.
-    /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Loader)``.
+    /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)``.
     public func value(for key: Key, options: CacheOptions? = nil) async throws -> Value {
         let likely = self.predictor.withLock { $0.read(key) }.filter { !self.cache.contains($0) }
         if !likely.isEmpty { self.loadAhead(likely, options: options) }

@@ -57,10 +57,10 @@ public final class SharedCache<Key: CacheKey, Value: Sendable>: Sendable {
     /// - Parameters:
     ///   - key: The key.
     ///   - options: Options of the entry; `nil` for the cache's options.
-    ///     ``Cache/value(for:options:loader:)-(_,_,Loader)`` describes which caller's options apply.
+    ///     ``Cache/value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)`` describes which caller's options apply.
     ///   - loader: Loads the value; throws ``NotFound`` when there is none.
     /// - Returns: The value: a fresh one, or a stale one where the options allow it.
-    /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Loader)``.
+    /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)``.
     public func value(
         for key: Key,
         options: CacheOptions? = nil,
@@ -76,7 +76,7 @@ public final class SharedCache<Key: CacheKey, Value: Sendable>: Sendable {
     ///   - options: Options of the entry; `nil` for the cache's options.
     ///   - loader: Loads the value; throws ``NotFound`` when there is none.
     /// - Returns: The value.
-    /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Loader)``.
+    /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)``.
     public func value(
         for key: Key,
         options: CacheOptions? = nil,
@@ -95,7 +95,7 @@ public final class SharedCache<Key: CacheKey, Value: Sendable>: Sendable {
     ///   - options: Options of the entries; `nil` for the cache's options.
     ///   - loader: Loads the missing values. Keys that are missing in the result have no value.
     /// - Returns: The values of the keys that have one.
-    /// - Throws: As ``Cache/values(for:options:loader:)-(_,_,BatchLoader)``.
+    /// - Throws: As ``Cache/values(for:options:loader:)-(_,_,Cache<Key,Value>.BatchLoader)``.
     public func values(
         for keys: some Sequence<Key>,
         options: CacheOptions? = nil,
@@ -111,7 +111,7 @@ public final class SharedCache<Key: CacheKey, Value: Sendable>: Sendable {
     ///   - options: Options of the entries; `nil` for the cache's options.
     ///   - loader: Loads the missing values.
     /// - Returns: The values of the keys that have one.
-    /// - Throws: As ``Cache/values(for:options:loader:)-(_,_,BatchLoader)``.
+    /// - Throws: As ``Cache/values(for:options:loader:)-(_,_,Cache<Key,Value>.BatchLoader)``.
     public func values(
         for keys: some Sequence<Key>,
         options: CacheOptions? = nil,

@@ -25,8 +25,8 @@ import Synchronization
 ///
 /// With a server on the same machine, callers may poll for their replies; see ``RedisConfiguration/pollsForReplies``.
 ///
-/// The Redis user needs only the permissions of ``RedisPermissions/rules(prefix:isCluster:)``, which `holdfast doctor`
-/// shows.
+/// The Redis user needs only the permissions of ``RedisPermissions/rules(prefix:isCluster:database:)``, which
+/// `holdfast doctor` shows.
 public final class RedisLockStore: LockStore {
     /// The address and options of the server.
     public let configuration: RedisConfiguration
