@@ -58,13 +58,13 @@ def name_libraries(symbol: dict, libraries: list[str]) -> None:
         symbol["docComment"]["lines"] += [{"text": ""}, {"text": f"Library: {links}"}]
 
 
-def list_remaining(names: set[str], page: pathlib.Path) -> None:
-    """Adds the symbols to the topics of a page that does not list them yet."""
-    text = page.read_text(encoding="utf-8")
+def complete(page: pathlib.Path, names: set[str]) -> None:
+    """Marks a page as that of a library, and adds to its topics the symbols that they lack."""
+    text = page.read_text(encoding="utf-8").replace("\n## ", '\n@Metadata {\n@TitleHeading("Library")\n}\n\n## ', 1)
     listed = set(re.findall(r"^- ``(.*?)(?:-[^`]*)?``", text, re.MULTILINE))
     if remaining := sorted(names - listed):
         text += "\n### Other symbols\n\n" if listed else "\n## Topics\n\n"
-        page.write_text(text + "".join(f"- ``{name}``\n" for name in remaining), encoding="utf-8")
+    page.write_text(text + "".join(f"- ``{name}``\n" for name in remaining), encoding="utf-8")
 
 
 def assemble(catalog: pathlib.Path, build: pathlib.Path) -> None:
@@ -94,7 +94,7 @@ def assemble(catalog: pathlib.Path, build: pathlib.Path) -> None:
         page = catalog / "Libraries" / f"{library}-Library.md"
         if not page.exists():
             sys.exit(f"docs.py: {library} needs the page {(CATALOG / page.relative_to(catalog)).relative_to(ROOT)}")
-        list_remaining(names[library], page)
+        complete(page, names[library])
 
 
 def main() -> int:

@@ -2,8 +2,8 @@
 
 import HoldfastCore
 
-struct Product: Codable, Sendable {}
+struct Item: Codable, Sendable {}
 
-func loadProduct(_ id: Int) async throws -> Product { placeholder() }
+func loadItem(_ id: Int) async throws -> Item { placeholder() }
 func report() async throws {}
 func write(fencedBy token: FencingToken) async throws {}
