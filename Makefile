@@ -53,7 +53,7 @@ COMPRESSIONS := liblz4-dev libsnappy-dev libzstd-dev
 SERVERS := less tmux xz-utils redis-server memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples test traits conformance server-faults faults chaos mutants fuzz sanitize lint api release portability docs format bench command program install install-server package clean
+.PHONY: help demo examples check-examples test traits conformance server-faults faults chaos mutants fuzz sanitize lint api release portability docs check-docs format bench command program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -169,6 +169,9 @@ docs: ## Build the API reference of all libraries in .build-docs (it compiles th
 	@$(COMPILE) .ci/quietly $(SWIFT) build $(EXTRAS)
 	@.ci/docs.py "$(TRAITS_BUILD)/debug" .build-docs
 	@echo "to read it, run 'python3 -m http.server --bind 127.0.0.1 --directory .build-docs' and open http://127.0.0.1:8000"
+
+check-docs: ## Build the API reference without compiling, directly after `make traits` (20 seconds)
+	@.ci/docs.py "$(TRAITS_BUILD)/debug" .build-docs
 
 format: ## Format the sources in place
 	@$(SWIFT) format --in-place --parallel --recursive Sources Tests Package.swift Examples/Sources Examples/Package.swift

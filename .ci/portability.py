@@ -70,8 +70,8 @@ SYSTEMS = {
 
 
 def imported(files: Iterable[pathlib.Path]) -> set[str]:
-    """The modules that files import."""
-    return {name for file in files for name in re.findall(r"import (\w+)", file.read_text(encoding="utf-8"))}
+    """The modules that files import; comments do not count."""
+    return {name for file in files for name in re.findall(r"^[^/\n]*import (\w+)", file.read_text(encoding="utf-8"), re.MULTILINE)}
 
 
 LIBRARIES = {
