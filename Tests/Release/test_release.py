@@ -41,7 +41,7 @@ class ReleaseTests(unittest.TestCase):
         (folder / ".gitconfig").write_text("[user]\nname = test\nemail = test@example.org\n")
         self.clone = folder / "clone"
         (self.clone / ".ci").mkdir(parents=True)
-        for path in ("Makefile", ".gitignore", ".ci/release.py", ".ci/api.py", ".ci/quietly"):
+        for path in ("Makefile", ".gitignore", ".ci/release.py", ".ci/api.py", ".ci/modulemaps.py", ".ci/quietly"):
             shutil.copy(ROOT / path, self.clone / path)
         self.shell("git init -q && git init -q --bare ../origin && git remote add origin ../origin")
         self.commit({
