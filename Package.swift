@@ -289,7 +289,7 @@ if kinds.contains("example") {
     example("SharedCache", uses: ["HoldfastKit"])
     example("MixedLanguages", uses: ["HoldfastKit"], exclude: ["demo.sh", "letters.py"])
 }
-if kinds.contains("trait") { example("CacheGuard", uses: cache + hummingbird) }
+if kinds.contains("trait") { example("CacheGuard", uses: ["HoldfastCache"] + hummingbird) }
 
 // MARK: The functions that the lists above use
 

@@ -43,7 +43,7 @@ func consume(_ stream: RedisStream, locks: LockService) async throws {
 
 try await withHoldfast(url: url) { holdfast in
     try await withThrowingTaskGroup(of: Void.self) { group in
-        try await RedisConnection.with(host: address.host, port: address.port) { connection in
+        try await RedisConnection.with(host: address.host, port: address.port) { @Sendable connection in
             let producer = RedisStream(name: "invoices", group: "billing", consumer: "", connection: connection)
             try await producer.createGroup()
             for number in 1...invoices { try await producer.add("invoice \(number)") }

@@ -4,6 +4,7 @@ import CommandTestSupport
 import HoldfastCommands
 import HoldfastConsole
 import HoldfastCore
+import HoldfastKit
 import HoldfastSupport
 import HoldfastSystem
 import HoldfastTestSupport
