@@ -40,9 +40,12 @@ package struct AcquireVoteCount: Sendable {
 
     /// Returns the result of a vote.
     ///
-    /// - Parameter votes: The vote of each server; `nil` for those that have not replied.
+    /// - Parameters:
+    ///   - votes: The vote of each server; `nil` for those that have not replied.
+    ///   - young: The servers that are known to have been up for less than the restart guard. Asked only for a request
+    ///     that is blocked.
     /// - Returns: The result; `nil` if missing votes can still change it.
-    package static func outcome(of votes: [Vote?]) -> Outcome? {
+    package static func outcome(of votes: [Vote?], young: @autoclosure () -> Set<Int> = []) -> Outcome? {
         let needed = Self.majority(of: votes.count)
         var given: [Int: FencingToken] = [:]
         var counting = 0
@@ -58,7 +61,14 @@ package struct AcquireVoteCount: Sendable {
         }
         if counting >= needed { return .granted(given) }
         guard counting + missing < needed else { return nil }
-        return Self.refusal(votes, needed: needed)
+        let refusal = Self.refusal(votes, needed: needed)
+        guard case .blocked = refusal else { return refusal }
+        // Without a majority that counts, requests would block each other with grants that none of them can keep.
+        let young = young()
+        let able = votes.indices.count { node in
+            if case .silent = votes[node] { false } else { !young.contains(node) }
+        }
+        return young.isEmpty || able >= needed ? refusal : .failed(Self.tooYoung(votes.count, young: young.count))
     }
 
     /// Returns the servers that may hold the lock for an attempt that won no majority.

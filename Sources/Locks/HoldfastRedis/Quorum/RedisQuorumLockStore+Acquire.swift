@@ -179,7 +179,7 @@ extension RedisQuorumLockStore {
             self.nodes[number].acquire(request, attempt: attempt, minimumToken: minimumToken) { done(Vote($0)) }
         } decide: { votes -> AcquireVoteCount.Outcome? in
             if waitsForAll, votes.contains(where: { $0 == nil }) { return nil }
-            return AcquireVoteCount.outcome(of: self.weighed(votes))
+            return AcquireVoteCount.outcome(of: self.weighed(votes), young: isHeld ? [] : self.youngServers)
         } onDecision: { votes, outcome in
             // A held lock stays held while a majority is unreachable for a moment.
             guard !isHeld, !outcome.isGranted else { return }
@@ -205,6 +205,11 @@ extension RedisQuorumLockStore {
                 }
             }
         }
+    }
+
+    private var youngServers: Set<Int> {
+        let ages = self.nodes.map(\.age)
+        return Set(ages.indices.filter { ages[$0] != nil && !self.counts($0, ages: ages) })
     }
 
     /// Returns the votes, weighted by the current knowledge about the servers' clocks and uptimes.

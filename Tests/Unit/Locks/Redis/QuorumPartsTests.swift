@@ -55,6 +55,16 @@ struct QuorumPartsTests {
     }
 
     @Test
+    func `a request does not wait behind another one while no majority counts`() {
+        func fails(_ last: Vote?, young: Set<Int>) -> Bool {
+            let outcome = AcquireVoteCount.outcome(of: [Self.blocked("a"), Self.blocked("a"), last], young: young)
+            return if case .failed(let error)? = outcome { error.message.contains("guard=off") } else { false }
+        }
+        #expect(fails(nil, young: [0, 1]) && fails(Self.silent, young: [0]))
+        #expect(!fails(nil, young: [0]) && !fails(Self.silent, young: []))
+    }
+
+    @Test
     func `a server that may have forgotten the holder does not vote`() {
         let votes = [Self.granted(1, counts: false), Self.granted(2, counts: false), Self.granted(3)]
         guard case .failed(let error)? = AcquireVoteCount.outcome(of: votes) else {
