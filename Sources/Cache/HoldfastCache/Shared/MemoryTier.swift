@@ -50,9 +50,6 @@ package final class MemoryTier: CacheTier {
             self.prefixes = [:]
         }
 
-        mutating func removeExpiredTags(at now: ContinuousClock.Instant) {
-            self.tags = self.tags.filter { $0.value.end > now }
-        }
     }
 
     private struct State {
@@ -60,6 +57,8 @@ package final class MemoryTier: CacheTier {
         /// The bytes that were added since the last sweep.
         var added = 0
         var last: UInt64 = 0
+        /// The version of keys without a slot, which rises when slots are dropped early and so refuses older loads.
+        var absent: UInt64 = 0
         var slots: [SlotKey: Slot] = [:]
         var namespaces: [[UInt8]: Namespace] = [:]
 
@@ -102,30 +101,39 @@ package final class MemoryTier: CacheTier {
             if self.added > self.maximumSize / 2 { self.sweep(at: now) }
         }
 
-        /// Removes what has expired, and evicts the oldest entries beyond half of the maximum size.
+        /// Removes what has expired, and the oldest slots and tags beyond half of the maximum size.
         mutating func sweep(at now: ContinuousClock.Instant) {
             self.added = 0
-            for name in self.namespaces.keys {
-                self.namespaces[name]?.removeExpiredTags(at: now)
+            var excess = -self.maximumSize / 2
+            for (name, var known) in self.namespaces {
+                known.tags = known.tags.filter { $0.value.end > now }
+                if known.tags.count > self.maximumSize / 8 / overhead {
+                    known.current = self.next()
+                    known.setAll(known.current)
+                    known.tags = [:]
+                }
+                excess += known.tags.count * overhead
+                self.namespaces[name] = known
             }
             self.slots = self.slots.filter { $0.value.end > now }
-            let entries = self.slots.filter { $0.value.payload != nil }.map { slotKey, slot in
-                (slotKey, version: slot.version, size: overhead + slotKey.key.count + (slot.payload?.count ?? 0))
+            let sizes = self.slots.map {
+                (version: $1.version, size: overhead + $0.key.count + ($1.payload?.count ?? 0))
             }
-            var excess = entries.reduce(0) { $0 + $1.size } - self.maximumSize / 2
+            excess = sizes.reduce(excess) { $0 + $1.size }
             guard excess > 0 else { return }
-            for (slotKey, _, size) in entries.sorted(by: { $0.version < $1.version }) where excess > 0 {
-                self.evict(slotKey, at: now)
+            var newestDropped: UInt64 = 0
+            for (version, size) in sizes.sorted(by: { $0.version < $1.version }) where excess > 0 {
+                newestDropped = version
                 excess -= size
             }
+            self.slots = self.slots.filter { $0.value.version > newestDropped }
+            self.absent = self.next()
         }
     }
 
-    /// The number of keys in one page.
-    private static let keysPerPage = 100
-
     /// The bytes that an entry needs beside its key and payload.
     private static let overhead = 256
+    private static let keysPerPage = 100
     private static let sweepInterval: Duration = .seconds(60)
 
     package let name = "memory"
@@ -135,7 +143,7 @@ package final class MemoryTier: CacheTier {
     /// Creates an empty tier.
     ///
     /// - Parameters:
-    ///   - maximumSize: The most bytes of entries.
+    ///   - maximumSize: The most bytes of entries, tombstones and invalidated tags.
     ///   - clock: The clock that measures times to live.
     package init(maximumSize: Int = 256 << 20, clock: any LeaseClock = ContinuousClock()) {
         self.clock = clock
@@ -178,7 +186,7 @@ package final class MemoryTier: CacheTier {
                     .map { slot in
                         let age = slot.writtenAt.duration(to: now)
                         return TierEntry(payload: slot.payload, version: slot.version, age: age)
-                    } ?? .absent
+                    } ?? TierEntry(payload: nil, version: state.absent)
             }
             let known = state.namespaces[Array(namespace.utf8)] ?? Namespace()
             var generations = TierMarks(current: known.current, all: known.all)
@@ -211,6 +219,8 @@ package final class MemoryTier: CacheTier {
                             version: was.version
                         )
                         if baseVersion == nil { return .refused(version: was.version) }
+                    } else if version < state.absent {
+                        return .refused(version: state.absent)
                     }
                 }
                 let version = state.next()

@@ -29,13 +29,23 @@ struct MemoryTierTests {
         }
     }
 
-    @Test("forgets the keys of evicted entries")
-    func followsWhatIsCached() throws {
+    @Test("stays small under many removals, and stores a load that began after them")
+    func boundsTombstones() throws {
         let tier = MemoryTier(maximumSize: 100_000, clock: self.clock)
-        for key in 0..<2000 {
-            _ = try self.write("\(key)", to: tier)
-            self.clock.advance(by: CacheLimits.tombstoneTTL / 10)
-        }
-        #expect(tier.count < 200)
+        for key in 0..<2000 { _ = try tier.remove(["\(key)"], in: "n", keepFor: .seconds(600)) }
+        #expect(tier.count < 400)
+        let version = try #require(try tier.read(["0"], in: "n").entries.first?.version)
+        #expect(try self.write("0", to: tier, if: .version(0)) == .refused(version: version))
+        _ = try self.write("0", to: tier, if: .version(version))
+        #expect(try tier.read(["0"], in: "n").entries.first?.payload != nil)
+    }
+
+    @Test("invalidates everything when it forgets tags")
+    func boundsTags() throws {
+        let tier = MemoryTier(maximumSize: 100_000, clock: self.clock)
+        let first = try tier.invalidate(.tag("first"), in: "n", keepFor: .seconds(600))
+        for tag in 0..<2000 { _ = try tier.invalidate(.tag("\(tag)"), in: "n", keepFor: .seconds(600)) }
+        #expect(try tier.marks(of: ["first"], in: "n") == [0])
+        #expect(try tier.read(["a"], in: "n").marks.all > first)
     }
 }
