@@ -76,7 +76,7 @@ public struct LockError: Error, Sendable {
     /// The error of the underlying library, if any.
     public let underlying: (any Error)?
 
-    /// Whether the same call can succeed later, as after a timeout, a lost lock or an outage.
+    /// Whether the same call can succeed later or in another process, as after a timeout, a lost lock or an outage.
     public var isTemporary: Bool {
         [.timeout, .lost, .fenced, .deadlock, .storeUnavailable, .notRunning, .limitReached].contains(self.code)
     }

@@ -47,7 +47,7 @@ public struct CacheError: Error, Sendable {
     /// The cause.
     public let underlying: (any Error)?
 
-    /// Whether the same call can succeed later, as after a timeout, an overload or an outage.
+    /// Whether the same call can succeed later or in another process, as after a timeout, an overload or an outage.
     public var isTemporary: Bool {
         [.deadline, .conflict, .lockUnavailable, .tierUnavailable, .bulkheadFull, .writerFull, .notRunning]
             .contains(self.code)

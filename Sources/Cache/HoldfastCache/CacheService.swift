@@ -58,6 +58,8 @@ public final class CacheService: Sendable {
     let stopRequest = OneShotEvent()
     /// Woken when an error ends the service.
     let failed = OneShotEvent()
+    /// Woken when the service has cancelled its loads and writes, which `run()` then waits for.
+    let stopped = OneShotEvent()
     let state = Mutex(State())
     let jobs: (stream: AsyncStream<Job>, input: AsyncStream<Job>.Continuation)
     /// Counted for all services together, because a loader may read the caches of another one.
@@ -507,6 +509,7 @@ extension CacheService {
         self.jobs.input.finish()
         self.reportUndelivered()
         if let observer = self.observer { observer.report(self.report()) }
+        self.stopped.wake(.stopped)
     }
 
     /// Reports removals and messages that are lost, because the service ends.

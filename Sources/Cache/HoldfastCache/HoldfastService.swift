@@ -27,12 +27,13 @@ public final class HoldfastService: Sendable {
     private struct State {
         var phase = Phase.idle
         var failure: (any Error)?
-        /// Callers of `shutDown()`.
-        var waiting: [CheckedContinuation<Void, Never>] = []
+        var endedParts = 0
+        /// Those who wait for the end.
+        var waiting: [OneShotEvent] = []
     }
 
-    /// How long the store has to end the lock service, after it has refused the request of `start()`.
-    private static let refusalTimeout: Duration = .seconds(1)
+    /// How long cancelled work has to end and to release its locks, and a store that refuses has to end the service.
+    private static let gracePeriod: Duration = .seconds(1)
 
     /// The locks.
     public let locks: LockService
@@ -66,7 +67,8 @@ public final class HoldfastService: Sendable {
     /// Runs locks and caches in the current task.
     ///
     /// After ``shutDown()``, or a graceful shutdown of its service group, the function drains the caches, stops the
-    /// locks and returns. When its task is cancelled, it returns at once.
+    /// locks and returns. When its task is cancelled, it does not drain. Either way it waits for loaders and writers
+    /// that ignore their cancellation.
     ///
     /// - Throws: `LockError` when the store refuses this program, for example because of a wrong password, or when the
     ///   service has run before; ``CacheError`` when a journal cannot be opened.
@@ -86,28 +88,34 @@ public final class HoldfastService: Sendable {
         self.launch()
         if await self.isRefused() {
             // Only the store knows whether a refusal lasts: a wrong password does, a full disk does not.
-            let end = ContinuousClock.now + Self.refusalTimeout
-            while !self.hasEnded, .now < end, (try? await Task.sleep(for: .milliseconds(5))) != nil {}
+            await Self.waitBriefly { self.hasEnded || self.failure != nil }
         }
-        guard self.hasEnded else { return }
+        guard self.hasEnded || self.failure != nil else { return }
+        await self.shutDown()
         throw self.failure ?? LockError(.notRunning, "the HoldfastService was shut down, and cannot start again")
     }
 
     /// Stops the service, and waits until it has stopped, even if the current task is cancelled.
     ///
     /// Loads, writes, removals and messages of the caches have ``CacheServiceConfiguration/drainTimeout`` to end. Then
-    /// the locks stop, which cancels work that still holds one. Call it any number of times.
+    /// the locks stop, which cancels work that still holds one. What is cancelled has one more second to end and to
+    /// release its locks. Call the function any number of times.
     public func shutDown() async {
         // A service that never ran stops its parts too, so that their callers do not wait for a start.
         self.launch()
         self.caches.shutDown()
-        await withCheckedContinuation { continuation in
-            let hasEnded = self.state.withLock { state in
-                if state.phase != .ended { state.waiting.append(continuation) }
-                return state.phase == .ended
-            }
-            if hasEnded { continuation.resume() }
+        _ = await self.endEvent().waitUncancelled()
+    }
+
+    /// Returns an event that is woken when the service has ended.
+    fileprivate func endEvent() -> OneShotEvent {
+        let event = OneShotEvent()
+        let hasEnded = self.state.withLock { state in
+            if state.phase != .ended { state.waiting.append(event) }
+            return state.phase == .ended
         }
+        if hasEnded { event.wake(.stopped) }
+        return event
     }
 
     private var hasEnded: Bool { self.state.withLock { $0.phase == .ended } }
@@ -139,23 +147,36 @@ public final class HoldfastService: Sendable {
     }
 
     private func work() async throws {
-        defer { self.end() }
-        do {
-            try await withThrowingTaskGroup(of: Void.self) { group in
-                group.addTask { try await self.loadLocks.runUntilStopped() }
-                // Each call of these locks throws the error that has ended them.
-                if self.locks !== self.loadLocks { group.addTask { try? await self.locks.runUntilStopped() } }
-                group.addTask {
-                    try await self.caches.run()
-                    self.locks.stop()
-                    self.loadLocks.stop()
-                }
-                while try await group.next() != nil {}
+        var parts: [@Sendable () async throws -> Void] = [
+            { try await self.caches.run() }, { try await self.loadLocks.runUntilStopped() },
+        ]
+        // Each call of these locks throws the error that has ended them.
+        if self.locks !== self.loadLocks { parts.append { try? await self.locks.runUntilStopped() } }
+        await withDiscardingTaskGroup { group in
+            for part in parts { group.addTask { await self.run(part) } }
+            _ = await self.caches.stopped.wait()
+            let checks = [self.locks, self.loadLocks].map { $0.releaseCheck() }
+            self.locks.stop()
+            self.loadLocks.stop()
+            await Self.waitBriefly {
+                self.state.withLock { $0.endedParts == parts.count } && checks.allSatisfy { $0() }
             }
-        } catch {
-            self.state.withLock { $0.failure = error }
-            throw error
+            self.end()
         }
+        if let failure = self.failure { throw failure }
+    }
+
+    /// Runs one of the services; its error ends all of them.
+    private func run(_ part: () async throws -> Void) async {
+        do {
+            try await part()
+        } catch {
+            self.state.withLock { $0.failure = $0.failure ?? error }
+            self.caches.shutDown()
+            // Also if the caches could not even start.
+            self.caches.stopped.wake(.stopped)
+        }
+        self.state.withLock { $0.endedParts += 1 }
     }
 
     private func end() {
@@ -164,7 +185,13 @@ public final class HoldfastService: Sendable {
             defer { state.waiting = [] }
             return state.waiting
         }
-        for continuation in waiting { continuation.resume() }
+        for event in waiting { event.wake(.stopped) }
+    }
+
+    /// Waits until a condition holds, the grace period is over, or the task is cancelled.
+    private static func waitBriefly(until isOver: () -> Bool) async {
+        let end = ContinuousClock.now + Self.gracePeriod
+        while !isOver(), .now < end, (try? await Task.sleep(for: .milliseconds(2))) != nil {}
     }
 }
 
@@ -176,11 +203,11 @@ extension HoldfastService: Service {}
 /// Runs locks and caches during a closure.
 ///
 /// However the closure ends, ``HoldfastService/shutDown()`` follows. If the task is cancelled, the closure can still
-/// release its locks, and other processes learn of its changes.
+/// release its locks, and other processes learn of its changes. A ``HoldfastService/failure`` cancels the closure.
 ///
 /// - Parameters:
 ///   - service: A service that is not running yet.
-///   - body: The work. It runs in the caller's task and isolation.
+///   - body: The work. It runs in a child task, in the caller's isolation.
 /// - Returns: The result of the work.
 /// - Throws: The error of ``HoldfastService/start()``, of the work, or the ``HoldfastService/failure`` of the service.
 public func withHoldfast<Result>(
@@ -190,10 +217,27 @@ public func withHoldfast<Result>(
     try await service.start()
     let result: Result
     do {
-        result = try await body(service)
+        result = try await lend(body) { body in
+            try await withThrowingTaskGroup(of: Bool.self) { group in
+                // Each task returns whether it is the work.
+                group.addTask {
+                    try await body(service)
+                    return true
+                }
+                group.addTask {
+                    _ = await service.endEvent().wait()
+                    if let failure = service.failure { throw failure }
+                    return false
+                }
+                defer { group.cancelAll() }
+                while try await group.next() == false {}
+            }
+        }
     } catch {
+        // After a failure, the error of the work only says that the service has stopped.
+        let cause = service.failure ?? error
         await service.shutDown()
-        throw error
+        throw cause
     }
     await service.shutDown()
     if let failure = service.failure { throw failure }

@@ -105,7 +105,7 @@ extension HoldfastService {
 /// - Parameters:
 ///   - url: A Redis URL, `file:/DIRECTORY`, `sqlite:PATH` or `memory:`.
 ///   - configuration: Settings and observers.
-///   - body: The work. It runs in the caller's task and isolation.
+///   - body: The work. It runs in a child task, in the caller's isolation.
 /// - Returns: The result of the work.
 /// - Throws: The error of the work; `LockError` when the URL is invalid or the store refuses this program.
 public func withHoldfast<Result>(

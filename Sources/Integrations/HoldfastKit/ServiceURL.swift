@@ -51,7 +51,7 @@ package enum ServiceURL: Sendable {
                 throw Problem(description: "the URL of the memory store is `memory:`, with nothing after it")
             }
             self = .memory
-        case "sqlite": self = .sqlite(path: try Self.path(String(rest)))
+        case "sqlite": self = .sqlite(path: try Self.path(String(rest), scheme: scheme))
         case "redis+unix", "unix", "redis+sentinel", "redis-sentinel", "rediss+sentinel", "redis+cluster",
             "redis-cluster", "rediss+cluster":
             do throws(LockError) { _ = try RedisConfiguration(url: text) } catch {
@@ -60,7 +60,7 @@ package enum ServiceURL: Sendable {
             self = .redis(url: text)
         case "redis", "rediss": self = .redis(url: try Self.server(text, after: rest))
         case "file":
-            guard let path = try Self.path(rest.hasSuffix("/") ? String(rest.dropLast()) : String(rest)) else {
+            guard let path = try Self.path(String(rest.dropLast(rest.hasSuffix("/") ? 1 : 0)), scheme: scheme) else {
                 throw Problem(description: "the URL of the file cache has no directory; use file:/DIRECTORY")
             }
             self = .directory(path: path)
@@ -86,12 +86,12 @@ package enum ServiceURL: Sendable {
         return Problem(description: "unknown \(shown); use \(forms)")
     }
 
-    private static func path(_ text: String) throws(Problem) -> String? {
-        var path = try Self.withoutSettings(text)
+    private static func path(_ text: String, scheme: String) throws(Problem) -> String? {
+        var path = try Self.withoutSettings(text, scheme: scheme)
         if path.hasPrefix("//") {
             path.removeFirst(2)
             guard path.hasPrefix("/") else {
-                throw Problem(description: "the URL of a file has no host; use sqlite:PATH or sqlite:///PATH")
+                throw Problem(description: "the URL of a file has no host; use \(scheme):PATH or \(scheme):///PATH")
             }
         }
         guard !path.hasPrefix("~") else {
@@ -114,7 +114,7 @@ package enum ServiceURL: Sendable {
     }
 
     /// The path without options such as `?mode=rwc`, which other programs use and which change nothing here.
-    private static func withoutSettings(_ text: String) throws(Problem) -> String {
+    private static func withoutSettings(_ text: String, scheme: String) throws(Problem) -> String {
         guard let question = text.lastIndex(of: "?") else { return text }
         let settings = text[text.index(after: question)...].split(separator: "&")
         // A question mark that is not followed by options is a part of the file name.
@@ -122,7 +122,8 @@ package enum ServiceURL: Sendable {
         for setting in settings {
             guard ["mode=rwc", "mode=rw", "cache=shared", "cache=private"].contains(setting) else {
                 throw Problem(
-                    description: "a SQLite URL has no options; remove the ? and what follows it"
+                    description:
+                        "a \(scheme == "file" ? "file" : "SQLite") URL has no options; remove the ? and what follows it"
                 )
             }
         }

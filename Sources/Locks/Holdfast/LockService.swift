@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
+import Synchronization
 
 #if ServiceLifecycle
 import ServiceLifecycle
@@ -90,8 +91,14 @@ public final class LockService: Sendable {
     /// Runs the service as a part of another one, which stops it when its own graceful shutdown needs no more locks.
     package func runUntilStopped() async throws { try await self.engine.run() }
 
-    /// Makes ``runUntilStopped()`` return.
+    /// Makes ``runUntilStopped()`` return, which cancels the work under all locks.
     package func stop() { self.engine.stopRequest.wake(.stopped) }
+
+    /// Returns a test of whether all locks that are held now have been released.
+    package func releaseCheck() -> @Sendable () -> Bool {
+        let held = self.engine.state.withLock { Array($0.leases.values) }
+        return { held.allSatisfy { $0.releaseReply != nil } }
+    }
 
     // MARK: - Unscoped locks
 

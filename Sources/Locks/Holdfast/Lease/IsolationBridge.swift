@@ -32,7 +32,7 @@ func lendIfCalled<Argument: Sendable, Result>(
 }
 
 /// The same as ``lendIfCalled(_:isolation:to:)``, for a `scope` that throws unless it has run the work.
-func lend<Argument: Sendable, Result>(
+package func lend<Argument: Sendable, Result>(
     _ work: (Argument) async throws -> Result,
     isolation: isolated (any Actor)? = #isolation,
     to scope: (@escaping @Sendable (Argument) async throws -> Void) async throws -> Void

@@ -150,6 +150,48 @@ struct HoldfastServiceTests {
         #expect(await #expect(throws: LockError.self) { try await holdfast.start() }?.code == .notRunning)
     }
 
+    @Test("A shutdown does not wait for a loader that ignores cancellation, such as one that shuts down itself")
+    func stuckLoader() async throws {
+        var configuration = HoldfastConfiguration()
+        configuration.caches.drainTimeout = .milliseconds(10)
+        let holdfast = try HoldfastService(url: "memory:", configuration: configuration)
+        let prices = try self.prices(of: holdfast)
+        try await holdfast.start()
+        _ = try? await prices.value(for: "anvil") {
+            await holdfast.shutDown()
+            return 1
+        }
+        await holdfast.shutDown()
+        #expect(await #expect(throws: LockError.self) { try await holdfast.locks.acquire("x") }?.code == .notRunning)
+    }
+
+    @Test("A shutdown cancels a holder, which releases its lock in the store")
+    func cancelsHolders() async throws {
+        let sandbox = try await RedisSandbox()
+        let holdfast = try HoldfastService(url: sandbox.url())
+        try await holdfast.start()
+        let holder = Task { try await holdfast.locks.withLock("x") { _ in try await Task.sleep(for: .seconds(600)) } }
+        try await eventually { try await !holdfast.locks.holders(of: "x").isEmpty }
+        await holdfast.shutDown()
+        await #expect(throws: LockError.self) { try await holder.value }
+        try await eventually { try sandbox.number("EXISTS", sandbox.key("x")) == 0 }
+    }
+
+    @Test("On three new servers, a lock that seems held is an outage, so that a load does not wait for it")
+    func youngMajority() async throws {
+        let servers = [try await RedisServer(), try await RedisServer(), try await RedisServer()]
+        defer { for server in servers { server.kill() } }
+        let url = "redis://" + servers.map { "127.0.0.1:\($0.port)" }.joined(separator: ",") + "?timeout=20s"
+        try await withHoldfast(url: url + "&guard=off") { unguarded in
+            let lease = try await unguarded.locks.acquire("cache/prices/anvil")
+            try await withHoldfast(url: url + "&guard=1h") { holdfast in
+                let price = try await self.prices(of: holdfast).value(for: "anvil") { 3 }
+                #expect(price == 3)
+            }
+            _ = await lease.release()
+        }
+    }
+
     @Test("A service that never ran can be shut down")
     func shutDownFirst() async throws {
         let holdfast = try HoldfastService(url: "memory:")
@@ -157,18 +199,30 @@ struct HoldfastServiceTests {
         #expect(await #expect(throws: LockError.self) { try await holdfast.locks.acquire("x") }?.code == .notRunning)
     }
 
-    @Test("An error that ends the service is told to later callers, and thrown by the scope")
-    func failure() async throws {
-        func useBrokenJournal(_ holdfast: HoldfastService) async throws {
-            let journal = FileWriteJournal(directory: "/dev/null/x")
-            let orders = try holdfast.caches.cache("orders", of: Int.self, keyedBy: Int.self) {
-                $0.writing = .behind(Source(locks: holdfast.locks), journal: journal)
-            }
-            try await eventually { holdfast.failure != nil }
-            let late = await #expect(throws: CacheError.self) { try await orders.value(for: 1) { 1 } }
-            #expect(late?.message.contains("/dev/null/x") == true)
+    private func cacheWithBrokenJournal(in holdfast: HoldfastService) throws -> Cache<Int, Int> {
+        try holdfast.caches.cache("orders") {
+            $0.writing = .behind(Source(locks: holdfast.locks), journal: FileWriteJournal(directory: "/dev/null/x"))
         }
-        let error = await #expect(throws: CacheError.self) { try await withHoldfast(url: "memory:", useBrokenJournal) }
+    }
+
+    @Test("An error that ends the service is told to later callers")
+    func failure() async throws {
+        let holdfast = try HoldfastService(url: "memory:")
+        try await holdfast.start()
+        let orders = try self.cacheWithBrokenJournal(in: holdfast)
+        try await eventually { holdfast.failure != nil }
+        let late = await #expect(throws: CacheError.self) { try await orders.value(for: 1) { 1 } }
+        #expect(late?.message.contains("/dev/null/x") == true)
+        await holdfast.shutDown()
+    }
+
+    @Test("An error that ends the service cancels the closure of its scope")
+    func failureInScope() async throws {
+        func serve(_ holdfast: HoldfastService) async throws {
+            _ = try self.cacheWithBrokenJournal(in: holdfast)
+            try await Task.sleep(for: .seconds(3600))
+        }
+        let error = await #expect(throws: CacheError.self) { try await withHoldfast(url: "memory:", serve) }
         #expect(error?.code == .storage)
     }
 
