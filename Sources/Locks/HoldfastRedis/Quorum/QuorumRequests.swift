@@ -32,8 +32,8 @@ package struct QuorumRequests: Sendable {
     private var ended: Set<RequestID> = []
     /// The number of attempts of each waiting request.
     private var tries: [RequestID: Int] = [:]
-    /// The number of attempts of each request in which the votes were split.
-    private var splits: [RequestID: Int] = [:]
+    /// The number of attempts of each request in which the votes were split, and the longest time that one took.
+    private var splits: [RequestID: (count: Int, longest: Duration)] = [:]
     /// The servers where a late copy of an unanswered request may still arrive.
     private var doubts: [RequestID: Set<Int>] = [:]
     /// The servers that sent a message about a request.
@@ -108,11 +108,13 @@ package struct QuorumRequests: Sendable {
 
     /// Counts an attempt in which the votes were split.
     ///
-    /// - Returns: The number of earlier ones.
-    package mutating func split(_ id: RequestID) -> Int {
+    /// - Returns: The number of earlier ones, and the longest time that one of them or this one took.
+    package mutating func split(_ id: RequestID, took time: Duration) -> (earlier: Int, longest: Duration) {
         self.tries[id] = self.attempt(of: id)
-        defer { self.splits[id, default: 0] += 1 }
-        return self.splits[id, default: 0]
+        let earlier = self.splits[id]?.count ?? 0
+        let longest = max(self.splits[id]?.longest ?? .zero, time)
+        self.splits[id] = (earlier + 1, longest)
+        return (earlier, longest)
     }
 
     /// Removes a request that has ended.

@@ -28,13 +28,15 @@ extension RedisQuorumLockStore {
         switch try await self.attempt(request) {
         case .decided(let reply): return reply
         case .split(let waiting):
-            let splits = self.requests.withLock { $0.split(request.id) }
+            let splits = self.requests.withLock { $0.split(request.id, took: sent.duration(to: .now)) }
             guard request.contention == .queue, request.waitLimit != .zero else {
-                return try await self.settleSplit(of: request, at: waiting, sent: sent)
+                return try await self.settleSplit(of: request, at: waiting, roundTrip: splits.longest)
             }
             // A random pause lets one of the requests win.
             var waiting = waiting
-            waiting.checkAfter = .microseconds(Int64.random(in: 500...(2000 << min(splits, Self.longestBackoff))))
+            waiting.checkAfter = .microseconds(
+                Int64.random(in: 500...(2000 << min(splits.earlier, Self.longestBackoff)))
+            )
             if let limit = request.waitLimit, limit - sent.duration(to: .now) < Self.lastCall {
                 // Only a signal makes the caller ask again after its wait limit. It then asks with a limit of zero.
                 await self.pause(for: min(waiting.checkAfter, .milliseconds(10)))
@@ -84,11 +86,11 @@ extension RedisQuorumLockStore {
     private func settleSplit(
         of request: LockRequest,
         at waiting: AcquireReply.Waiting,
-        sent: ContinuousClock.Instant
+        roundTrip: Duration
     ) async throws -> AcquireReply {
         let reply: AcquireReply
         do {
-            reply = try await self.repeatSplit(of: request.queuedBriefly, at: waiting, sent: sent)
+            reply = try await self.repeatSplit(of: request.queuedBriefly, at: waiting, roundTrip: roundTrip)
         } catch {
             if request.contention == .fail { _ = try? await self.withdraw(request.key) }
             throw error
@@ -101,13 +103,13 @@ extension RedisQuorumLockStore {
     private func repeatSplit(
         of request: LockRequest,
         at waiting: AcquireReply.Waiting,
-        sent: ContinuousClock.Instant
+        roundTrip: Duration
     ) async throws -> AcquireReply {
         let timeout = self.configuration.servers.map(\.timeout).max() ?? RedisConfiguration.defaultTimeout
         var split = SplitVote(reference: request.id.reference, timeout: timeout)
-        var (waiting, sent) = (waiting, sent)
+        var (waiting, roundTrip) = (waiting, roundTrip)
         while true {
-            switch split.next(against: waiting.blockers, roundTrip: sent.duration(to: .now)) {
+            switch split.next(against: waiting.blockers, roundTrip: roundTrip) {
             case .retry(let range):
                 await self.pause(for: range.lowerBound + (range.upperBound - range.lowerBound) * .random(in: 0.0...1))
             case .held: return .waiting(waiting)
@@ -117,11 +119,12 @@ extension RedisQuorumLockStore {
                     "no request has won a majority of the Redis servers for \(request.resource); try again"
                 )
             }
-            sent = .now
+            let sent = ContinuousClock.now
             switch try await self.attempt(request) {
             case .decided(let reply): return reply
             case .split(let next): waiting = next
             }
+            roundTrip = sent.duration(to: .now)
         }
     }
 

@@ -26,6 +26,11 @@ package struct SplitVote: Sendable {
     private let reference: String
     private let timeout: Duration
     private var attempts = 0
+    /// The longest time that a vote took.
+    ///
+    /// A rival needs about as long to undo its attempt. The last vote alone can be much shorter, because it leaves out
+    /// the servers that are still undoing the previous one.
+    private var longestVote: Duration = .zero
     /// The tokens of the grants that blocked earlier attempts; each attempt of a rival has a new one.
     private var seen: Set<FencingToken?> = []
 
@@ -47,11 +52,12 @@ package struct SplitVote: Sendable {
     /// - Returns: The next step.
     package mutating func next(against blockers: [Holder], roundTrip: Duration) -> Step {
         self.attempts += 1
+        self.longestVote = max(self.longestVote, roundTrip)
         let rivals = blockers.filter { $0.heldFor ?? .zero < self.timeout && !self.seen.contains($0.fencingToken) }
         self.seen.formUnion(blockers.map(\.fencingToken))
         guard blockers.isEmpty || !rivals.isEmpty else { return .held }
         guard self.attempts < Self.attemptLimit else { return .undecided }
-        let unit = min(max(roundTrip, .milliseconds(1 << self.attempts)), Self.longestUnit)
+        let unit = min(max(self.longestVote, .milliseconds(1 << self.attempts)), Self.longestUnit)
         let isFirst = rivals.allSatisfy { self.reference < $0.reference ?? "" }
         return .retry(after: isFirst ? unit...(unit * 1.5) : (unit * 3)...(unit * 5))
     }

@@ -171,6 +171,16 @@ struct QuorumPartsTests {
         #expect(steps(against: Array(1...10)).firstIndex(of: .undecided) == 9)
     }
 
+    @Test
+    func `a quick vote without the distant servers does not shorten the pause that a rival needs to undo`() {
+        var (requests, split) = (QuorumRequests(), SplitVote(reference: "a", timeout: .seconds(2)))
+        let id = Make.request("x").id
+        _ = requests.split(id, took: .milliseconds(40))
+        let longest = requests.split(id, took: .milliseconds(1)).longest
+        let steps = [longest, .milliseconds(1)].map { split.next(against: [], roundTrip: $0) }
+        #expect(steps.allSatisfy { $0 == .retry(after: .milliseconds(40) ... .milliseconds(60)) })
+    }
+
     // MARK: - Renewing
 
     @Test
