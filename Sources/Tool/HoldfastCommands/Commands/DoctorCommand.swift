@@ -38,6 +38,8 @@ package struct DoctorCommand: AsyncParsableCommand {
         let missingFile = StoreFactory.missingFile(of: url)
         findings += try await WaitNotice(store: try self.storage.name()).awaitingStore {
             switch url {
+            case .directory where missingFile == nil:
+                [try await Self.checkTier(at: url)] + (try await Self.checkLocks(at: url))
             case .directory, .cacheServer: [try await Self.checkTier(at: url)]
             case .memory, .sqlite, .redis, .zookeeper: try await Self.checkLocks(at: url)
             }

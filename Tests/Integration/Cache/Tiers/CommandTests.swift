@@ -66,6 +66,20 @@ struct CommandTests {
         #expect(try await HoldfastProcess.run(["doctor", "--store", url], in: self.directory).status == 0)
     }
 
+    @Test func `a directory has locks too, which doctor checks once there is a lock file`() async throws {
+        let store = ["--store", "file:\(self.directory.path)"]
+        func output(of arguments: [String]) async throws -> String {
+            let result = try await HoldfastProcess.run(arguments + store, in: self.directory)
+            #expect(result.status == 0, "\(result)")
+            return result.output
+        }
+        #expect(try await !output(of: ["doctor"]).contains("latency"))
+        _ = try await output(of: ["acquire", "nightly"])
+        #expect(try await output(of: ["ls"]).contains("nightly"))
+        let findings = try await output(of: ["doctor"])
+        #expect(findings.contains("for caches") && findings.contains("latency"))
+    }
+
     @Test func `a mistyped directory is named and not created`() async throws {
         let arguments = ["cache", "invalidate", "a", "--all", "--yes", "--store", "file:\(self.directory.path)/typo"]
         let result = try await HoldfastProcess.run(arguments, in: self.directory)
