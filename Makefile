@@ -161,6 +161,10 @@ release: ## Check the version, the changelog and the API pages, and tag the last
 portability: ## Type-check the libraries and their tests with the headers of macOS and musl, after `make traits` (5 minutes)
 	@.ci/bootstrap python3-pip
 	@.ci/portability.py "$(TRAITS_BUILD)/debug"
+	@# Only the unit tests import these modules, so `make traits` has not compiled them.
+	@for module in InMemoryLogging MetricsTestKit InMemoryTracing; do \
+		HOLDFAST_TESTS=trait,$(ALSO) $(COMPILE) .ci/quietly $(SWIFT) build $(EXTRAS) --target $$module || exit; \
+	done
 	@.ci/portability.py "$(TRAITS_BUILD)/debug" macos tests
 
 docs: ## Build the API reference of all libraries in .build-docs (it compiles them as `make traits` does)
