@@ -73,11 +73,11 @@ struct CommandTests {
             #expect(result.status == 0, "\(result)")
             return result.output
         }
-        #expect(try await !output(of: ["doctor"]).contains("latency"))
+        #expect(try await !output(of: ["doctor"]).contains("integrity"))
         _ = try await output(of: ["acquire", "nightly"])
         #expect(try await output(of: ["ls"]).contains("nightly"))
         let findings = try await output(of: ["doctor"])
-        #expect(findings.contains("for caches") && findings.contains("latency"))
+        #expect(findings.contains("for caches") && findings.contains("integrity"))
     }
 
     @Test func `a mistyped directory is named and not created`() async throws {
