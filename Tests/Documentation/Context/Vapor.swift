@@ -78,7 +78,11 @@ protocol StorageKey { associatedtype Value: Sendable }
 
 // MARK: Fluent
 
-protocol Database: Sendable {}
+protocol Database: Sendable {
+    func transaction<Result: Sendable>(
+        _ closure: @escaping @Sendable (any Database) async throws -> Result
+    ) async throws -> Result
+}
 
 extension Application {
     var db: any Database { placeholder() }
@@ -142,3 +146,4 @@ func pay(order: Int, on database: any Database, fencedBy token: FencingToken) as
 func findProduct(_ id: Int, on database: any Database) async throws -> ProductDTO? { nil }
 func send(_ job: SendInvoice) async throws {}
 func book(_ message: Message, fencedBy token: FencingToken) async throws {}
+func raisePrices(on database: any Database) async throws {}
