@@ -3,9 +3,6 @@
 import HoldfastCore
 
 extension SharedCache {
-    /// The number of keys that are loaded together.
-    private static var warmingBatch: Int { 100 }
-
     /// Reads or loads entries before they are asked for, for example before a service reports that it is ready.
     ///
     /// ```swift
@@ -23,7 +20,7 @@ extension SharedCache {
     ///   - onProgress: Called after each 100 keys.
     ///   - loader: Loads the missing values. Keys that are missing in the result have no value.
     /// - Returns: The numbers at the end.
-    /// - Throws: ``CacheError`` if the tier does not return the keys, or `CancellationError`.
+    /// - Throws: ``CacheError`` if the source is not valid or the tier does not return the keys, or `CancellationError`.
     @discardableResult
     public func warm(
         _ source: WarmingSource<Key>,
@@ -31,34 +28,53 @@ extension SharedCache {
         onProgress: (WarmingProgress) -> Void = { _ in },
         loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]
     ) async throws -> WarmingProgress {
-        guard keysPerSecond ?? 1 > 0 else {
-            throw CacheError(.invalidArgument, "keysPerSecond is \(keysPerSecond ?? 0); it must be 1 or more")
-        }
-        var progress = WarmingProgress()
-        func load(_ keys: [Key]) async throws {
-            let clock = self.memory.service.clock.sleeper
-            let start = clock.now
-            do {
-                progress.values += try await AccessContext.$isAhead.withValue(true) {
-                    try await self.values(for: keys, loader: loader).count
-                }
-            } catch {
-                if error is CancellationError || Task.isCancelled { throw error }
-                progress.failures += keys.count
-            }
-            progress.keys += keys.count
-            onProgress(progress)
-            guard let keysPerSecond else { return }
-            try await clock.sleep(until: start.advanced(by: .seconds(keys.count) / keysPerSecond), tolerance: nil)
-        }
-        func loadAll(_ keys: [Key]) async throws {
-            progress.total = keys.count
-            for batch in keys.chunked(by: Self.warmingBatch) { try await load(batch) }
-        }
+        try await self.warm(source, keysPerSecond: keysPerSecond, onProgress: onProgress, using: .batch(loader))
+    }
+
+    /// Reads entries, or loads them with their usual loader, before they are asked for, eight at a time.
+    ///
+    /// ```swift
+    /// try await products.warm(.range(1...5000)) { id, context in
+    ///     let product = try await database.product(id)
+    ///     context.tags = ["brand/\(product.brand)"]
+    ///     return product
+    /// }
+    /// ```
+    ///
+    /// Each entry is the one that a read with this loader and these options makes, with its tags and lifetime. A key that
+    /// cannot be loaded is counted, and does not end the work.
+    ///
+    /// - Parameters:
+    ///   - source: The keys.
+    ///   - options: The options that reads of these keys pass; `nil` for the cache's options.
+    ///   - keysPerSecond: The highest rate, to spare the source; `nil` for no limit.
+    ///   - onProgress: Called after each 100 keys.
+    ///   - loader: Loads the value of one key; throws ``NotFound`` when there is none.
+    /// - Returns: The numbers at the end.
+    /// - Throws: ``CacheError`` if the source is not valid or the tier does not return the keys, or `CancellationError`.
+    @discardableResult
+    public func warm(
+        _ source: WarmingSource<Key>,
+        options: CacheOptions? = nil,
+        keysPerSecond: Int? = nil,
+        onProgress: (WarmingProgress) -> Void = { _ in },
+        loader: @escaping @Sendable (Key, LoadContext<Value>) async throws -> Value
+    ) async throws -> WarmingProgress {
+        try await self.warm(source, keysPerSecond: keysPerSecond, onProgress: onProgress, using: .each(loader, options))
+    }
+
+    private func warm(
+        _ source: WarmingSource<Key>,
+        keysPerSecond: Int?,
+        onProgress: (WarmingProgress) -> Void,
+        using loader: WarmOperation<Key, Value>.Loader
+    ) async throws -> WarmingProgress {
+        var operation = try WarmOperation(for: self.memory, keysPerSecond: keysPerSecond, loader: loader)
         switch source.kind {
-        case .keys(let keys): try await loadAll(keys)
-        case .lastRun: try await loadAll(self.savedKeys())
-        case .mostUsed(let limit): try await loadAll(self.mostUsedKeys(limit: limit))
+        case .keys, .range, .pattern: try await operation.run(source, onProgress: onProgress)
+        case .lastRun: try await operation.run(.keys(self.savedKeys()), onProgress: onProgress)
+        case .mostUsed(let limit):
+            try await operation.run(.keys(self.mostUsedKeys(limit: limit)), onProgress: onProgress)
         case .prefix(let prefix):
             var cursor: String?
             repeat {
@@ -67,11 +83,12 @@ extension SharedCache {
                     try await $0.keys(in: name, prefix: prefix, after: last)
                 }
                 let keys = page.keys.compactMap { self.tierClient.keyNamed($0) }
-                for batch in keys.chunked(by: Self.warmingBatch) { try await load(batch) }
+                try await operation.run(page: keys, onProgress: onProgress)
                 cursor = page.next
             } while cursor != nil
-            progress.total = progress.keys
         }
+        var progress = operation.progress
+        progress.total = progress.keys
         return progress
     }
 

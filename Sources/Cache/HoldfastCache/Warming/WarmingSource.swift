@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// The keys that a cache loads before they are asked for; see ``SharedCache/warm(_:keysPerSecond:onProgress:loader:)``.
+///
+/// A cache without a tier can use ``keys(_:)``, ``range(_:limit:)`` and ``pattern(_:limit:)``.
 public struct WarmingSource<Key: CacheKey>: Sendable {
     enum Kind: Sendable {
         case keys([Key])
+        case range(count: Int, limit: Int, text: @Sendable (Int) -> String)
+        case pattern(String, limit: Int)
         case prefix(String)
         case lastRun
         case mostUsed(Int)
@@ -13,6 +17,29 @@ public struct WarmingSource<Key: CacheKey>: Sendable {
 
     /// The given keys.
     public static func keys(_ keys: some Sequence<Key>) -> Self { Self(kind: .keys(Array(keys))) }
+
+    /// All keys that a pattern with braces makes, whether they are cached or not.
+    ///
+    /// `product/{1..500}/{en,de}` makes 1,000 keys. `{001..500}` pads numbers with zeros. A backslash makes the next
+    /// character plain.
+    ///
+    /// - Parameters:
+    ///   - pattern: The pattern.
+    ///   - limit: The largest number of keys. A pattern that makes more is refused before any key is read.
+    /// - Returns: The source.
+    public static func pattern(_ pattern: String, limit: Int = 100_000) -> Self {
+        Self(kind: .pattern(pattern, limit: limit))
+    }
+
+    /// All keys of a range of numbers, whether they are cached or not.
+    ///
+    /// - Parameters:
+    ///   - range: The range.
+    ///   - limit: The largest number of keys. A longer range is refused before any key is read.
+    /// - Returns: The source.
+    public static func range(_ range: ClosedRange<Key>, limit: Int = 100_000) -> Self where Key: FixedWidthInteger {
+        Self(kind: .range(count: range.clampedCount, limit: limit) { (range.lowerBound + Key($0)).cacheKey })
+    }
 
     /// The keys of the entries in the tier whose text starts with a prefix; all entries for an empty one.
     public static func prefix(_ prefix: String) -> Self { Self(kind: .prefix(prefix)) }

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCache
+import HoldfastCore
+import HoldfastTestSupport
+import HoldfastTesting
+import Synchronization
+import Testing
+
+@Suite(.timeLimit(.minutes(15)))
+struct WarmingPatternTests {
+    /// The keys for which a local cache calls the loader, sorted.
+    private func loaded<Key: CacheKey & Comparable>(by source: WarmingSource<Key>) async throws -> [Key] {
+        let keys = Mutex<[Key]>([])
+        try await withCacheService(CacheService()) { service in
+            let cache = try service.cache("test", of: Int.self, keyedBy: Key.self)
+            try await cache.warm(source) { batch in
+                keys.withLock { $0 += batch }
+                return [:]
+            }
+        }
+        return keys.withLock { $0.sorted() }
+    }
+
+    @Test(arguments: [
+        ("p/{1..2}/{en,de}", ["p/1/de", "p/1/en", "p/2/de", "p/2/en"]),
+        ("{08..10}", ["08", "09", "10"]),
+        ("{0..1}{,.gz}", ["0", "0.gz", "1", "1.gz"]),
+        (#"\{ä,b\}\*{x\,y,z}"#, ["{ä,b}*x,y", "{ä,b}*z"]),
+        ("plain?", ["plain?"]),
+    ])
+    func `a pattern makes all combinations`(pattern: String, keys: [String]) async throws {
+        #expect(try await self.loaded(by: .pattern(pattern)) == keys)
+    }
+
+    @Test(arguments: [
+        ("a{1..3", "brace"), ("a}", "brace"), ("{a,{b,c}}", "brace"), ("{3..1}", "rising"), ("{a}", "choices"),
+        ("{}", "choices"), ("eu/*", "prefix"), ("{1..1000}/{1..1000}", "1000000 keys"),
+        ("{0..9223372036854775807}{0..9}", "too many"),
+    ])
+    func `a bad pattern is refused with its cause`(pattern: String, cause: String) async throws {
+        let error = await #expect(throws: CacheError.self) {
+            try await self.loaded(by: WarmingSource<String>.pattern(pattern))
+        }
+        #expect(error?.code == .invalidArgument && error?.message.contains(cause) == true)
+    }
+
+    @Test func `a range is warmed whole or not at all`() async throws {
+        #expect(try await self.loaded(by: .range(-1...249)) == Array(-1...249))
+        #expect(try await self.loaded(by: .range(Int.max - 1...Int.max)) == [Int.max - 1, Int.max])
+        let refused: [WarmingSource<Int>] = [
+            .range(1...11, limit: 10), .range(Int.min...Int.max, limit: .max), .pattern("{1,2,x}"), .lastRun,
+            .prefix(""), .mostUsed(1),
+        ]
+        for source in refused {
+            await #expect(throws: CacheError.self) { try await self.loaded(by: source) }
+        }
+    }
+
+    @Test func `the usual loader gives each entry its own tags, in all processes`() async throws {
+        try await withNodes(2) { (_, nodes) async throws in
+            let end = try await nodes[0].cache.warm(.pattern("{a,b,none,bad}/{1..30}")) { key, context in
+                if key.hasPrefix("none") { throw NotFound() }
+                if key.hasPrefix("bad") { throw CacheError(.tierUnavailable, "the source is down") }
+                context.tags = [String(key.prefix(1))]
+                return key
+            }
+            #expect(end.keys == 120 && end.values == 60 && end.failures == 30 && end.total == 120)
+            try await nodes[1].cache.invalidate(tag: "a")
+            #expect(try await nodes[1].cache.get("a/7") == nil)
+            #expect(try await nodes[1].cache.get("b/7") == "b/7")
+            #expect(await eventually { nodes[0].cache.cached("a/7") == nil })
+            #expect(nodes[0].cache.cached("b/7") == "b/7")
+        }
+    }
+
+    @Test func `eight loaders run at a time, with the options of the reads`() throws {
+        try simulate { clock in
+            try await withCacheService(CacheService(clock: clock)) { service in
+                let cache = try service.cache("test", of: Int.self, keyedBy: Int.self)
+                let (start, options) = (clock.now, cache.options.with { $0.tags = ["all"] })
+                try await cache.warm(.range(1...80), options: options) { key, _ in
+                    try await clock.sleep(for: .seconds(1))
+                    return key
+                }
+                #expect(start.duration(to: clock.now) == .seconds(10))
+                cache.invalidate(tag: "other")
+                #expect(cache.cached(80) == 80)
+                cache.invalidate(tag: "all")
+                #expect(cache.cached(80) == nil)
+            }
+        }
+    }
+}
