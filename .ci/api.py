@@ -28,7 +28,7 @@ EXPORTED = {
     "HoldfastCodec": ["HoldfastJSONSchema", "HoldfastMessagePack", "HoldfastPickle"],
     "HoldfastHTTPClient": ["HoldfastHTTP"],
     "HoldfastHummingbird": ["HoldfastHTTP"],
-    "HoldfastMemcached": ["HoldfastMemcachedClient"],
+    "HoldfastMemcached": ["HoldfastMemcachedClient", "HoldfastConnection"],
     "HoldfastRedis": ["HoldfastRedisClient"],
     # The client is not exported, but the page lists conformances to its internal protocol SQLiteValue.
     "HoldfastSQLite": ["HoldfastSQLiteLocks", "HoldfastSQLiteClient"],

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCache
+public import HoldfastConnection
 import HoldfastCore
 import HoldfastSupport
 public import NIOCore
@@ -38,7 +39,11 @@ public struct HazelcastConfiguration: Sendable {
     public var password: String?
     /// The timeout of a round trip, from 10 ms to 60 s.
     public var timeout: Duration = .seconds(2)
-    /// Adds handlers for TLS to the pipeline of a new connection; `nil` for unencrypted connections.
+    /// The TLS settings; `nil` for unencrypted connections, unless ``secure`` is set.
+    public var tls: TLSSettings?
+    /// The time of silence after which TCP probes the server, from 1 s to 2 h; `nil` for no probes.
+    public var keepAlive: Duration? = KeepAlive.standard
+    /// Adds handlers of your own for TLS to the pipeline of a new connection, instead of ``tls``.
     ///
     /// The second argument is the host name of the member. The function is called on the event loop of the channel.
     public var secure: (@Sendable (any Channel, String) throws -> Void)?
@@ -51,7 +56,8 @@ public struct HazelcastConfiguration: Sendable {
     /// Creates a configuration from a URL.
     ///
     /// The form is `hazelcast://[user:password@]host[:port][,host[:port]…][?setting=value&…]`. All parts are
-    /// percent-decoded. The settings are `cluster`, `map`, and `timeout` in seconds or with a unit as in `500ms`.
+    /// percent-decoded. The settings are `cluster`, `map`, `timeout` in seconds or with a unit as in `500ms`, and
+    /// `keepalive`. `hazelcasts://` adds TLS, with the settings `ca`, `cert`, `key`, `sni` and `verify`.
     ///
     /// - Parameter url: The URL. Errors never quote it, because it may contain a password.
     /// - Throws: `CacheError` with code `invalidArgument` if the URL is invalid.
@@ -60,16 +66,19 @@ public struct HazelcastConfiguration: Sendable {
         let parts = try ServerURL(url) { Self.invalid("\($0); \(form)") }
         let (path, login) = try (parts.path(), parts.login())
         let (servers, settings) = try (parts.servers(defaultPort: Member.defaultPort), parts.settings())
-        guard parts.scheme == "hazelcast" else { throw Self.invalid("its scheme is unknown; \(form)") }
+        guard ["hazelcast", Self.secureScheme].contains(parts.scheme) else {
+            throw Self.invalid("its scheme is unknown; \(form)")
+        }
         guard path.isEmpty || path == "/" else { throw Self.invalid("it has a path; \(form)") }
         self.init(members: servers.map { Member(host: $0.host, port: $0.port) })
+        if parts.scheme == Self.secureScheme { self.tls = TLSSettings() }
         (self.user, self.password) = (login.user, login.password)
         for setting in settings {
             switch setting.name {
             case "cluster": self.cluster = setting.value
             case "map": self.map = setting.value
             case "timeout": self.timeout = URLText.duration(setting.value) ?? .zero
-            default: throw Self.invalid("it has an unknown setting; there are cluster, map and timeout")
+            default: try self.read(transport: setting, others: "cluster, map")
             }
         }
         try self.check()
@@ -92,18 +101,24 @@ public struct HazelcastConfiguration: Sendable {
         guard (Duration.milliseconds(10) ... .seconds(60)).contains(self.timeout) else {
             throw Self.invalid("timeout must be from 10ms to 60s")
         }
+        try self.checkTransport()
     }
 
-    private static func invalid(_ reason: String) -> CacheError {
+    /// Returns an error for an address or setting that cannot be used.
+    package static func invalid(_ reason: String) -> CacheError {
         CacheError(.invalidArgument, "this Hazelcast address cannot be used: \(reason)")
     }
+}
+
+extension HazelcastConfiguration: TransportConfiguration {
+    package static var secureScheme: String { "hazelcasts" }
 }
 
 extension HazelcastConfiguration: CustomStringConvertible, CustomReflectable {
     /// The URL without login and settings.
     public var description: String {
         let addresses = self.members.map { $0.host.contains(":") ? "[\($0.host)]:\($0.port)" : "\($0.host):\($0.port)" }
-        return "hazelcast://\(addresses.joined(separator: ","))"
+        return "\(self.tls == nil ? "hazelcast" : Self.secureScheme)://\(addresses.joined(separator: ","))"
     }
 
     /// Contains only the description, so that `dump` does not show the password.

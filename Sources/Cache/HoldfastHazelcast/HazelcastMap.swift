@@ -21,12 +21,10 @@ struct HazelcastMap: KeyValueStore {
 
     var timeResolution: Duration { .seconds(1) }
 
-    init(_ configuration: HazelcastConfiguration) {
+    init(_ configuration: HazelcastConfiguration) throws(CacheError) {
         self.requests = MapRequests(name: configuration.map)
-        let options = ConnectionOptions(
-            servers: configuration.members.map { .host($0.host, port: $0.port) },
-            timeout: configuration.timeout,
-            secure: configuration.secure
+        let options = try configuration.connectionOptions(
+            for: configuration.members.map { .host($0.host, port: $0.port) }
         )
         self.client = RequestClient(of: "Hazelcast", options: options) { HazelcastSession(configuration) }
     }

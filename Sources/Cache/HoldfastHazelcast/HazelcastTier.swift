@@ -37,7 +37,8 @@ public final class HazelcastTier: CacheTier, CountingTier {
     /// Creates a tier without connecting yet.
     ///
     /// - Parameter configuration: The address and options of the cluster.
-    /// - Throws: `CacheError` with code `invalidArgument` if a setting is out of its range.
+    /// - Throws: `CacheError` with code `invalidArgument` if a setting is out of its range, a file that it names cannot be
+    ///   used, or the build lacks the trait for it.
     public convenience init(_ configuration: HazelcastConfiguration) throws(CacheError) {
         try self.init(configuration, clock: ServerClock())
     }
@@ -51,7 +52,7 @@ public final class HazelcastTier: CacheTier, CountingTier {
     package init(_ configuration: HazelcastConfiguration, clock: ServerClock) throws(CacheError) {
         try configuration.check()
         self.configuration = configuration
-        self.tier = KeyValueTier(HazelcastMap(configuration), clock: clock)
+        self.tier = KeyValueTier(try HazelcastMap(configuration), clock: clock)
     }
 
     /// Checks once whether the servers accept this client, and returns.

@@ -43,10 +43,10 @@ final class NATSBucket: KeyValueStore {
     var timeResolution: Duration { .milliseconds(1) }
     var rollbacks: Int { self.progress.withLock { $0.rollbacks } }
 
-    init(_ configuration: NATSConfiguration) {
+    init(_ configuration: NATSConfiguration) throws(CacheError) {
         self.configuration = configuration
         self.start = "$KV.\(configuration.bucket)."
-        self.client = RequestClient(of: "NATS", options: configuration.connectionOptions) {
+        self.client = RequestClient(of: "NATS", options: try configuration.connectionOptions()) {
             NATSRequests(configuration)
         }
     }

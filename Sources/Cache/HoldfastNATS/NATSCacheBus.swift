@@ -3,6 +3,7 @@
 public import HoldfastCache
 import HoldfastConnection
 public import HoldfastCore
+import HoldfastKeyValue
 import NIOCore
 import Synchronization
 
@@ -51,11 +52,12 @@ public final class NATSCacheBus: CacheBus {
     /// Creates a bus without connecting yet.
     ///
     /// - Parameter configuration: The address and options of the servers.
-    /// - Throws: `CacheError` with code `invalidArgument` if a setting is out of its range.
+    /// - Throws: `CacheError` with code `invalidArgument` if a setting is out of its range, a file that it names cannot be
+    ///   used, or the build lacks the trait for it.
     public init(_ configuration: NATSConfiguration) throws(CacheError) {
         try configuration.check()
         self.configuration = configuration
-        var options = configuration.connectionOptions
+        var options = try configuration.connectionOptions()
         options.pauses = RetrySchedule(base: .milliseconds(50), cap: .seconds(2))
         self.connection = Connection(options)
         self.state = Mutex(State(session: Session(configuration, now: .now())))
@@ -81,7 +83,7 @@ public final class NATSCacheBus: CacheBus {
             let outcome = try await self.serveNextServer()
             if !outcome.hasListened {
                 failures.append(outcome.reason)
-                guard failures.count == self.configuration.servers.count else { continue }
+                guard failures.count >= self.connection.roundLength else { continue }
                 if let refusal = failures.first(where: { $0.code == .tierRefused }) {
                     self.state.withLock { $0.refusal = refusal }
                     throw refusal
@@ -142,9 +144,10 @@ public final class NATSCacheBus: CacheBus {
     private func open() -> EventLoopFuture<Outcome> {
         if let outcome = self.state.withLock({ $0.outcome }) { return outcome.futureResult }
         let outcome = self.connection.loop.makePromise(of: Outcome.self)
+        let credentials = self.configuration.readCredentials()
         self.connection.open { self.handle($0) }
         self.state.withLock { state in
-            state.session = Session(self.configuration, now: .now())
+            state.session = Session(self.configuration, credentials: credentials, now: .now())
             state.outcome = outcome
         }
         return outcome.futureResult
@@ -171,6 +174,7 @@ public final class NATSCacheBus: CacheBus {
             case .listen:
                 self.connection.didLogIn()
                 self.subscribers.welcome(everybody: true)
+            case .announce(let servers): self.connection.announce(servers)
             case .deliver(let message): self.subscribers.tell(.message(message.payload))
             case .resume(let promise, let result): promise.resume(returning: result)
             case .close(let error): self.end(because: error)
@@ -182,9 +186,10 @@ public final class NATSCacheBus: CacheBus {
     private func end(because reason: CacheError) {
         guard let outcome = self.state.withLock({ $0.outcome.take() }) else { return }
         self.connection.close()
+        let attempt = self.connection.attempt
+        let reason = attempt.reported(reason)
         self.state.withLock { $0.lastReason = reason }
         self.advance(.lost(reason))
-        let attempt = self.connection.attempt
         if attempt.hasConnected { self.subscribers.tell(.interrupted) }
         outcome.succeed(Outcome(reason: reason, hasListened: attempt.hasLoggedIn))
     }
@@ -192,11 +197,10 @@ public final class NATSCacheBus: CacheBus {
     private func error(for failure: ConnectionFailure) -> CacheError {
         let attempt = self.connection.attempt
         guard attempt.hasConnected else {
-            let server = self.configuration.servers[attempt.server]
-            return CacheError(.tierUnavailable, "there is no connection to NATS at \(server)")
+            return CacheError(.tierUnavailable, "there is no connection to NATS at \(attempt.server)")
         }
         return switch failure {
-        case .tls(let error): CacheError(.tierRefused, "TLS cannot be used for NATS: \(error)")
+        case .tls(let error): CacheError(.tierRefused, "no TLS with NATS at \(attempt.server): \(error)")
         case .loginTimeout:
             CacheError(.tierUnavailable, "the NATS server did not answer in time (\(self.configuration))")
         case .network, .closedByServer: CacheError(.tierUnavailable, "the connection to \(self.configuration) was lost")

@@ -30,7 +30,8 @@ public final class NATSCacheTier: CacheTier, CountingTier {
     /// Creates a tier without connecting yet.
     ///
     /// - Parameter configuration: The address and options of the servers.
-    /// - Throws: `CacheError` with code `invalidArgument` if a setting is out of its range.
+    /// - Throws: `CacheError` with code `invalidArgument` if a setting is out of its range, a file that it names cannot be
+    ///   used, or the build lacks the trait for it.
     public convenience init(_ configuration: NATSConfiguration) throws(CacheError) {
         try self.init(configuration, clock: ServerClock())
     }
@@ -44,7 +45,7 @@ public final class NATSCacheTier: CacheTier, CountingTier {
     package init(_ configuration: NATSConfiguration, clock: ServerClock) throws(CacheError) {
         try configuration.check()
         self.configuration = configuration
-        self.tier = KeyValueTier(NATSBucket(configuration), clock: clock)
+        self.tier = KeyValueTier(try NATSBucket(configuration), clock: clock)
     }
 
     /// Checks once whether the servers accept this client, and returns.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCache
-import HoldfastConnection
+public import HoldfastConnection
 import HoldfastCore
 import HoldfastSupport
 public import NIOCore
@@ -44,6 +44,12 @@ public struct NATSConfiguration: Sendable {
     public var servers: [Server]
     /// The login; `nil` for none.
     public var login: Login?
+    /// A credentials file with the JWT and the NKey seed of a user; `nil` for none.
+    ///
+    /// It is read again for each connection, and needs the package trait `Encryption`.
+    public var credentialsFile: String?
+    /// Whether the client also uses the servers that the cluster announces.
+    public var discoversServers = true
     /// The subject of the messages.
     ///
     /// Each group of processes that share entries needs one of its own.
@@ -62,7 +68,11 @@ public struct NATSConfiguration: Sendable {
     public var createsBucket = true
     /// The timeout for a connection and for a message.
     public var timeout: Duration
-    /// Adds handlers for TLS to the pipeline of a new connection; `nil` for unencrypted connections.
+    /// The TLS settings; `nil` for unencrypted connections, unless ``secure`` is set.
+    public var tls: TLSSettings?
+    /// The time of silence after which TCP probes the server, from 1 s to 2 h; `nil` for no probes.
+    public var keepAlive: Duration? = KeepAlive.standard
+    /// Adds handlers of your own for TLS to the pipeline of a new connection, instead of ``tls``.
     ///
     /// The second argument is the host name of the server. The function is called on the event loop of the channel, after
     /// the server has sent its first line.
@@ -86,7 +96,8 @@ public struct NATSConfiguration: Sendable {
     ///
     /// The form is `nats://[user:password@]host[:port][,host[:port]…][?setting=value&…]`, or `nats://token@host`. All parts
     /// are percent-decoded. The settings are `subject`, `bucket`, `size` in bytes or as in `512MB` and `2GB`, `replicas`,
-    /// `storage` (`memory` or `file`), and `timeout` in seconds or with a unit as in `500ms`.
+    /// `storage` (`memory` or `file`), `creds`, `discover` (`on` or `off`), `timeout` in seconds or with a unit as in
+    /// `500ms`, and `keepalive`. `tls://` adds TLS, with the settings `ca`, `cert`, `key`, `sni` and `verify`.
     ///
     /// - Parameter url: The URL. Errors never quote it, because it may contain a password.
     /// - Throws: `CacheError` with code `invalidArgument` if the URL is invalid.
@@ -95,15 +106,15 @@ public struct NATSConfiguration: Sendable {
         let parts = try ServerURL(url) { Self.invalid("\($0); \(form)") }
         let (path, login) = try (parts.path(), parts.login())
         let (servers, settings) = try (parts.servers(defaultPort: Server.defaultPort), parts.settings())
-        guard parts.scheme == "nats" else {
-            let isTLS = parts.scheme == "tls"
-            throw Self.invalid(isTLS ? "write nats:// and set `secure` for TLS" : "its scheme is unknown; \(form)")
+        guard ["nats", Self.secureScheme].contains(parts.scheme) else {
+            throw Self.invalid("its scheme is unknown; \(form)")
         }
         guard !servers.isEmpty else { throw Self.invalid("it has no host; \(form)") }
         guard path.isEmpty || path == "/" else {
             throw Self.invalid("NATS has no databases; write ?subject= and ?bucket= to keep applications apart")
         }
         self.init(servers: servers.map { Server(host: $0.host, port: $0.port) })
+        if parts.scheme == Self.secureScheme { self.tls = TLSSettings() }
         if let user = login.user {
             self.login = login.password.map { .password(user: user, password: $0) } ?? .token(user)
         }
@@ -118,15 +129,17 @@ public struct NATSConfiguration: Sendable {
                     throw Self.invalid("storage must be memory or file")
                 }
                 self.storesOnDisk = setting.value == "file"
+            case "creds": self.credentialsFile = setting.value
+            case "discover":
+                guard ["on", "off"].contains(setting.value) else { throw Self.invalid("discover is either on or off") }
+                self.discoversServers = setting.value == "on"
             case "timeout":
                 guard let duration = URLText.duration(setting.value) else {
                     throw Self.invalid("timeout must be a number of seconds, or have a unit like 500ms or 2s")
                 }
                 self.timeout = duration
             default:
-                throw Self.invalid(
-                    "it has an unknown setting; there are subject, bucket, size, replicas, storage and timeout"
-                )
+                try self.read(transport: setting, others: "subject, bucket, size, replicas, storage, creds, discover")
             }
         }
         try self.check()
@@ -154,12 +167,18 @@ public struct NATSConfiguration: Sendable {
         else { throw Self.invalid("the name of a bucket has 1 to 64 letters, digits, - and _") }
         guard self.bucketSize >= 1 << 20 else { throw Self.invalid("size must be 1MB or more, such as 512MB or 2GB") }
         guard (1...5).contains(self.replicas) else { throw Self.invalid("replicas must be from 1 to 5") }
+        guard self.credentialsFile != "" else { throw Self.invalid("creds= is empty") }
+        try self.checkTransport()
     }
 
-    var connectionOptions: ConnectionOptions {
-        let servers: [ConnectionOptions.Address] = self.servers.map { .host($0.host, port: $0.port) }
-        return ConnectionOptions(servers: servers, timeout: self.timeout, secure: self.secure)
+    /// Reads the files for TLS, checks the credentials file, and returns the options of a connection.
+    func connectionOptions() throws(CacheError) -> ConnectionOptions {
+        if case .failure(let error)? = self.readCredentials() { throw CacheError(.invalidArgument, error.message) }
+        return try self.connectionOptions(for: self.servers.map { .host($0.host, port: $0.port) })
     }
+
+    /// Reads the credentials file as it is now; `nil` if there is none.
+    func readCredentials() -> Result<NATSCredentials, CacheError>? { self.credentialsFile.map(NATSCredentials.read) }
 
     /// Reads a size; its units are powers of two, as in the configuration of NATS.
     private static func bytes(_ text: String) -> Int? {
@@ -172,14 +191,21 @@ public struct NATSConfiguration: Sendable {
         return number << shift
     }
 
-    private static func invalid(_ reason: String) -> CacheError {
+    /// Returns an error for an address or setting that cannot be used.
+    package static func invalid(_ reason: String) -> CacheError {
         CacheError(.invalidArgument, "this NATS address cannot be used: \(reason)")
     }
 }
 
+extension NATSConfiguration: TransportConfiguration {
+    package static var secureScheme: String { "tls" }
+}
+
 extension NATSConfiguration: CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {
     /// The URL without login and settings.
-    public var description: String { "nats://\(self.servers.map(\.description).joined(separator: ","))" }
+    public var description: String {
+        "\(self.tls == nil ? "nats" : Self.secureScheme)://\(self.servers.map(\.description).joined(separator: ","))"
+    }
 
     /// The same as ``description``.
     public var debugDescription: String { self.description }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastConnection
 import HoldfastCore
 import HoldfastKeyValue
 import NIOCore
@@ -19,24 +20,27 @@ struct NATSRequests: ClientProtocol {
 
     private let inbox = "_INBOX.\(Hex.text(of: .random(in: 0 ... .max), .random(in: 0 ... .max)))."
     private var session: NATSSession<Never>
-    private let hasOtherServers: Bool
+    private var hasOtherServers: Bool
 
     init(_ configuration: NATSConfiguration) {
         self.hasOtherServers = configuration.servers.count > 1
         var configuration = configuration
         configuration.subject = self.inbox + "*"
-        self.session = NATSSession(configuration, now: .now())
+        self.session = NATSSession(configuration, credentials: configuration.readCredentials(), now: .now())
     }
 
     /// Does nothing, because the server speaks first.
     func start() -> [ClientEffect<NATSMessage>] { [] }
 
     mutating func receive(_ bytes: ByteBuffer) -> [ClientEffect<NATSMessage>] {
-        self.session.handle(.received(bytes)).compactMap { effect in
+        let effects = self.session.handle(.received(bytes))
+        for case .announce in effects { self.hasOtherServers = true }
+        return effects.compactMap { effect in
             switch effect {
             case .secure: .secure
             case .write(let bytes): .write(bytes)
             case .listen: .ready
+            case .announce(let servers): .announce(servers)
             // This server may be cut off from the cluster, or be shutting down.
             case .deliver(let message) where message.isUnanswered && self.hasOtherServers:
                 .close(JetStreamReply.unanswered)

@@ -2,6 +2,8 @@
 
 import DequeModule
 import HoldfastCache
+import HoldfastConnection
+import HoldfastSupport
 import NIOCore
 
 #if canImport(FoundationEssentials)
@@ -42,6 +44,8 @@ struct NATSSession<Promise: Sendable>: Sendable {
         case write(ByteBuffer)
         /// The subscription works.
         case listen
+        /// The cluster has these servers.
+        case announce([ConnectionOptions.Address])
         case deliver(NATSMessage)
         case resume(Promise, Result<Void, CacheError>)
         /// Close the connection.
@@ -53,18 +57,27 @@ struct NATSSession<Promise: Sendable>: Sendable {
         enum CodingKeys: String, CodingKey {
             case maximumPayload = "max_payload"
             case requiresTLS = "tls_required"
+            case offersTLS = "tls_available"
             case hasHeaders = "headers"
+            case servers = "connect_urls"
+            case nonce
         }
 
         let maximumPayload: Int?
         let requiresTLS: Bool?
+        let offersTLS: Bool?
         let hasHeaders: Bool?
+        /// The addresses of the cluster's servers, as `host:port`.
+        let servers: [String]?
+        /// What a client with credentials must sign.
+        let nonce: String?
     }
 
     /// The line with which a client begins.
     private struct Login: Encodable {
         enum CodingKeys: String, CodingKey {
-            case verbose, pedantic, name, lang, version, user, headers
+            case verbose, pedantic, name, lang, version, user, headers, jwt
+            case signature = "sig"
             case reportsUnanswered = "no_responders"
             case password = "pass"
             case token = "auth_token"
@@ -84,6 +97,8 @@ struct NATSSession<Promise: Sendable>: Sendable {
         var user: String?
         var password: String?
         var token: String?
+        var jwt: String?
+        var signature: String?
     }
 
     /// A `PING` that the server has not answered.
@@ -105,6 +120,9 @@ struct NATSSession<Promise: Sendable>: Sendable {
     private static var heartbeat: TimeAmount { .seconds(5) }
 
     private let configuration: NATSConfiguration
+    private let credentials: Result<NATSCredentials, CacheError>?
+    /// The servers that were announced last, until the login has succeeded and they are passed on.
+    private var announced: [String] = []
     private var phase = Phase.greeting
     private var buffer = ByteBuffer()
     private var pings: Deque<Ping> = []
@@ -112,9 +130,11 @@ struct NATSSession<Promise: Sendable>: Sendable {
     /// The largest message that the server accepts, with its headers.
     private(set) var maximumPayload = Int.max
 
-    /// Creates the session of a new connection.
-    init(_ configuration: NATSConfiguration, now: NIODeadline) {
+    /// Creates the session of a new connection, with the result of reading the credentials file if there is one.
+    init(_ configuration: NATSConfiguration, credentials: Result<NATSCredentials, CacheError>? = nil, now: NIODeadline)
+    {
         self.configuration = configuration
+        self.credentials = credentials
         self.nextHeartbeat = now + Self.heartbeat
         // The greeting of the server has a deadline too.
         self.pings = [Ping(deadline: now + TimeAmount(configuration.timeout))]
@@ -197,7 +217,14 @@ struct NATSSession<Promise: Sendable>: Sendable {
             var line = String(decoding: view[..<end], as: UTF8.self)
             if line.hasSuffix("\r") { line.removeLast() }
             let words = line.split(whereSeparator: { $0 == " " || $0 == "\t" })
+            // Anybody can send what arrives before TLS begins, so only the greeting counts.
+            let isUnprotected = self.phase == .greeting && self.configuration.isSecured
             switch words.first?.uppercased() {
+            case "INFO":
+                effects += self.inform(line)
+                if isUnprotected { self.buffer.moveWriterIndex(to: self.buffer.readerIndex + length) }
+            case "-ERR": effects.append(self.refused(line))
+            case _ where isUnprotected: effects.append(self.unreadable())
             case "MSG", "HMSG":
                 let hasHeaders = words[0].count == 4
                 guard words.count >= 4, let total = words.last.flatMap({ Int($0) }),
@@ -213,11 +240,9 @@ struct NATSSession<Promise: Sendable>: Sendable {
                 self.buffer.moveReaderIndex(forwardBy: 2)
                 effects.append(.deliver(NATSMessage(subject: words[1], isUnanswered: isUnanswered, payload: payload)))
                 continue
-            case "INFO": if self.phase == .greeting { effects += self.greet(line) }
             case "PING": effects.append(.write(ByteBuffer(string: "PONG\r\n")))
             case "PONG": effects += self.answered()
             case "+OK": break
-            case "-ERR": effects.append(self.refused(line))
             default: effects.append(self.unreadable())
             }
             self.buffer.moveReaderIndex(forwardBy: length)
@@ -233,17 +258,45 @@ struct NATSSession<Promise: Sendable>: Sendable {
         )
     }
 
-    /// Logs in after the first line of the server.
-    private mutating func greet(_ line: String) -> [Effect] {
+    /// Handles the properties of the server, which it sends first, and again when its cluster changes.
+    private mutating func inform(_ line: String) -> [Effect] {
         guard let properties = try? JSONDecoder().decode(Properties.self, from: Data(line.dropFirst(5).utf8)) else {
-            return [self.unreadable()]
+            return self.phase == .greeting ? [self.unreadable()] : []
         }
+        // The greeting is not encrypted, and a public authority certifies the address of an attacker too.
+        let isTrusted =
+            self.phase != .greeting || !self.configuration.isSecured || self.configuration.tls?.authorityFile != nil
+        // A server that is cut off announces only itself, and the others are needed most then.
+        if let servers = properties.servers, servers.count > 1, isTrusted, self.configuration.discoversServers {
+            self.announced = servers
+        }
+        return self.phase == .greeting ? self.greet(properties) : self.announce()
+    }
+
+    /// Passes on the valid addresses among the announced ones, once the server has accepted the login.
+    private mutating func announce() -> [Effect] {
+        guard self.phase == .listening, !self.announced.isEmpty else { return [] }
+        defer { self.announced = [] }
+        let servers = self.announced.compactMap { text -> ConnectionOptions.Address? in
+            guard text.utf8.count <= 260,
+                text.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F && !"/@,?%".utf8.contains($0) }),
+                let url = try? ServerURL("nats://\(text)", invalid: NATSConfiguration.invalid),
+                let server = try? url.servers(defaultPort: NATSConfiguration.Server.defaultPort).first
+            else { return nil }
+            return .host(server.host, port: server.port)
+        }
+        return servers.isEmpty ? [] : [.announce(servers)]
+    }
+
+    /// Logs in after the first line of the server.
+    private mutating func greet(_ properties: Properties) -> [Effect] {
         self.maximumPayload = properties.maximumPayload ?? .max
-        let isSecured = self.configuration.secure != nil
+        let isSecured = self.configuration.isSecured
         guard isSecured || properties.requiresTLS != true else {
-            return [
-                self.close(as: .tierRefused, message: "the NATS server requires TLS; set `secure` in the configuration")
-            ]
+            return [self.close(as: .tierRefused, message: "the NATS server requires TLS; write tls://")]
+        }
+        guard self.configuration.tls == nil || properties.requiresTLS == true || properties.offersTLS == true else {
+            return [self.close(as: .tierRefused, message: "the NATS server does not speak TLS; nothing was sent")]
         }
         let hasHeaders = properties.hasHeaders ?? false
         var login = Login(headers: hasHeaders, reportsUnanswered: hasHeaders, hasTLS: isSecured)
@@ -251,6 +304,13 @@ struct NATSSession<Promise: Sendable>: Sendable {
         case .password(let user, let password)?: (login.user, login.password) = (user, password)
         case .token(let token)?: login.token = token
         case nil: break
+        }
+        do throws(CacheError) {
+            let credentials = try self.credentials?.get()
+            login.jwt = credentials?.jwt
+            login.signature = try credentials?.signature(of: properties.nonce ?? "")
+        } catch {
+            return [self.close(as: error.code, message: error.message)]
         }
         guard let json = try? JSONEncoder().encode(login) else { return [self.unreadable()] }
         self.phase = .login
@@ -265,7 +325,7 @@ struct NATSSession<Promise: Sendable>: Sendable {
         if let promise = ping.promise { return [.resume(promise, .success(()))] }
         guard self.phase == .login else { return [] }
         self.phase = .listening
-        return [.listen]
+        return [.listen] + self.announce()
     }
 
     /// Handles an error line, after which the server may close the connection.

@@ -28,21 +28,28 @@ package final class Connection: Sendable {
 
     /// How far the latest attempt has come; it stays readable after the attempt has ended.
     package struct Attempt: Sendable {
-        /// The index of the server in the options.
-        package var server = 0
+        package var server: ConnectionOptions.Address
+        /// Whether the server is known from ``Connection/announce(_:)``, and not from the options.
+        package var isAnnounced = false
         package var hasConnected = false
         package var hasLoggedIn = false
     }
 
     private struct State {
         var policy: ReconnectPolicy
-        var attempt = Attempt()
+        var attempt: Attempt
+        var announced: [ConnectionOptions.Address] = []
+        /// The host of the listed server that led to the announced ones.
+        var announcer = ""
         /// `nil` while the connection is closed.
         var onEvent: (@Sendable (Event) -> Void)?
         var channel: (any Channel)?
         var loginTimer: Scheduled<Void>?
         var timer: (deadline: NIODeadline, task: Scheduled<Void>)?
     }
+
+    /// The maximum number of announced servers that are kept.
+    private static let maximumAnnounced = 32
 
     package let options: ConnectionOptions
     package let loop: any EventLoop
@@ -53,7 +60,7 @@ package final class Connection: Sendable {
         self.options = options
         self.loop = MultiThreadedEventLoopGroup.singleton.next()
         let policy = ReconnectPolicy(servers: options.servers.count, timeout: options.timeout, pauses: options.pauses)
-        self.state = Mutex(State(policy: policy))
+        self.state = Mutex(State(policy: policy, attempt: Attempt(server: options.servers[0])))
     }
 
     /// Whether the connection is neither open nor being opened.
@@ -64,6 +71,9 @@ package final class Connection: Sendable {
 
     /// The number of attempts so far; it can be read on any thread.
     package var attempts: Int { self.state.withLock { $0.policy.attempts } }
+
+    /// The number of attempts after which to give up or back off; it can be read on any thread.
+    package var roundLength: Int { self.state.withLock { $0.policy.roundLength } }
 
     /// Returns how long to back off after a failure; it can be called on any thread.
     package func nextPause() -> Duration { self.state.withLock { $0.policy.nextPause() } }
@@ -76,10 +86,11 @@ package final class Connection: Sendable {
     package func open(onEvent: @escaping @Sendable (Event) -> Void) {
         self.close()
         let (address, limit, number) = self.state.withLock { state in
-            let (server, limit) = state.policy.nextAttempt()
-            state.attempt = Attempt(server: server)
+            let (index, limit) = state.policy.nextAttempt()
+            let server = (self.options.servers + state.announced)[index]
+            state.attempt = Attempt(server: server, isAnnounced: index >= self.options.servers.count)
             state.onEvent = onEvent
-            return (self.options.servers[server], limit, state.policy.attempts)
+            return (server, limit, state.policy.attempts)
         }
         let timer = self.loop.scheduleTask(in: TimeAmount(limit)) { self.fail(.loginTimeout(limit), attempt: number) }
         self.state.withLock { $0.loginTimer = timer }
@@ -92,19 +103,19 @@ package final class Connection: Sendable {
     private func connect(to address: ConnectionOptions.Address, within limit: Duration) -> EventLoopFuture<any Channel>
     {
         let secure = self.options.securesAtOnce ? self.options.secure : nil
+        let name = self.certifiedName
         let bootstrap = ClientBootstrap(group: self.loop)
             .connectTimeout(TimeAmount(limit))
             // A host name can have several addresses, and only the channel that connects first gets a handler.
             .channelOption(.autoRead, value: false)
             .channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { if let secure { try secure(channel, address.hostName) } }
+                channel.eventLoop.makeCompletedFuture { if let secure { try secure(channel, name) } }
             }
         switch address {
         case .socket(let path): return bootstrap.connect(unixDomainSocketPath: path)
         case .host(let host, let port):
             return bootstrap.channelOption(.tcpOption(.tcp_nodelay), value: 1)
-                // Detects a dead server while nothing is sent.
-                .channelOption(.socketOption(.so_keepalive), value: 1)
+                .keepingAlive(after: self.options.keepAlive)
                 .connect(host: host, port: port)
         }
     }
@@ -116,13 +127,20 @@ package final class Connection: Sendable {
             state.attempt.hasConnected = true
         }
         let handler = ByteHandler(
-            onError: { self.fail(.network($0), attempt: number) },
+            onError: { self.fail(ConnectionFailure($0), attempt: number) },
             onBytes: { self.receiver(of: number)?(.received($0)) }
         )
         try channel.pipeline.syncOperations.addHandler(handler)
         onEvent(.connected)
         channel.closeFuture.whenComplete { _ in self.fail(.closedByServer, attempt: number) }
         try channel.syncOptions?.setOption(.autoRead, value: true)
+    }
+
+    /// The name for which the server of the latest attempt needs a certificate.
+    ///
+    /// An announcement can arrive before TLS begins, so the names in it are not trusted.
+    private var certifiedName: String {
+        self.state.withLock { $0.attempt.isAnnounced ? $0.announcer : $0.attempt.server.hostName }
     }
 
     /// Returns who gets the events of an attempt; `nil` if the attempt has ended.
@@ -146,7 +164,7 @@ package final class Connection: Sendable {
     /// Puts the handlers for TLS between the socket and the protocol.
     package func startTLS() {
         guard let channel = self.channel else { return }
-        let host = self.options.servers[self.attempt.server].hostName
+        let host = self.certifiedName
         do {
             try ByteHandler.secure(channel) { try self.options.secure?(channel, host) }
         } catch {
@@ -163,6 +181,20 @@ package final class Connection: Sendable {
             return state.loginTimer.take()
         }
         timer?.cancel()
+    }
+
+    /// Replaces the servers that the cluster has announced; later attempts also try them.
+    package func announce(_ servers: [ConnectionOptions.Address]) {
+        let others = Set(servers).subtracting(self.options.servers).shuffled().prefix(Self.maximumAnnounced)
+        let name = self.certifiedName
+        self.state.withLock { state in
+            guard state.onEvent != nil else { return }
+            // The current server is the last to try when its connection is lost.
+            let current = state.attempt.server
+            state.announced = others.filter { $0 != current } + others.filter { $0 == current }
+            state.announcer = name
+            state.policy.announced = others.count
+        }
     }
 
     /// Asks for an ``Event/time(_:)`` at a deadline or earlier.
@@ -188,7 +220,7 @@ package final class Connection: Sendable {
     package func close() {
         let old = self.state.withLock { state in
             let old = state
-            state = State(policy: old.policy, attempt: old.attempt)
+            state = State(policy: old.policy, attempt: old.attempt, announced: old.announced, announcer: old.announcer)
             return old
         }
         old.loginTimer?.cancel()

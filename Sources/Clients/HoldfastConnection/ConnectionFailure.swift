@@ -11,8 +11,14 @@ package enum ConnectionFailure: Sendable {
     case closedByServer
     /// Connecting and logging in took longer than this limit.
     case loginTimeout(Duration)
-    /// ``Connection/startTLS()`` could not add the handlers.
+    /// The handshake has failed, or ``Connection/startTLS()`` could not add the handlers.
     case tls(any Error)
+
+    /// Classifies an error of a channel that is connected.
+    init(_ error: any Error) {
+        self =
+            TLSContext.isClosure(error) ? .closedByServer : TLSContext.problem(error).map(Self.tls) ?? .network(error)
+    }
 
     /// Returns the end of a message about the server, such as `connection refused`.
     ///

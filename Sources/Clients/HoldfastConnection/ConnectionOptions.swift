@@ -6,7 +6,7 @@ package import NIOCore
 /// Where a ``Connection`` connects to, and how.
 package struct ConnectionOptions: Sendable {
     /// The address of a server.
-    package enum Address: Sendable, CustomStringConvertible {
+    package enum Address: Sendable, Hashable, CustomStringConvertible {
         case host(String, port: Int)
         case socket(path: String)
 
@@ -15,7 +15,7 @@ package struct ConnectionOptions: Sendable {
 
         package var description: String {
             switch self {
-            case .host(let host, let port): "\(host):\(port)"
+            case .host(let host, let port): host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
             case .socket(let path): path
             }
         }
@@ -31,6 +31,8 @@ package struct ConnectionOptions: Sendable {
     let secure: Secure?
     /// Whether TLS is set up before the channel connects, and not by ``Connection/startTLS()``.
     package var securesAtOnce = false
+    /// The time of silence before TCP probes the server; `nil` for no probes.
+    package var keepAlive: Duration? = KeepAlive.standard
     /// The pauses of ``Connection/nextPause()``.
     package var pauses = RetrySchedule(base: .milliseconds(10), cap: .seconds(1))
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastConnection
 public import HoldfastCore
 import NIOCore
 
@@ -33,12 +34,16 @@ public final class MemcachedClient: Sendable {
     /// Creates a client without connecting yet.
     ///
     /// - Parameter configuration: The servers and options.
-    /// - Throws: ``MemcachedError`` with code ``MemcachedError/Code/invalidArgument`` if a setting is out of its range.
+    /// - Throws: ``MemcachedError`` with code ``MemcachedError/Code/invalidArgument`` if a setting is out of its range,
+    ///   a file for TLS cannot be read, or the build has no TLS.
     public init(_ configuration: MemcachedConfiguration) throws(MemcachedError) {
         try configuration.check()
         self.configuration = configuration
         self.ring = ServerRing(configuration.servers.map(\.node), placement: configuration.placement)
-        self.pools = configuration.servers.map { MemcachedPool(to: $0, configuration: configuration) }
+        // All connections share what is read from the files for TLS.
+        var secured = configuration
+        secured.secure = try configuration.securing()
+        self.pools = configuration.servers.map { MemcachedPool(to: $0, configuration: secured) }
     }
 
     /// Returns the connections to the server that has a key.

@@ -47,7 +47,7 @@ private func effects(of pieces: [ArraySlice<UInt8>]) -> [String] {
     for piece in pieces {
         for effect in session.receive(ByteBuffer(bytes: piece)) {
             switch effect {
-            case .secure, .write: break
+            case .secure, .write, .announce: break
             case .close(let error): return effects + [error.message]
             case .ready:
                 var buffer = ByteBuffer()

@@ -14,6 +14,7 @@ extension Fuzzer {
         seeds: {
             [
                 #"INFO {"max_payload":1048576,"headers":true}"# + "\r\nPONG\r\nPING\r\n", "+OK\r\nPONG\r\n",
+                #"INFO {"connect_urls":["a:1","[::1]:2"],"nonce":"n"}"# + "\r\nPONG\r\n",
                 "MSG a.b 1 5\r\nhello\r\nMSG a 1 reply 0\r\n\r\n",
                 "HMSG _INBOX.1 1 16 18\r\nNATS/1.0 503\r\n\r\nab\r\n",
                 "-ERR 'Permissions Violation for Publish to a'\r\nPONG\r\n", "-ERR 'Authorization Violation'\r\n",
@@ -67,6 +68,7 @@ private func effects(of pieces: [ArraySlice<UInt8>], on session: NATSSession<Int
         switch effect {
         case .secure: "secure"
         case .listen: "listen"
+        case .announce(let servers): "announce \(servers)"
         // The members of the login have no fixed order.
         case .write(let bytes): "write \(bytes.readableBytes)"
         case .deliver(let message): "deliver \(message.subject) \(message.isUnanswered) \(message.payload)"

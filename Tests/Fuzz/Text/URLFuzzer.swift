@@ -31,6 +31,7 @@ extension Fuzzer {
                 "memcached://u:*@a,b:1?prefix=p&names=x,y&weights=1,2&connections=2&ring=ketama", "memcached+unix:///m",
                 "nats://u:*@a,b?subject=a.b&bucket=b&size=2GB&replicas=3&storage=file", "tls://u:*@a?ca=/c&timeout=1",
                 "hazelcasts://u:*@a:5701?cluster=c&map=m&sni=s", "memcacheds://u:*@a?verify=none",
+                "nats://u:*@a?creds=/c&discover=off&keepalive=5s",
             ].map(\.bytes)
         },
         check: { input in

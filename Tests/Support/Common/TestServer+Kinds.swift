@@ -12,6 +12,21 @@ extension TestServer {
         }
     }
 
+    /// Starts one `nats-server` of a cluster whose servers reach each other at `routes`, each `HOST:PORT`.
+    package static func nats(_ number: Int, of routes: [String], arguments: [String] = []) async throws -> TestServer {
+        let urls = routes.map { "nats://\($0)" }
+        let cluster = ["--cluster_name", "c", "--cluster", urls[number], "--routes", urls.joined(separator: ",")]
+        return try await Self.nats(["--name", "n\(number)"] + cluster + arguments)
+    }
+
+    /// Returns how many servers a `nats-server` announces to a new client.
+    package func announcedServers() throws -> Int {
+        let socket = try LoopbackSocket.connection(to: self.port)
+        defer { close(socket) }
+        let greeting = String(decoding: try FileDescriptor(borrowing: socket).readAvailable(), as: UTF8.self)
+        return greeting.ranges(of: "127.0.0.1:").count
+    }
+
     /// The start of a command line of `memcached`; `HOLDFAST_MEMCACHED_SERVER` selects another one than Debian's.
     package static var memcachedProgram: [String] {
         [Self.programName("memcached", unless: "HOLDFAST_MEMCACHED_SERVER")] + (geteuid() == 0 ? ["-u", "root"] : [])

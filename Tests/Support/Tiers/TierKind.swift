@@ -43,6 +43,28 @@ package enum TierKind: String, Sendable, CaseIterable {
         }
     }
 
+    /// The scheme of URLs with TLS.
+    package var secureScheme: String { self == .nats ? "tls" : "\(self.rawValue)s" }
+
+    /// Starts a private server with TLS, which may ask clients for a certificate.
+    package func start(with certificates: TestCertificates, asksClients: Bool = false) async throws -> TestServer {
+        let (chain, key) = (certificates.path("server.crt"), certificates.path("server.key"))
+        let authority = certificates.path("ca.crt")
+        var arguments: [String]
+        switch self {
+        case .memcached:
+            arguments = ["-Z", "-o", "ssl_chain_cert=\(chain),ssl_key=\(key)"]
+            if asksClients { arguments += ["-o", "ssl_verify_mode=2,ssl_ca_cert=\(authority)"] }
+        case .nats:
+            arguments = ["--tls", "--tlscert", chain, "--tlskey", key]
+            if asksClients { arguments += ["--tlsverify", "--tlscacert", authority] }
+        case .hazelcast:
+            arguments = ["--tls", chain, key]
+            if asksClients { arguments += ["--tls-clients", authority] }
+        }
+        return try await self.start(arguments)
+    }
+
     /// Creates a client; Memcached has no use for the clock.
     package func tier(_ url: String, clock: ServerClock = ServerClock()) throws -> any CacheTier {
         switch self {

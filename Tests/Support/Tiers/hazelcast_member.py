@@ -8,6 +8,7 @@ the map. The options stand for settings and states of a member.
 
 import argparse
 import asyncio
+import ssl
 import struct
 import time
 
@@ -210,8 +211,14 @@ async def main():
     parser.add_argument("--silent-key", help="a key whose partition gets no answers")
     parser.add_argument("--starting", action="store_true", help="the member is not active yet")
     parser.add_argument("--minority", action="store_true", help="split-brain protection refuses the member's calls")
-    options, maps, loop = parser.parse_args(), {}, asyncio.get_running_loop()
-    server = await loop.create_server(lambda: Connection(options, maps), "127.0.0.1", options.port)
+    parser.add_argument("--tls", nargs=2, metavar=("CERTIFICATE", "KEY"))
+    parser.add_argument("--tls-clients", help="the authority of the certificates that clients must have")
+    options, maps, loop, tls = parser.parse_args(), {}, asyncio.get_running_loop(), None
+    if options.tls:
+        tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=options.tls_clients)
+        tls.load_cert_chain(*options.tls)
+        tls.verify_mode = ssl.CERT_REQUIRED if options.tls_clients else ssl.CERT_NONE
+    server = await loop.create_server(lambda: Connection(options, maps), "127.0.0.1", options.port, ssl=tls)
     await server.serve_forever()
 
 

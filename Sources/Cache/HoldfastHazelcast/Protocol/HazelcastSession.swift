@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastConnection
 import HoldfastKeyValue
 import NIOCore
 
@@ -20,7 +21,7 @@ struct HazelcastSession: ClientProtocol {
             user: configuration.user,
             password: configuration.password
         )
-        self.isSecured = configuration.secure != nil
+        self.isSecured = configuration.isSecured
     }
 
     func start() -> [ClientEffect<HazelcastReply>] {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCache
+package import HoldfastConnection
 package import NIOCore
 
 /// The client's side of a protocol whose replies carry the number of their request, as a machine without I/O.
@@ -32,6 +33,8 @@ package enum ClientEffect<Reply: Sendable>: Sendable {
     case write(ByteBuffer)
     /// The server accepts requests.
     case ready
+    /// The cluster has these servers.
+    case announce([ConnectionOptions.Address])
     case reply(Reply, number: Int64)
     case close(CacheError)
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
+package import HoldfastCache
 package import HoldfastConnection
 import HoldfastCore
 import NIOCore
@@ -39,7 +39,7 @@ package final class RequestClient<Session: ClientProtocol>: Sendable {
     package func send(_ requests: [Session.Request]) async throws -> [Session.Reply] {
         guard !requests.isEmpty else { return [] }
         let deadline = NIODeadline.now() + TimeAmount(self.connection.options.timeout)
-        var untried = self.connection.options.servers.count
+        var untried = self.connection.roundLength
         var refusal: CacheError?
         while true {
             do {
@@ -74,7 +74,9 @@ package final class RequestClient<Session: ClientProtocol>: Sendable {
         case .received(let bytes): self.advance(.received(bytes))
         case .time(let now): self.advance(.time(now))
         case .failed(.tls(let error)):
-            self.advance(.lost(CacheError(.tierRefused, "TLS cannot be used for \(self.product): \(error)")))
+            let attempt = self.connection.attempt
+            let refusal = CacheError(.tierRefused, "no TLS with \(self.product) at \(attempt.server): \(error)")
+            self.advance(.lost(attempt.reported(refusal)))
         case .failed(let failure): self.advance(.lost(self.error(because: failure.reason())))
         }
     }
@@ -85,17 +87,28 @@ package final class RequestClient<Session: ClientProtocol>: Sendable {
             case .secure: self.connection.startTLS()
             case .write(let bytes): self.connection.writeAndFlush(bytes)
             case .ready: self.connection.didLogIn()
+            case .announce(let servers): self.connection.announce(servers)
             case .wake(let deadline): self.connection.wake(at: deadline)
             case .resume(let promise, let result): promise.resume(with: result)
             case .close(let error):
                 self.connection.close()
-                self.advance(.lost(error))
+                self.advance(.lost(self.connection.attempt.reported(error)))
             }
         }
     }
 
     private func error(because reason: String) -> CacheError {
-        let server = self.connection.options.servers[self.connection.attempt.server]
+        let server = self.connection.attempt.server
         return CacheError(.tierUnavailable, "no connection to \(self.product) at \(server): \(reason)")
+    }
+}
+
+extension Connection.Attempt {
+    /// Returns the error to report for the end of this attempt.
+    ///
+    /// A refusal by an announced server counts as an outage, because the user has not chosen that server.
+    package func reported(_ error: CacheError) -> CacheError {
+        guard self.isAnnounced, !self.hasLoggedIn, error.code == .tierRefused else { return error }
+        return CacheError(.tierUnavailable, "the announced server \(self.server) cannot be used: \(error.message)")
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastConnection
 import NIOCore
 
 /// The failure of a call before anything of it was sent, so that another server can get it.
@@ -31,6 +32,8 @@ struct RequestPipeline<Session: ClientProtocol, Promise: Sendable>: Sendable {
         case write(ByteBuffer)
         /// The server has accepted the login.
         case ready
+        /// The cluster has these servers.
+        case announce([ConnectionOptions.Address])
         /// Send ``Event/time(_:)`` at this time or earlier.
         case wake(at: NIODeadline)
         /// Pass the replies to a caller, or a `CacheError` or an ``UnsentCall``.
@@ -134,6 +137,7 @@ struct RequestPipeline<Session: ClientProtocol, Promise: Sendable>: Sendable {
                 effects.append(.ready)
                 for (requests, call) in self.queued { effects += self.write(requests, of: call) }
                 self.queued = []
+            case .announce(let servers): effects.append(.announce(servers))
             case .reply(let reply, let number): effects += self.accept(reply, number: number)
             case .close(let error): return effects + [.close(error)]
             }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+public import HoldfastConnection
 public import HoldfastCore
 public import NIOCore
 
@@ -64,7 +65,11 @@ public struct MemcachedConfiguration: Sendable {
     public var maximumValue: Int
     /// How many calls may wait on one connection before new ones are refused.
     public var maximumPending: Int
-    /// Adds handlers for TLS to the pipeline of a new connection; `nil` for unencrypted connections.
+    /// The TLS settings; `nil` for unencrypted connections, unless ``secure`` is set.
+    public var tls: TLSSettings?
+    /// The time of silence after which TCP probes the server, from 1 s to 2 h; `nil` for no probes.
+    public var keepAlive: Duration? = KeepAlive.standard
+    /// Adds handlers of your own for TLS to the pipeline of a new connection, instead of ``tls``.
     ///
     /// The second argument is the host name of the server. The function is called on the event loop of the channel.
     public var secure: (@Sendable (any Channel, String) throws -> Void)?
@@ -105,12 +110,14 @@ public struct MemcachedConfiguration: Sendable {
         guard Set(self.servers.map(\.node.name)).count == self.servers.count else {
             throw Self.invalid("two servers have the same name")
         }
+        try self.checkTransport()
         for server in self.servers {
             switch server.address {
             case .host(let host, let port):
                 guard !host.isEmpty else { throw Self.invalid("a server has no host") }
                 guard (1...65_535).contains(port) else { throw Self.invalid("port \(port) is outside 1 to 65535") }
             case .socket(let path):
+                guard self.tls == nil else { throw Self.invalid("a Unix socket is not encrypted") }
                 // The limit of the kernel, including the terminating zero.
                 guard path.hasPrefix("/"), path.utf8.count < 108, !path.utf8.contains(0) else {
                     throw Self.invalid("the path of a socket must begin with / and have fewer than 108 bytes")
@@ -144,14 +151,21 @@ public struct MemcachedConfiguration: Sendable {
     }
 
     /// Returns an error for an address or setting that cannot be used.
-    static func invalid(_ reason: String) -> MemcachedError {
+    package static func invalid(_ reason: String) -> MemcachedError {
         MemcachedError(.invalidArgument, message: "this Memcached address cannot be used: \(reason)")
     }
 }
 
+extension MemcachedConfiguration: TransportConfiguration {
+    package static var secureScheme: String { "memcacheds" }
+}
+
 extension MemcachedConfiguration: CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {
     /// The URL without user, password and settings.
-    public var description: String { "memcached://\(self.servers.map(\.address.description).joined(separator: ","))" }
+    public var description: String {
+        let addresses = self.servers.map(\.address.description).joined(separator: ",")
+        return "\(self.tls == nil ? "memcached" : Self.secureScheme)://\(addresses)"
+    }
 
     /// The same as ``description``.
     public var debugDescription: String { self.description }

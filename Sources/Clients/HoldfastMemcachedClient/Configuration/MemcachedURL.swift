@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastConnection
 import HoldfastCore
 import HoldfastSupport
 
@@ -9,6 +10,7 @@ extension MemcachedConfiguration {
     /// The URL has one of these forms:
     ///
     /// - `memcached://[user:password@]host[:port][,host[:port]…][?setting=value&…]`
+    /// - `memcacheds://…`, the same with TLS
     /// - `memcached+unix://[user:password@]/path/of/socket[?setting=value&…]`
     ///
     /// All parts are percent-decoded. The settings are:
@@ -19,6 +21,8 @@ extension MemcachedConfiguration {
     /// - `names` and `weights`: those of the servers, separated by commas and in their order.
     /// - `timeout`: in seconds, or with a unit as in `500ms` and `2s`.
     /// - `connections`: the number of connections to each server.
+    /// - `keepalive`: a duration, or `off`.
+    /// - `ca`, `cert`, `key`, `sni` and `verify`: the properties of ``tls``.
     ///
     /// - Parameter text: The URL. Errors never quote it, because it may contain a password.
     /// - Throws: ``MemcachedError`` with code ``MemcachedError/Code/invalidArgument`` if the URL is invalid.
@@ -33,7 +37,8 @@ extension MemcachedConfiguration {
                 throw Self.invalid("a Unix socket has no host; write memcached+unix:///path")
             }
             self.servers = [MemcachedServer(.socket(path))]
-        case "memcached":
+        case "memcached", Self.secureScheme:
+            if url.scheme == Self.secureScheme { self.tls = TLSSettings() }
             guard !servers.isEmpty else { throw Self.invalid("it has no host; \(Self.form)") }
             guard path.isEmpty || path == "/" else {
                 throw Self.invalid("Memcached has no databases; write ?prefix= to keep applications apart")
@@ -75,10 +80,7 @@ extension MemcachedConfiguration {
         case "connections":
             guard let count = Int(value) else { throw Self.invalid("connections must be a number") }
             self.connections = count
-        default:
-            throw Self.invalid(
-                "it has an unknown setting; there are prefix, ring, names, weights, timeout and connections"
-            )
+        default: try self.read(transport: setting, others: "prefix, ring, names, weights, connections")
         }
     }
 

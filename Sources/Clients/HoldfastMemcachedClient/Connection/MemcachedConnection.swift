@@ -43,6 +43,7 @@ final class MemcachedConnection: Sendable {
             }
         var options = ConnectionOptions(servers: [server], timeout: configuration.timeout, secure: configuration.secure)
         options.securesAtOnce = true
+        options.keepAlive = configuration.keepAlive
         self.connection = Connection(options)
         let login = configuration.user.flatMap { user in configuration.password.map { (user: user, password: $0) } }
         self.state = Mutex(State(pipeline: Pipeline(login: login, maximumValue: configuration.maximumValue)))
@@ -120,6 +121,8 @@ final class MemcachedConnection: Sendable {
         case .time(let now):
             self.advance(.time(now))
             if let deadline = self.state.withLock({ $0.pipeline.deadline }) { self.connection.wake(at: deadline) }
+        case .failed(.tls(let error)):
+            self.end(with: MemcachedError(.refused, message: "no TLS with Memcached at \(self.address): \(error)"))
         case .failed(let failure): self.end(with: MemcachedError(.unavailable, message: self.message(for: failure)))
         }
     }
@@ -146,6 +149,12 @@ final class MemcachedConnection: Sendable {
     private func end(with error: MemcachedError) {
         self.connection.close()
         let hadConnected = self.connection.attempt.hasConnected
+        var error = error
+        // Memcached does not say that it expects TLS, or that it does not.
+        if hadConnected, !self.connection.attempt.hasLoggedIn, error.code == .unavailable {
+            let hint = self.configuration.isSecured ? "check that it uses TLS" : "if it uses TLS, write memcacheds://"
+            error = MemcachedError(.unavailable, message: "\(error.message); \(hint)")
+        }
         let effects = self.state.withLock { state in
             // A server that ends an idle connection can be asked again at once.
             let wasIdle = hadConnected && state.pipeline.count == 0

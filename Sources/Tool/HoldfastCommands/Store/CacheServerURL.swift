@@ -6,49 +6,40 @@ import HoldfastHazelcast
 import HoldfastKit
 import HoldfastMemcached
 import HoldfastNATS
-import HoldfastRedis
 import HoldfastSupport
 
 /// The URL of servers that keep entries of caches and no locks.
 ///
-/// The forms are those of the tiers. `memcacheds:`, `tls:` (NATS) and `hazelcasts:` add TLS, with the settings of `rediss:`.
+/// The forms are those of the tiers.
 package struct CacheServerURL: Sendable, Hashable, CustomStringConvertible {
     enum Kind: String, Sendable {
         case memcached, nats, hazelcast
     }
 
-    private static let plainSchemes: [String: Kind] = [
-        "memcached": .memcached, "memcached+unix": .memcached, "nats": .nats, "hazelcast": .hazelcast,
+    private static let schemes: [String: Kind] = [
+        "memcached": .memcached, "memcacheds": .memcached, "memcached+unix": .memcached, "nats": .nats, "tls": .nats,
+        "hazelcast": .hazelcast, "hazelcasts": .hazelcast,
     ]
-    private static let secureSchemes: [String: Kind] = [
-        "memcacheds": .memcached, "tls": .nats, "hazelcasts": .hazelcast,
-    ]
-    private static let tlsSettings: Set<String> = ["ca", "cert", "key", "sni", "verify"]
 
     let kind: Kind
     /// The whole URL with its credentials.
     let text: String
     /// The servers without credentials and settings.
     package private(set) var description = ""
-    /// The URL without what concerns TLS.
-    private var plain: String
-    private var tls: RedisTLS?
 
     /// Reads a URL; `nil` if its scheme is that of another store.
     init?(_ text: String, scheme: String) throws(StoreURL.Problem) {
-        guard let kind = Self.plainSchemes[scheme] ?? Self.secureSchemes[scheme] else { return nil }
-        (self.kind, self.text, self.plain) = (kind, text, text)
+        guard let kind = Self.schemes[scheme] else { return nil }
+        (self.kind, self.text) = (kind, text)
         do {
-            if Self.secureSchemes[scheme] != nil { try self.separateTLS() }
             self.description =
                 switch kind {
-                case .memcached: try MemcachedConfiguration(url: self.plain).description
-                case .nats: try NATSConfiguration(url: self.plain).description
-                case .hazelcast: try HazelcastConfiguration(url: self.plain).description
+                case .memcached: try MemcachedConfiguration(url: self.text).description
+                case .nats: try NATSConfiguration(url: self.text).description
+                case .hazelcast: try HazelcastConfiguration(url: self.text).description
                 }
         } catch {
-            let message =
-                (error as? CacheError)?.message ?? (error as? MemcachedError)?.message ?? (error as? LockError)?.message
+            let message = (error as? CacheError)?.message ?? (error as? MemcachedError)?.message
             throw StoreURL.Problem(description: message ?? "the URL of the store cannot be read")
         }
     }
@@ -57,45 +48,32 @@ package struct CacheServerURL: Sendable, Hashable, CustomStringConvertible {
         (try? ServerURL(self.text, invalid: StoreURL.Problem.init(description:)).settings()) ?? []
     }
 
-    private mutating func separateTLS() throws(LockError) {
-        var tls = RedisTLS()
-        for setting in self.settings where Self.tlsSettings.contains(setting.name) {
-            tls = try RedisConfiguration.changed(tls, setting: setting.name, to: setting.value)
-        }
-        let parts = self.text.drop { $0 != ":" }.split(separator: "?", maxSplits: 1)
-        let others = parts.dropFirst().flatMap { $0.split(separator: "&") }
-            .filter { setting in !Self.tlsSettings.contains(String(setting.prefix { $0 != "=" })) }
-        (self.tls, self.plain) = (tls, "\(self.kind.rawValue)\(parts[0])?\(others.joined(separator: "&"))")
-    }
-
     /// Creates the tier; see ``CacheParts/make(_:timeout:mayCreate:)``.
     func tier(timeout: Duration?, mayCreate: Bool) throws -> any CacheTier {
         let timeout = self.settings.contains { $0.name == "timeout" } ? nil : timeout
         switch self.kind {
         case .memcached:
-            var configuration = try MemcachedConfiguration(url: self.plain)
+            var configuration = try MemcachedConfiguration(url: self.text)
             configuration.timeout = timeout ?? configuration.timeout
-            configuration.secure = try self.tls?.securing()
-            return MemcachedTier(try MemcachedClient(configuration))
+            do throws(MemcachedError) {
+                return MemcachedTier(try MemcachedClient(configuration))
+            } catch {
+                throw CacheError(.invalidArgument, error.message)
+            }
         case .nats:
-            var configuration = try self.nats()
+            var configuration = try NATSConfiguration(url: self.text)
             configuration.timeout = timeout ?? configuration.timeout
             configuration.createsBucket = mayCreate
             return try NATSCacheTier(configuration)
         case .hazelcast:
-            var configuration = try HazelcastConfiguration(url: self.plain)
+            var configuration = try HazelcastConfiguration(url: self.text)
             configuration.timeout = timeout ?? configuration.timeout
-            configuration.secure = try self.tls?.securing()
             return try HazelcastTier(configuration)
         }
     }
 
     /// Creates the bus; `nil` if the servers have none.
-    func bus() throws -> (any CacheBus)? { self.kind == .nats ? try NATSAnnouncements(self.nats()) : nil }
-
-    private func nats() throws -> NATSConfiguration {
-        var configuration = try NATSConfiguration(url: self.plain)
-        configuration.secure = try self.tls?.securing()
-        return configuration
+    func bus() throws -> (any CacheBus)? {
+        self.kind == .nats ? try NATSAnnouncements(NATSConfiguration(url: self.text)) : nil
     }
 }

@@ -25,6 +25,7 @@ import Testing
             case .secure: "secure"
             case .write(let bytes): "write " + String(buffer: bytes)
             case .listen: "listen"
+            case .announce(let servers): "announce \(servers)"
             case .deliver(let message): "deliver " + String(decoding: message.payload, as: UTF8.self)
             case .resume(let promise, .success): "sent \(promise)"
             case .resume(let promise, .failure(let error)): "failed \(promise) \(error.code)"
@@ -139,6 +140,35 @@ import Testing
         let first = self.say(#"INFO {"tls_required":true}"# + "\r\n", to: &session)
         #expect(first.count == 2 && first[0] == "secure" && first[1].contains(#""tls_required":true"#))
     }
+
+    @Test func `nothing but the greeting counts before TLS`() {
+        var session = self.session { $0.tls = TLSSettings() }
+        var other = session
+        let planted = "PONG\r\nMSG a 1 1\r\nx\r\n"
+        #expect(self.say(#"INFO {"tls_available":true}"# + "\r\n" + planted, to: &session).count == 2)
+        #expect(self.say("PONG\r\n", to: &session) == ["listen"])
+        #expect(self.say("MSG a 1 1\r\nx\r\n", to: &other) == ["close tierUnavailable"])
+    }
+
+    private static let cluster = #"INFO {"tls_available":true,"connect_urls":["a:1","[::1]:2"]}"# + "\r\n"
+
+    @Test func `announced servers count after the login, and later lists too`() {
+        var session = self.session()
+        #expect(self.say(Self.cluster, to: &session).count == 1)
+        #expect(self.say("PONG\r\n", to: &session) == ["listen", "announce [a:1, [::1]:2]"])
+        let odd = #"INFO {"connect_urls":["","b:0","u@b:1","b:1,c:1","b :1",":1","b:3"]}"# + "\r\n"
+        #expect(self.say(odd, to: &session) == ["announce [b:3]"])
+        #expect(self.say(#"INFO {"connect_urls":["a:1"]}"# + "\r\nINFO {}\r\nINFO ?\r\n", to: &session) == [])
+        var deaf = self.session { $0.discoversServers = false }
+        #expect(self.say(Self.cluster + "PONG\r\n" + Self.cluster, to: &deaf).last == "listen")
+    }
+
+    @Test func `with the authorities of the system, only an encrypted list of servers counts`() {
+        var session = self.session { $0.tls = TLSSettings() }
+        _ = self.say(Self.cluster, to: &session)
+        #expect(self.say("PONG\r\n", to: &session) == ["listen"])
+        #expect(self.say(Self.cluster, to: &session) == ["announce [a:1, [::1]:2]"])
+    }
 }
 
 @Suite struct ConfigurationTests {
@@ -158,12 +188,13 @@ import Testing
     }
 
     @Test(arguments: [
-        ("a", "scheme"), ("redis://a", "scheme"), ("tls://secret@a", "secure"), ("nats://", "host"),
+        ("a", "scheme"), ("redis://a", "scheme"), ("nats://secret@a?ca=/c", "tls://"), ("nats://", "host"),
         ("nats://a/1", "subject"),
         ("nats://a?subject=a.*", "wildcards"), ("nats://a?subject=", "words"), ("nats://a?timeout=1h", "60s"),
         ("nats://a?secret=1", "unknown"), ("nats://a:0", "port"), ("nats://a?bucket=a.b", "letters"),
         ("nats://a?size=1.5GB", "512MB"), ("nats://a?size=99999999999GB", "size"), ("nats://a?replicas=x", "1 to 5"),
-        ("nats://a?storage=disk", "memory or file"),
+        ("nats://a?storage=disk", "memory or file"), ("nats://a?discover=no", "on or off"),
+        ("nats://a?creds=", "empty"),
     ])
     func `an invalid URL is refused with the reason and without its text`(_ url: String, reason: String) {
         let error = #expect(throws: CacheError.self) { try NATSConfiguration(url: url) }

@@ -41,7 +41,7 @@ import Testing
         func handle(_ event: Pipeline.Event) -> [String] {
             self.pipeline.handle(event).compactMap { effect -> String? in
                 switch effect {
-                case .secure, .ready: return nil
+                case .secure, .ready, .announce: return nil
                 case .wake(let deadline):
                     self.wakesAt = deadline.uptimeNanoseconds / 1_000_000_000
                     return nil

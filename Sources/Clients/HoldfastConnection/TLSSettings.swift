@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The TLS settings of connections to Memcached, NATS or Hazelcast.
+///
+/// Connections use TLS 1.2 or later. TLS needs the package trait `TLS`.
+public struct TLSSettings: Sendable, Hashable {
+    /// How the certificate of the server is verified.
+    public enum Verification: String, Sendable, Hashable {
+        /// The certificate must be signed by a trusted authority, and be valid for the name or the address of the server.
+        case full
+        /// The certificate is not verified.
+        ///
+        /// Anybody on the network path can read and change all traffic, including passwords.
+        case none
+    }
+
+    /// A PEM file with the trusted certificates; `nil` for those of the system.
+    public var authorityFile: String?
+    /// A PEM file with the client certificate and its chain, if the server requires one.
+    public var certificateFile: String?
+    /// A PEM file with the private key of the client certificate; `nil` if it is in ``certificateFile``.
+    public var keyFile: String?
+    /// The server name to send (SNI) and to verify in the certificate; `nil` for the host of the server.
+    public var serverName: String?
+    /// How the certificate of the server is verified.
+    public var verification = Verification.full
+
+    /// Creates settings that verify the server against the authorities of the system.
+    public init() {}
+}
