@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCore
 import HoldfastSystem
 import NIOCore
 package import NIOPosix
@@ -15,7 +16,7 @@ package enum KeepAlive {
 extension ClientBootstrap {
     /// Sends three probes, at most 10 s apart, after a time of silence; none for `nil`.
     package func keepingAlive(after idle: Duration?) -> ClientBootstrap {
-        guard let seconds = idle.map({ Int($0.components.seconds) }) else { return self }
+        guard let seconds = idle.map({ Int(($0.millisecondsRoundedUp + 999) / 1000) }) else { return self }
         #if canImport(Darwin)
         let idleOption = TCP_KEEPALIVE
         #else

@@ -77,7 +77,15 @@ package final class RequestClient<Session: ClientProtocol>: Sendable {
             let attempt = self.connection.attempt
             let refusal = CacheError(.tierRefused, "no TLS with \(self.product) at \(attempt.server): \(error)")
             self.advance(.lost(attempt.reported(refusal)))
-        case .failed(let failure): self.advance(.lost(self.error(because: failure.reason())))
+        case .failed(let failure):
+            var reason = failure.reason()
+            let attempt = self.connection.attempt
+            switch failure {
+            case .closedByServer, .network:
+                if attempt.hasConnected, !attempt.hasLoggedIn { reason += "; check that both sides agree about TLS" }
+            case .loginTimeout, .tls: break
+            }
+            self.advance(.lost(self.error(because: reason)))
         }
     }
 

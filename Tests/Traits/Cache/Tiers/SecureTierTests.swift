@@ -47,7 +47,8 @@ struct SecureTierTests {
         let outage = await #expect(throws: CacheError.self) { try await tier.read(["k"], in: "n") }
         #expect(outage?.code == .tierUnavailable)
         try await server.start()
-        try await eventually { (try? await tier.write(self.writes, in: "n")) != nil }
+        // A read tells the tier that the server has lost its data.
+        try await eventually { (try? await tier.read(["k"], in: "n")) != nil }
         try await self.expectRoundTrip(tier)
     }
 
@@ -72,8 +73,10 @@ struct SecureTierTests {
         let url = self.url(kind, of: server) + "&ca=\(certificates.path("ca.crt"))"
         let failure = try await self.failure(kind, at: url)
         // The server's alert is lost if it resets the connection, and the scripted member sends none.
-        #expect(failure.contains("cert=FILE") || failure.hasPrefix("tierUnavailable"), "\(failure)")
-        print("TRIAL \(kind) \(failure)")
+        #expect(
+            failure.contains("cert=FILE") || failure.hasPrefix("tierUnavailable") && failure.contains("TLS"),
+            "\(failure)"
+        )
         let client = "&cert=\(certificates.path("client.crt"))&key=\(certificates.path("client.key"))"
         try await self.expectRoundTrip(kind.tier(url + client))
     }
@@ -87,8 +90,7 @@ struct SecureTierTests {
         // Memcached waits for the end of a line, which a handshake may not contain.
         for url in urls.map({ kind == .memcached ? $0 + "&timeout=5s" : $0 }) {
             let failure = try await self.failure(kind, at: url)
-            print("TRIAL \(kind) \(failure)")
-            #expect(failure.contains("TLS") || kind == .hazelcast, "\(failure)")
+            #expect(failure.contains("TLS"), "\(failure)")
         }
     }
 
