@@ -50,8 +50,33 @@ public struct CacheOptions: Sendable, Hashable {
         case fail
     }
 
+    /// How new the result of a read has to be.
+    ///
+    /// Reads at the levels ``confirmed`` and ``source`` never return a stale value.
+    public enum Consistency: String, Sendable, Hashable, Codable, CaseIterable {
+        /// A read sees the changes of its own process at once, and those of others when their message arrives.
+        case memory
+        /// A read sees every set, removal and invalidation that any process finished before the read began.
+        ///
+        /// Each read asks the tier, and throws its error when it does not answer.
+        case confirmed
+        /// A read returns the result of a loader that began after the call.
+        ///
+        /// The value replaces the cached one. Reads that arrive during one load share the next one.
+        case source
+    }
+
+    /// How new the result of a read has to be.
+    ///
+    /// ``Consistency/memory`` by default.
+    public var consistency = Consistency.memory
     /// How long a value is fresh; `nil` for no limit.
     public var timeToLive: Duration?
+    /// How long an entry of a shared cache stays in the memory of a process; `nil` for as long as in the tier.
+    ///
+    /// After this time the next read asks the tier, and calls the loader only if the tier has no value. Ignored without
+    /// a shared tier.
+    public var memoryTimeToLive: Duration?
     /// The largest fraction by which a time to live is shortened at random, 0 to 0.5, so that entries that were stored
     /// together do not expire together.
     public var jitter = 0.1
@@ -133,6 +158,7 @@ public struct CacheOptions: Sendable, Hashable {
             throw refuse("timeToLive must be above zero, or nil for no limit")
         }
         if let idle = self.idleTimeToLive, idle <= .zero { throw refuse("idleTimeToLive must be above zero, or nil") }
+        if let ttl = self.memoryTimeToLive, ttl <= .zero { throw refuse("memoryTimeToLive must be above zero, or nil") }
         if let negative = self.negativeTimeToLive, negative < .zero {
             throw refuse("negativeTimeToLive must not be below zero")
         }
@@ -182,6 +208,7 @@ public struct CacheOptions: Sendable, Hashable {
         self.errorBackoff = max(.zero, self.errorBackoff)
         self.negativeTimeToLive = self.negativeTimeToLive.map { max(.zero, $0) }
         self.idleTimeToLive = self.idleTimeToLive.map { max(.nanoseconds(1), $0) }
+        self.memoryTimeToLive = self.memoryTimeToLive.map { max(.nanoseconds(1), $0) }
         switch self.refreshAhead {
         case .after(let fraction) where !(fraction > 0 && fraction < 1): self.refreshAhead = .never
         case .probabilistic(let beta) where !(beta > 0 && beta <= 100): self.refreshAhead = .never

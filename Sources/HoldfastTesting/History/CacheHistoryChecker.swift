@@ -1,11 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
+public import HoldfastCache
+
 /// Finds violations of the promises of shared caches in a history.
 ///
 /// - FRESH: After the call for a change has ended, its process returns no older value. No other process does either,
 ///   once ``delay`` has passed and it reaches the tier. The delay begins when the process of the change reaches the bus;
 ///   for a call that failed also the tier, and for write-behind also when the source has the change. If that process is
 ///   killed meanwhile or messages are lost, ``revalidationInterval`` is added.
+///   A read whose ``CacheHistoryEvent/consistency`` is `confirmed` has no delay: whatever the faults, it misses no
+///   change whose call returned before the read began. One at the level `source` also misses nothing that the source
+///   had by then.
 /// - KEPT: A change that was accepted reaches the source, or is reported as a dead letter. One that was refused is
 ///   neither stored nor read.
 /// - TOLD: The service reports a tier or a bus that is down, reports neither at the end, and does not end by itself.
@@ -31,6 +36,11 @@ public struct CacheHistoryChecker: Sendable {
         public let message: String
         /// The events that show it.
         public let events: [CacheHistoryEvent]
+
+        /// The level of the read that has returned an older value; `nil` for the other promises.
+        public var consistency: CacheOptions.Consistency? {
+            self.rule == .fresh ? self.events.last?.consistency ?? .memory : nil
+        }
 
         /// The promise, the description and the events, on separate lines.
         public var description: String {
@@ -82,6 +92,7 @@ public struct CacheHistoryChecker: Sendable {
         return key.reads.compactMap { read in
             let (start, end) = (read.event.time.lowerBound, read.event.time.upperBound)
             let seen = read.version ?? key.lastRemoval(at: end, isInSource: false)
+            if let violation = Self.violationOfLevel(by: read.event, seen: seen, of: key) { return violation }
             let reachesTier = history.faults([.tierDown], of: read.event.process, in: (start - self.delay)...end)
                 .isEmpty
             let missed = changes.prefix { $0.version > seen }.first { change in
@@ -91,6 +102,28 @@ public struct CacheHistoryChecker: Sendable {
             return missed.map {
                 Violation(rule: .fresh, message: "an older value was read", events: [$0.event, read.event])
             }
+        }
+    }
+
+    /// Checks what the levels `confirmed` and `source` promise beyond `memory`.
+    private static func violationOfLevel(
+        by read: CacheHistoryEvent,
+        seen: UInt64,
+        of key: IndexedHistory.Key
+    ) -> Violation? {
+        guard let level = read.consistency, level != .memory else { return nil }
+        func isMissed(_ version: UInt64, of event: CacheHistoryEvent) -> Bool {
+            version > seen && event.time.upperBound < read.time.lowerBound
+        }
+        if level == .source, let stored = key.stored.first(where: { isMissed($0.version, of: $0.event) }) {
+            return Violation(
+                rule: .fresh,
+                message: "a read has missed a state of the source",
+                events: [stored.event, read]
+            )
+        }
+        return key.changes.first { $0.outcome == .returned && isMissed($0.version, of: $0.event) }.map {
+            Violation(rule: .fresh, message: "a read has missed a finished change", events: [$0.event, read])
         }
     }
 

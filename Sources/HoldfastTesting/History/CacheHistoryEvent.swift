@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+public import HoldfastCache
+
 /// Something that happened to a shared cache or to its source, for ``CacheHistoryChecker``.
 ///
 /// Each change of a key has a version, which grows with each change and is part of the value. One process at a time
@@ -57,6 +59,8 @@ public struct CacheHistoryEvent: Sendable, Hashable, Codable {
     public var process: Int?
     /// When it began and ended, on a clock that all processes share.
     public var time: ClosedRange<Duration>
+    /// The level of a read; `nil` counts as `memory`.
+    public var consistency: CacheOptions.Consistency?
 
     /// Creates an event.
     public init(_ kind: Kind, process: Int?, time: ClosedRange<Duration>) {
@@ -72,6 +76,7 @@ extension CacheHistoryEvent: CustomStringConvertible {
         let times = [self.time.lowerBound, self.time.upperBound].map {
             "\(($0 / .microseconds(100)).rounded() / 10_000)"
         }
-        return "\(times[0])–\(times[1]) process \(self.process.map { "\($0)" } ?? "*"): \(self.kind)"
+        let level = self.consistency.map { " at the level \($0.rawValue)" } ?? ""
+        return "\(times[0])–\(times[1]) process \(self.process.map { "\($0)" } ?? "*"): \(self.kind)\(level)"
     }
 }

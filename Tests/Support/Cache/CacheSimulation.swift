@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
+package import HoldfastCache
 import HoldfastCore
 package import HoldfastTesting
 import Synchronization
@@ -42,11 +42,11 @@ package final class CacheSimulation: RowStorage {
     private let journals = (0..<CacheWorkload.processes).map { _ in SimulatedJournal() }
     private let state: Mutex<State>
 
-    private init(_ simulation: Simulation) {
+    private init(_ simulation: Simulation, levels: [CacheOptions.Consistency]) {
         var generator = simulation.makeGenerator()
         self.simulation = simulation
         self.clock = simulation.clock
-        self.plan = CacheWorkload.Plan(
+        var plan = CacheWorkload.Plan(
             CacheWorkload.Writing.allCases[Int(simulation.seed % 3)],
             expires: generator.chance(0.3),
             // Revalidation would hide other faults, so most runs end before it.
@@ -54,14 +54,16 @@ package final class CacheSimulation: RowStorage {
             pause: .milliseconds(800),
             times: (lastChange: .seconds(9), end: .seconds(18))
         )
+        plan.levels = levels
+        self.plan = plan
         self.tier = MemoryCacheTier(clock: simulation.clock)
         self.bus = MemoryCacheBus(clock: simulation.clock)
         self.state = Mutex(State(generator: generator))
     }
 
     /// Runs the processes, and checks their history.
-    package static func run(seed: UInt64) throws -> Result {
-        try Simulation(seed: seed).run(for: .seconds(600)) { try await CacheSimulation($0).run() }
+    package static func run(seed: UInt64, levels: [CacheOptions.Consistency] = [.memory]) throws -> Result {
+        try Simulation(seed: seed).run(for: .seconds(600)) { try await CacheSimulation($0, levels: levels).run() }
     }
 
     private func run() async throws -> Result {

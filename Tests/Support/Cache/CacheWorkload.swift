@@ -50,6 +50,8 @@ package final class CacheWorkload: Sendable {
         /// The times of the history after which nothing is changed, and at which the run ends.
         package var lastChange: Duration
         package var end: Duration
+        /// The levels of which each read takes one at random.
+        package var levels = [CacheOptions.Consistency.memory]
 
         /// Creates a plan.
         package init(
@@ -159,34 +161,42 @@ package final class CacheWorkload: Sendable {
         while try await self.pause(until: self.plan.end) {
             let key = Self.keys[self.random(Self.keys.count)]
             let start = self.host.now()
-            let found = (try? await self.read(key, from: rows, prefetcher: prefetcher)) ?? [:]
+            let levels = self.plan.levels
+            let level = levels[levels.count > 1 ? self.random(levels.count) : 0]
+            let found = (try? await self.read(key, from: rows, at: level, prefetcher: prefetcher)) ?? [:]
             for (key, value) in found {
-                self.record(.read(key: key, version: value.map { UInt64($0.magnitude) }), since: start)
+                self.record(.read(key: key, version: value.map { UInt64($0.magnitude) }), since: start, at: level)
             }
         }
     }
 
     /// Reads in one of the ways, and returns what that tells about keys.
-    private func read(_ key: String, from rows: Rows, prefetcher: Prefetcher<String, Int>) async throws -> [String:
-        Int?]
-    {
+    private func read(
+        _ key: String,
+        from rows: Rows,
+        at level: CacheOptions.Consistency,
+        prefetcher: Prefetcher<String, Int>
+    ) async throws -> [String: Int?] {
+        let options = rows.options.with { $0.consistency = level }
         do {
             switch self.random(16) {
-            case 0, 1: return rows.cached(key).map { [key: $0] } ?? [:]
-            case 2, 3: return try await rows.get(key).map { [key: $0] } ?? [:]
-            case 4, 5: return [key: try await prefetcher.value(for: key, options: self.options(for: key, of: rows))]
+            case 0...1 where level == .memory: return rows.cached(key).map { [key: $0] } ?? [:]
+            case 2...3 where level != .source:
+                return try await rows.get(key, consistency: level).map { [key: $0] } ?? [:]
+            case 4, 5:
+                return [key: try await prefetcher.value(for: key, options: options.with { $0.tags = [Self.tag(key)] })]
             case 6:
                 try await rows.warm(.keys(Self.keys)) { try await self.load($0) }
                 return [:]
             case 7:
                 let keys = Self.keys.filter { _ in self.random(2) == 0 }
-                let found = try await rows.values(for: keys) { keys, context in
+                let found = try await rows.values(for: keys, options: options) { keys, context in
                     context.tags = Set(keys.map(Self.tag))
                     return try await self.load(keys)
                 }
                 return Dictionary(uniqueKeysWithValues: keys.map { ($0, found[$0]) })
             default:
-                let value = try await rows.value(for: key) { context in
+                let value = try await rows.value(for: key, options: options) { context in
                     // Some loaders know their tags only at the end.
                     defer { context.tags.insert(Self.tag(key)) }
                     guard let value = try await self.load([key])[key] else { throw NotFound() }
@@ -296,9 +306,15 @@ package final class CacheWorkload: Sendable {
         return self.host.now() < end
     }
 
-    private func record(_ kind: CacheHistoryEvent.Kind, since start: Duration? = nil) {
+    private func record(
+        _ kind: CacheHistoryEvent.Kind,
+        since start: Duration? = nil,
+        at level: CacheOptions.Consistency? = nil
+    ) {
         let now = self.host.now()
-        self.host.record(CacheHistoryEvent(kind, process: self.host.process, time: (start ?? now)...now))
+        var event = CacheHistoryEvent(kind, process: self.host.process, time: (start ?? now)...now)
+        event.consistency = level
+        self.host.record(event)
     }
 }
 

@@ -81,6 +81,7 @@ extension Cache: DependentCache {
         let tag = CacheLimits.isShareable(tag: tag) ? tag : CacheLimits.anyTag
         // First memory: a load that inherits the tag after the next step does not write to the tier.
         self.generations.invalidate(tag: tag, at: self.now)
+        if origin == .thisProcess { self.peers?.invalidated(.tag(tag)) }
         guard mayReachTier, let recovery = self.recovery,
             self.generations.takeInherited(tag) || origin == .thisProcess
         else { return }

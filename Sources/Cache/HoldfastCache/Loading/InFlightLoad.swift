@@ -64,6 +64,8 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     let startedAt: Int64
     /// Whether the load began as a prefetch.
     let isAhead: Bool
+    /// The level of the read that began the load, and when it began.
+    let requirement: Requirement
     /// Woken when the load has ended, was abandoned, or must not be stored any more.
     let stop = OneShotEvent()
     /// Whether the loader was called, so that the load no longer waits for the tier or another process.
@@ -78,14 +80,15 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     ///   - id: The id.
     ///   - generation: The invalidation generation.
     ///   - startedAt: The current time.
-    ///   - isAhead: Whether the load is a prefetch.
-    ///   - tags: The tags of the value, as far as they are known.
-    init(id: LoadID, generation: UInt64, startedAt: Int64, isAhead: Bool, tags: TagSet?) {
+    ///   - read: The read that begins it.
+    init(id: LoadID, generation: UInt64, startedAt: Int64, for read: KeyRead<some Any, Value>) {
         self.id = id
         self.generation = generation
         self.startedAt = startedAt
-        self.state = Mutex(State(tags: tags))
-        self.isAhead = isAhead
+        let tags = read.cache.generations.tags(read.options.tags)
+        self.state = Mutex(State(tags: tags, entityTag: read.function?.entityTag))
+        self.isAhead = read.isAhead
+        self.requirement = read.cache.requirement(read.requirement.level)
     }
 
     /// The number of callers that wait.

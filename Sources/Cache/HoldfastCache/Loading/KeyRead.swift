@@ -62,9 +62,21 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     var isAhead = false
     /// The function with `@Cached` that reads; it must not get the result of another function.
     var function: FunctionFingerprint?
+    /// What the read demands of a load; ``ConsistentRead`` has the steps before those of a strict read.
+    var requirement = Requirement.none
 
-    /// Returns the value of the key.
+    /// Returns the value of the key, at the level of the options.
     func value() async throws -> Value {
+        guard self.options.consistency != .memory else { return try await self.readOrLoad() }
+        var read = self
+        read.requirement = self.cache.requirement(self.options.consistency)
+        var first = ConsistentRead(cache: self.cache, requirement: read.requirement, options: self.options)
+        first.function = self.function
+        if let content = try await first.begin([self.key])[self.key] { return try content.get() }
+        return try await read.readOrLoad()
+    }
+
+    private func readOrLoad() async throws -> Value {
         let id = self.cache.service.nextLoad()
         let (step, request) = try await self.lookUp(isFirst: true, as: id)
         if let request { self.start(request, as: id) }
@@ -118,14 +130,6 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
     }
 
-    /// Creates a load that this caller begins.
-    func makeLoad(_ id: LoadID, generation: UInt64, at now: Int64) -> Load {
-        let tags = self.cache.generations.tags(self.options.tags)
-        let load = Load(id: id, generation: generation, startedAt: now, isAhead: self.isAhead, tags: tags)
-        if let function = self.function { load.entityTag = function.entityTag }
-        return load
-    }
-
     func request(_ load: Load, stale: Stale?, isBackground: Bool) -> LoadRequest<Key, Value> {
         LoadRequest(
             key: self.key,
@@ -164,7 +168,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         let outer = RunningLoader.reading(cache.dependents)
 
         func begin(isDetached: Bool, in shard: inout Cache<Key, Value>.Shard) -> Load {
-            let load = self.makeLoad(id, generation: generation, at: now)
+            let load = Load(id: id, generation: generation, startedAt: now, for: self)
             if isDetached { load.detach() }
             shard.begin(self.key, load: load)
             return load
@@ -181,6 +185,13 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 if let conflict = self.function?.conflict(with: found.record.entityTag) { return .fail(conflict) }
                 outer?.inherit(found.record.tags?.names, from: cache)
                 switch found.freshness {
+                case _ where self.requirement.isStrict:
+                    if self.isConfirmedByMemory(in: shard, at: now) {
+                        if counts { shard.counts.countHit(isNegative: found.content.isNegative) }
+                        return .proceed(.serve(found.content), nil)
+                    }
+                    // For the loader only. That of a shared cache gets the entry of the tier, which is still valid.
+                    if cache.tierClient == nil { stale = found.asStale(at: now) }
                 case .fresh where found.generation < threshold: return .proceed(.serve(found.content), .tierOutage)
                 case .fresh:
                     if counts { shard.counts.countHit(isNegative: found.content.isNegative) }
@@ -201,31 +212,42 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 }
             }
             if counts { shard.counts.misses &+= 1 }
-            if let failure = shard.failures[self.key], failure.applies(at: now) {
+            if self.requirement.level != .source, let failure = shard.failures[self.key], failure.applies(at: now) {
                 outer?.inherit(failure.tags?.names, from: cache)
                 return .fail(self.function?.conflict(with: failure.entityTag) ?? failure.error)
             }
-            if let load = self.loadToJoin(&shard) {
+            let fallback = self.requirement.isStrict ? nil : stale
+            if let load = self.loadToJoin(&shard), self.requirement.isMet(by: load.requirement) {
                 if let conflict = self.function?.conflict(with: load.entityTag) { return .fail(conflict) }
                 if counts { shard.counts.joins &+= 1 }
                 let doubt: Doubt? =
                     load.generation < revalidateBelow
                     ? .lostMessages : load.generation < generation ? .invalidation : load.isAhead ? .ahead : nil
                 // A load that the caller finds when it reads again began after its call.
-                let matters = isFirst && !self.isAhead
-                return .proceed(.wait(load, caller: load.join(), stale: stale, matters ? doubt : nil), nil)
+                let matters = isFirst && !self.isAhead && !self.requirement.isStrict
+                return .proceed(.wait(load, caller: load.join(), stale: fallback, matters ? doubt : nil), nil)
             }
             guard isRunning else { return .notRunning }
             guard self.mayLoad(shard, hasLoadSlot: hasLoadSlot) else {
                 guard cache.service.isRunning else { return .notRunning }
-                if let stale { return .proceed(.serve(.value(stale.value)), .bulkhead) }
+                if let fallback { return .proceed(.serve(.value(fallback.value)), .bulkhead) }
                 return .fail(
                     CacheError(.bulkheadFull, "too many loads are in progress, or were abandoned and still run")
                 )
             }
+            // A strict read has waited for one load already. Another one that it cannot use must not be stored after its own.
+            if self.requirement.isStrict { shard.supersedeLoads(of: self.key) }
             let load = begin(isDetached: false, in: &shard)
-            return .beginLoad(load, .wait(load, caller: load.join(), stale: stale), stale: stale, nil)
+            return .beginLoad(load, .wait(load, caller: load.join(), stale: fallback), stale: stale, nil)
         }
+    }
+
+    /// Whether the read asks for a confirmed value, and a cache of this process only has a fresh one.
+    private func isConfirmedByMemory(in shard: borrowing Cache<Key, Value>.Shard, at now: Int64) -> Bool {
+        guard self.requirement.level == .confirmed, self.cache.tierClient == nil,
+            let present = shard.peek(self.key, hash: self.hash)
+        else { return false }
+        return Cache<Key, Value>.isFresh(present, at: now)
     }
 
     /// The load in progress that a new caller may join.
@@ -255,6 +277,25 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     // MARK: - Waiting
 
+    /// Waits for the end of a load in progress whose result a strict read cannot use, or until a time.
+    ///
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/recursive``, or `CancellationError`.
+    func awaitEarlierLoad(until limit: Int64) async throws {
+        let now = self.cache.now
+        let step = self.cache.locked(self.hash) { shard -> Step? in
+            guard let load = self.loadToJoin(&shard), !self.requirement.isMet(by: load.requirement),
+                !self.isConfirmedByMemory(in: shard, at: now)
+            else { return nil }
+            return .wait(load, caller: load.join(), stale: nil)
+        }
+        guard case .wait(let load, let caller, _, _)? = step else { return }
+        let fallback = Fallback(stale: nil, takesOffer: false, soft: nil)
+        let end = try await self.wait(for: load, as: caller, fallback: fallback, until: limit)
+        if case .outcome = end { return }
+        self.cache.leave(load, of: self.key, hash: self.hash, abandonment: self.options.abandonment)
+        if case .cancelled = end { throw CancellationError() }
+    }
+
     /// The time at which a caller that waits from now on gives up.
     ///
     /// For a load that the caller began, this is the timeout of the load.
@@ -282,7 +323,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             case .wait(let load, let caller, let stale, let doubt):
                 do {
                     // The stale value that the load has found in the tier is as doubtful as its result.
-                    let takesOffer = doubt != .lostMessages
+                    let takesOffer = doubt != .lostMessages && !self.requirement.isStrict
                     let fallback = Fallback(stale: stale, takesOffer: takesOffer, soft: soft)
                     let end = try await self.wait(for: load, as: caller, fallback: fallback, until: limit)
                     if case .blocked = end {

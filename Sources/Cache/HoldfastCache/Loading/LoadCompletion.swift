@@ -39,6 +39,10 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
             case .memory, .reclaimed: self.cache.change(self.hash) { shard, _ in shard.end(self.key, load: self.load) }
             default: self.store(content)
             }
+        if self.load.requirement.level == .source, let written = self.result.change?.parts {
+            // Memory may have declined the value, and must not keep an older one then.
+            self.cache.receive([.changed(key: written.text, version: written.number)])
+        }
         if self.result.source == .memory { self.cache.countStale(.tierOutage, of: self.key) }
         let duration = Duration.nanoseconds(self.now - self.load.startedAt)
         let isLoaded = self.result.source == .loader
@@ -80,7 +84,12 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
         let wasAbandoned = cache.change(hash) { shard, removed in
             let wasAbandoned = shard.end(key, load: load)
             guard isCached else {
-                if !wasAbandoned, !load.isSuperseded { self.delayNextLoad(of: &shard) }
+                if !wasAbandoned, !load.isSuperseded {
+                    self.delayNextLoad(of: &shard)
+                    if load.requirement.level == .source {
+                        shard.remove(key, hash: hash, event: .init(.removed, at: now), removed: &removed)
+                    }
+                }
                 shard.history.note(.init(.unwanted, at: now), of: hash)
                 return wasAbandoned
             }
@@ -107,7 +116,8 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
                 version: version,
                 generation: load.generation,
                 storedAt: now,
-                lifetime: lifetime,
+                lifetime: cache.tierClient == nil
+                    ? lifetime : lifetime.inMemory(for: settings.options.memoryTimeToLive, from: now),
                 tags: tags,
                 entityTag: settings.entityTag,
                 origin: self.result.source == .tier ? .tier : .loader
@@ -168,14 +178,19 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
             if !wasAbandoned {
                 shard.history.note(.init(.failed, at: self.now, detail: ErrorLabel.of(error)), of: self.hash)
             }
-            guard !wasAbandoned, !self.load.isSuperseded, !self.load.isAhead, backoff > .zero else {
+            // Other readers may not need the source at all.
+            let level = self.load.requirement.level
+            guard !wasAbandoned, !self.load.isSuperseded, !self.load.isAhead, level != .source, backoff > .zero else {
                 return wasAbandoned
             }
             let jitter = Double.random(in: 0.75...1.25, using: &shard.table.generator)
             let until = self.now.after(.nanoseconds(Int64(min(Double(backoff.nanoseconds) * jitter, 9.2e18))))
             if let (_, record) = shard.peek(self.key, hash: self.hash), record.lifetime.keptUntil > self.now {
                 shard.extend(self.key, hash: self.hash) { $0.lifetime.retryAt = until }
-            } else if !(error is CancellationError) {
+                // Confirmed reads take no stale value, so they need the error.
+                if level == .memory { return wasAbandoned }
+            }
+            if !(error is CancellationError) {
                 // A cancelled loader says nothing about the next load.
                 let failure = Cache<Key, Value>.Shard.Failure(
                     error: error,

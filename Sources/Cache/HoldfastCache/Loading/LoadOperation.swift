@@ -15,6 +15,8 @@ import Synchronization
 /// 5. Call the loader.
 /// 6. Write the values to the tier and to memory, resume the callers, and notify the other processes.
 ///
+/// At the level `confirmed` only a fresh entry of the tier ends a load before step 5, and at the level `source` none.
+///
 /// A tier or lock service that does not respond costs the operation one timeout in all; it then continues without them.
 struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     typealias Request = LoadRequest<Key, Value>
@@ -61,6 +63,9 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private let loader: Loader
     /// How long all keys together wait for services that do not respond.
     private let budget = TimeoutBudget()
+
+    /// The level of the read that began the loads.
+    private var level: CacheOptions.Consistency { self.requests.first?.load.requirement.level ?? .memory }
 
     /// Creates an operation.
     ///
@@ -320,7 +325,10 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             (result.owner, result.token) = (item.lease?.owner, item.lease?.fencingToken)
             return result
         }
-        if let tierClient = cache.tierClient { await self.write(&results, of: items, to: tierClient) }
+        if let tierClient = cache.tierClient {
+            await self.write(&results, of: items, to: tierClient)
+            if self.level == .source { await self.removeUnreplaced(results, of: items, from: tierClient) }
+        }
         for (item, result) in zip(items, results) { self.end(item.request, with: result) }
     }
 
@@ -343,6 +351,28 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 self.cache.noteTierFailure(error)
                 for one in batch { results[one.index].version = items[one.index].lookup?.keyState?.version }
             }
+        }
+    }
+
+    /// Removes the entries of the tier that a read from the source could not replace.
+    ///
+    /// After a refused write, nobody knows whether the entry is newer than the value, or that of an older load.
+    private func removeUnreplaced(_ results: [LoadResult<Value>], of items: [Item], from tierClient: Client) async {
+        guard self.cache.source?.behind == nil, self.budget.silentSince == nil else { return }
+        let unreplaced = zip(items, results).filter { item, result in
+            let load = item.request.load
+            guard case .success = result.content, result.change == nil, !load.isSuperseded, !load.isSettled else {
+                return false
+            }
+            if case .found? = item.lookup { return true }
+            return result.isOutdated && item.lookup?.keyState != nil
+        }
+        do {
+            for keys in unreplaced.map(\.0.request.key).batches {
+                try await TierChange(self.cache, tierClient: tierClient).remove(keys)
+            }
+        } catch {
+            self.cache.noteTierFailure(error)
         }
     }
 
@@ -433,9 +463,11 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             let reasons = await watch.slot.wait()
             timers.cancel(alarm)
             guard !reasons.contains(.cancelled) else { return nil }
-            let lookup = self.limitingAge(await tierClient.lookUp(name, by: self.budget), of: item, in: tierClient)
-            if case .found(let value) = lookup, value.freshness == .fresh {
-                return .loaded(value)
+            if self.level != .source {
+                let lookup = self.limitingAge(await tierClient.lookUp(name, by: self.budget), of: item, in: tierClient)
+                if case .found(let value) = lookup, value.freshness == .fresh, self.mayUse(lookup) {
+                    return .loaded(value)
+                }
             }
             guard reasons.contains(.timer) || lockBudget.silentSince != nil else { continue }
             do {
@@ -469,19 +501,22 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             return nil
         case .unreadable:
             request.load.withdrawOffer()
-            guard let content = self.cache.reclaim(request.key, hash: request.hash) else { return nil }
+            guard self.level == .memory, let content = self.cache.reclaim(request.key, hash: request.hash) else {
+                return nil
+            }
             return self.result(.success(content), from: .reclaimed)
         case .found(let value):
             switch value.freshness {
-            case .fresh where self.isNewEnough(value, for: request): return self.result(of: value)
+            case .fresh where self.mayUse(lookup) && self.isNewEnough(value, for: request):
+                return self.result(of: value)
             // The next read loads the key in the background.
-            case .revalidating where !request.isBackground: return self.result(of: value)
+            case .revalidating where !request.isBackground && self.level == .memory: return self.result(of: value)
             default:
                 self.offer(value, to: request, lookup: lookup)
                 return nil
             }
         case .unavailable:
-            guard !request.isBackground else { return nil }
+            guard !request.isBackground, self.level == .memory else { return nil }
             guard let content = self.cache.unexpired(request.key, hash: request.hash) else {
                 if let kept = self.cache.keptValue(request.key, hash: request.hash) {
                     request.load.offer(kept.stale, until: kept.until)
@@ -491,6 +526,11 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             // While the tier is down, memory keeps the load off the source.
             return self.result(.success(content), from: .memory)
         }
+    }
+
+    /// Whether the level of the load allows a value of the tier.
+    private func mayUse(_ lookup: Client.Lookup) -> Bool {
+        self.level == .memory || self.level == .confirmed && self.cache.tierClient?.isOfSecondary(lookup) == false
     }
 
     /// Whether a fresh entry of the tier ends a load.
@@ -531,7 +571,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         guard !Task.isCancelled else { return self.result(.failure(CancellationError()), from: .nowhere) }
         switch self.options.lockOutage {
         case .proceedLocally: break
-        case .serveStale where self.stale(item) == nil: break
+        case .serveStale where self.level != .memory || self.stale(item) == nil: break
         case .serveStale, .fail:
             // Callers with a stale value return that instead of the error.
             let failure = CacheError(
@@ -551,7 +591,8 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     ///
     /// No load begins for ``CacheOptions/errorBackoff``.
     private func keptResult(for item: Item, because reason: CacheEvent.StaleReason) -> LoadResult<Value>? {
-        guard case .found(let value)? = item.lookup, item.request.stale == nil, value.age < value.metadata.keptFor
+        guard self.level == .memory, case .found(let value)? = item.lookup, item.request.stale == nil,
+            value.age < value.metadata.keptFor
         else {
             return nil
         }
@@ -563,10 +604,11 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     /// The stale value of a key, from memory or the tier.
     private func stale(_ item: Item) -> LoadContext<Value>.Stale? {
-        guard case .found(let found)? = item.lookup, case .value(let value) = found.content else {
-            return item.request.stale
-        }
-        if var stale = item.request.stale {
+        var inMemory = item.request.stale
+        // The lifetime in memory may be shorter than the one that the entry was given.
+        if self.options.memoryTimeToLive != nil, self.cache.tierClient != nil { inMemory?.durations = nil }
+        guard case .found(let found)? = item.lookup, case .value(let value) = found.content else { return inMemory }
+        if var stale = inMemory {
             // The entry in the tier has the original lifetime.
             if stale.version == found.keyState.version, let durations = found.metadata.durations {
                 stale.durations = durations
@@ -589,6 +631,12 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         guard let content = try? result.content.get() else {
             result = self.keptResult(for: item, because: .error) ?? result
             return nil
+        }
+        // With write-behind, the entry may be a change of another process that the source does not have yet.
+        if self.level == .source, self.cache.source?.behind != nil, case .found(let found) = lookup,
+            found.freshness == .fresh
+        {
+            result.isOutdated = true
         }
         let options = result.settings.options
         let isNegative = content.isNegative

@@ -42,7 +42,12 @@ extension KeyRead {
     /// - Returns: The step that gives the caller the result.
     func loadAsHolder(stale: Stale?) async -> Step {
         let (cache, key, hash) = (self.cache, self.key, self.hash)
-        let load = self.makeLoad(cache.service.nextLoad(), generation: cache.generations.current, at: cache.now)
+        let load = Load(
+            id: cache.service.nextLoad(),
+            generation: cache.generations.current,
+            startedAt: cache.now,
+            for: self
+        )
         let caller = load.join()
         cache.change(hash) { shard, removed in
             shard.supersede(key, removed: &removed)

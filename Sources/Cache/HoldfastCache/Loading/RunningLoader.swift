@@ -31,7 +31,7 @@ package final class RunningLoader: Sendable {
     /// Adds the tags of an entry that the loader has read from a cache.
     func inherit(_ tags: [String]?, from source: Cache<some Any, some Any>) {
         guard let tags, !tags.isEmpty else { return }
-        let mayMissMessages = source.tierClient != nil && source !== self.cache
+        let mayMissMessages = (source.tierClient != nil || source.peers != nil) && source !== self.cache
         self.inherit(Set(tags + (mayMissMessages ? [CacheLimits.sharedSourceTag] : [])))
     }
 }

@@ -26,6 +26,7 @@ import HoldfastCore
 /// The memory of other processes follows a change when the bus delivers the message, usually within milliseconds. When
 /// messages may have been lost, entries in memory are checked against the tier before they are served. While the tier,
 /// the lock service or the bus is down, caches work without it; statistics and events report that.
+/// ``CacheOptions/consistency`` makes reads ask the tier or the source instead.
 public final class SharedCache<Key: CacheKey, Value: Sendable>: Sendable {
     /// The memory of this process, which also runs the loads.
     package let memory: Cache<Key, Value>
@@ -123,7 +124,7 @@ public final class SharedCache<Key: CacheKey, Value: Sendable>: Sendable {
     /// Returns the value of a key if the memory of this process has a fresh one.
     ///
     /// - Parameter key: The key.
-    /// - Returns: The value.
+    /// - Returns: The value; always `nil` unless the cache's ``CacheOptions/consistency`` is `memory`.
     public func cached(_ key: Key) -> Value? { self.memory.cached(key) }
 
     /// Returns whether the memory of this process has a fresh value of a key.
@@ -215,9 +216,32 @@ extension SharedCache {
     /// - Parameter key: The key.
     /// - Returns: The value; `nil` when there is none, it is stale, or the key is known to have no value.
     /// - Throws: ``CacheError`` with code ``CacheError/Code/tierUnavailable`` or ``CacheError/Code/tierRefused`` when
-    ///   the value is not in memory and the tier is down.
+    ///   the value is not in memory and the tier is down; otherwise as ``get(_:consistency:)`` at the cache's level.
     public func get(_ key: Key) async throws -> Value? {
-        if let value = self.memory.cached(key) { return value }
+        try await self.get(key, consistency: self.memory.options.consistency)
+    }
+
+    /// Returns the fresh value of a key at a consistency level, without loading it.
+    ///
+    /// - Parameters:
+    ///   - key: The key.
+    ///   - consistency: The level, in place of the cache's.
+    /// - Returns: The value; `nil` when there is none, it is stale, or the key is known to have no value.
+    /// - Throws: ``CacheError`` with a code of the tier when it has to be asked and does not answer, or with code
+    ///   ``CacheError/Code/invalidArgument`` at the level ``CacheOptions/Consistency/source``, which needs a loader.
+    public func get(_ key: Key, consistency: CacheOptions.Consistency) async throws -> Value? {
+        switch consistency {
+        case .memory: if let value = self.memory.cachedAtAnyLevel(key) { return value }
+        case .confirmed:
+            let requirement = self.memory.requirement(.confirmed)
+            let read = ConsistentRead(cache: self.memory, requirement: requirement, options: self.options)
+            self.memory.observe(key, hash: Cache<Key, Value>.hash(key))
+            if let content = try await read.confirm([key])[key] { return try? content.get() }
+            self.memory.countMiss(of: key)
+            return nil
+        case .source:
+            throw CacheError(.invalidArgument, "a read from the source needs a loader; use value(for:options:loader:)")
+        }
         switch self.memory.source?.behind?.pending(key) {
         case .set(let value)?: return value
         case .remove?: return nil
@@ -240,17 +264,8 @@ extension SharedCache {
             return value
         case .unavailable(let error): throw error
         case .found(let found):
-            let metadata = found.metadata
-            outer?.inherit(metadata.tags, from: self.memory)
-            let update = Cache<Key, Value>.TierUpdate(
-                content: found.content,
-                version: found.keyState.version,
-                lifetime: Lifetime(metadata, age: found.age, options: self.options, now: self.memory.now),
-                tags: Set(metadata.tags),
-                entityTag: metadata.entityTag,
-                generation: generation,
-                origin: .tier
-            )
+            outer?.inherit(found.metadata.tags, from: self.memory)
+            let update = self.memory.update(from: found, options: self.options, since: generation)
             self.memory.apply(update, to: key, watch: watch, supersedesLoads: false)
             guard found.freshness == .fresh, case .value(let value) = found.content else { return nil }
             return value
@@ -469,7 +484,7 @@ extension SharedCache {
         let update = Cache<Key, Value>.TierUpdate(
             content: content,
             version: version,
-            lifetime: lifetime,
+            lifetime: lifetime.inMemory(for: change.options.memoryTimeToLive, from: now),
             tags: change.options.tags,
             generation: change.generation,
             origin: .set

@@ -17,6 +17,21 @@ extension Cache {
         let origin: ValueOrigin
     }
 
+    /// The update for an entry that was read from the tier after an invalidation generation of this process.
+    func update(from found: TierValue<Value>, options: CacheOptions, since generation: UInt64) -> TierUpdate {
+        let now = self.now
+        let lifetime = Lifetime(found.metadata, age: found.age, options: options, now: now)
+        return TierUpdate(
+            content: found.content,
+            version: found.keyState.version,
+            lifetime: lifetime.inMemory(for: options.memoryTimeToLive, from: now),
+            tags: Set(found.metadata.tags),
+            entityTag: found.metadata.entityTag,
+            generation: generation,
+            origin: .tier
+        )
+    }
+
     /// Stores an entry of the tier in memory, unless memory has a newer one.
     ///
     /// - Parameters:
@@ -66,6 +81,7 @@ extension Cache {
 extension Cache {
     /// Makes reads check all entries against the tier, because messages may have been lost.
     func requireRevalidation() {
+        if self.peers != nil { return self.dropUnconfirmable() }
         guard let tierClient = self.tierClient else { return }
         self.generations.requireRevalidation()
         tierClient.watches.wakeAll()
@@ -75,7 +91,7 @@ extension Cache {
     ///
     /// Dependent caches cannot check their entries, so these are invalidated.
     func messagesWereLost() {
-        guard self.tierClient != nil else { return }
+        guard self.tierClient != nil || self.peers != nil else { return }
         self.requireRevalidation()
         self.dependents.invalidate(tag: CacheLimits.sharedSourceTag, from: .message)
     }
@@ -88,6 +104,7 @@ extension Cache {
 
     /// Applies changes by other processes.
     func receive(_ changes: [BusMessage.Change]) {
+        if let peers = self.peers { for change in changes { self.receive(change, from: peers) } }
         guard let tierClient = self.tierClient else { return }
         for change in changes { self.receive(change, tierClient: tierClient) }
     }
@@ -105,13 +122,20 @@ extension Cache {
         case .refreshed(let text, let version):
             if let key = tierClient.keyNamed(text) { self.setOutdated(key, by: version) }
             tierClient.watches.notify(text, version: version, isChange: false)
-        case .invalidated(.tag(let tag), _): self.invalidate(tag: tag, from: .message)
-        case .invalidated(.prefix(let prefix), _): self.invalidate(prefix: prefix, text: tierClient.keyName)
-        case .invalidated(.all, _):
-            self.invalidateAll()
+        case .invalidated(let scope, _): self.receive(scope, keyName: tierClient.keyName)
+        case .unknown: break
+        }
+    }
+
+    /// Applies an invalidation by another process.
+    func receive(_ scope: InvalidationScope, keyName: (Key) -> String) {
+        switch scope {
+        case .tag(let tag): self.invalidate(tag: tag, from: .message)
+        case .prefix(let prefix): self.invalidate(prefix: prefix, text: keyName)
+        case .all:
+            self.invalidateMemory()
             // The sender may have replaced too many tags by this message.
             self.dependents.invalidate(tag: CacheLimits.sharedSourceTag, from: .message)
-        case .unknown: break
         }
     }
 
@@ -121,7 +145,7 @@ extension Cache {
     }
 
     /// Handles a change of a key by another process: removes older entries, and prevents loads from being stored.
-    private func drop(_ key: Key, olderThan version: UInt64) {
+    func drop(_ key: Key, olderThan version: UInt64) {
         let hash = Self.hash(key)
         let now = self.service.clock.now
         self.change(hash) { shard, removed in
@@ -133,7 +157,7 @@ extension Cache {
     }
 
     /// Handles the expiry of a key by another process: expires older entries, and prevents loads from being stored.
-    private func expire(_ key: Key, olderThan version: UInt64) {
+    func expire(_ key: Key, olderThan version: UInt64) {
         let hash = Self.hash(key)
         let now = self.service.clock.now
         self.change(hash) { shard, removed in

@@ -112,6 +112,16 @@ struct EntryMetadata: Sendable, Hashable {
 }
 
 extension Lifetime {
+    /// The lifetime in memory of an entry of the tier; see ``CacheOptions/memoryTimeToLive``.
+    func inMemory(for limit: Duration?, from now: Int64) -> Lifetime {
+        guard let end = limit.map({ now.after($0) }) else { return self }
+        var lifetime = self
+        lifetime.freshUntil = min(self.freshUntil, end)
+        lifetime.revalidateUntil = min(self.revalidateUntil, end)
+        lifetime.keptUntil = min(self.keptUntil, end)
+        return lifetime
+    }
+
     /// The remaining lifetime of an entry that another process wrote.
     ///
     /// - Parameters:

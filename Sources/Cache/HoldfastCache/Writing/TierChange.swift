@@ -13,6 +13,7 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
         var entityTag: String?
         /// What the tier must still have, and the generation of the entry.
         let keyState: KeyState
+        var memoryTimeToLive: Duration?
     }
 
     private let cache: Cache<Key, Value>
@@ -54,7 +55,8 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
         if case .unavailable(let error) = lookup { throw error }
         let lifetime = Lifetime(options, isNegative: content.isNegative, now: self.cache.now)
         let keyState = lookup.keyState ?? .empty
-        let entry = Entry(key: key, content: content, lifetime: lifetime, tags: options.tags, keyState: keyState)
+        var entry = Entry(key: key, content: content, lifetime: lifetime, tags: options.tags, keyState: keyState)
+        entry.memoryTimeToLive = options.memoryTimeToLive
         guard try await self.write([entry]).contains(key) else {
             throw CacheError(.conflict, "another writer has changed the entry")
         }
@@ -80,7 +82,8 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
                 lifetime: Lifetime(found.metadata, age: found.age, options: self.cache.options, now: self.cache.now),
                 tags: Set(found.metadata.tags),
                 entityTag: found.metadata.entityTag,
-                keyState: KeyState(version: found.keyState.version, generation: found.generation)
+                keyState: KeyState(version: found.keyState.version, generation: found.generation),
+                memoryTimeToLive: self.cache.options.memoryTimeToLive
             )
             entries.append(entry)
         }
@@ -116,7 +119,7 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
             let update = Cache<Key, Value>.TierUpdate(
                 content: entry.content,
                 version: version,
-                lifetime: entry.lifetime,
+                lifetime: entry.lifetime.inMemory(for: entry.memoryTimeToLive, from: self.cache.now),
                 tags: entry.tags,
                 entityTag: entry.entityTag,
                 generation: self.generation,
@@ -142,7 +145,8 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
         )
     }
 
-    private func remove(_ keys: [Key]) async throws {
+    /// Removes at most ``CacheLimits/maximumBatch`` keys.
+    func remove(_ keys: [Key]) async throws {
         let tierClient = self.tierClient
         // A journal can have keys that are too long for a tier.
         let names = keys.map(tierClient.keyName).filter { $0.utf8.count <= CacheLimits.maximumKey }

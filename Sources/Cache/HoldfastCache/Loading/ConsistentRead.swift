@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+
+/// The steps with which a read at the level `confirmed` or `source` begins.
+///
+/// Such a read must not use anything that was read or loaded before its call:
+///
+/// 1. At the level `confirmed`, the caller reads the tier itself, and a fresh entry is the result.
+/// 2. It waits for the end of a load of the key that began earlier. All callers that arrive during one load therefore
+///    share the next one.
+///
+/// The other keys continue as a ``KeyRead``, which joins only loads that the ``Requirement`` accepts.
+struct ConsistentRead<Key: Hashable & Sendable, Value: Sendable> {
+    let cache: Cache<Key, Value>
+    let requirement: Requirement
+    let options: CacheOptions
+    /// The function with `@Cached` that reads.
+    var function: FunctionFingerprint?
+
+    /// Performs the steps.
+    ///
+    /// - Returns: The contents of the keys that need no load.
+    /// - Throws: ``CacheError``, ``FunctionFingerprint/Conflict`` or `CancellationError`.
+    func begin(_ keys: [Key]) async throws -> [Key: Content<Value>] {
+        let known = self.requirement.level == .confirmed ? try await self.confirm(keys) : [:]
+        let limit = self.cache.now.after(self.options.hardTimeout)
+        for key in keys where known[key] == nil {
+            var read = KeyRead(cache: self.cache, key: key, hash: Cache<Key, Value>.hash(key), options: self.options) {
+                _,
+                _ in []
+            }
+            read.requirement = self.requirement
+            try await read.awaitEarlierLoad(until: limit)
+        }
+        return known
+    }
+
+    /// Returns the fresh entries of the tier, and stores them in memory.
+    ///
+    /// - Throws: ``CacheError`` when the tier cannot confirm one of the keys.
+    func confirm(_ keys: [Key]) async throws -> [Key: Content<Value>] {
+        let cache = self.cache
+        guard cache.peers == nil else { throw BusPeers<Key>.cannotConfirm }
+        guard let tierClient = cache.tierClient else { return [:] }
+        var known: [Key: Content<Value>] = [:]
+        for key in keys where cache.source != nil { known[key] = cache.queuedWrite(of: key) }
+        // A key that is too long for the tier has no entry there.
+        let asked = keys.filter { known[$0] == nil && tierClient.keyName($0).utf8.count <= CacheLimits.maximumKey }
+        let names = asked.map(tierClient.keyName)
+        let watches = names.map(tierClient.watches.begin)
+        defer { for (name, watch) in zip(names, watches) { tierClient.watches.end(watch, of: name) } }
+        let generation = cache.generations.current
+        let outer = RunningLoader.reading(cache.dependents)
+        for (index, lookup) in await tierClient.lookUp(names).enumerated() {
+            let key = asked[index]
+            cache.count(lookup)
+            if case .unavailable(let error) = lookup { throw error }
+            guard !tierClient.isOfSecondary(lookup) else {
+                throw CacheError(
+                    .tierUnavailable,
+                    "the primary of the \(tierClient.tier.name) tier is down, and its secondary cannot confirm a value"
+                )
+            }
+            cache.dropUnconfirmed(key, by: lookup, since: generation)
+            guard case .found(let found) = lookup, found.freshness == .fresh else { continue }
+            if let conflict = self.function?.conflict(with: found.metadata.entityTag) { throw conflict }
+            outer?.inherit(found.metadata.tags, from: cache)
+            let update = cache.update(from: found, options: self.options, since: generation)
+            cache.apply(update, to: key, watch: watches[index], supersedesLoads: false)
+            known[key] = found.content
+        }
+        for key in known.keys { cache.countMiss(of: key) }
+        return known
+    }
+}
+
+/// What a read demands of the load whose result it returns.
+struct Requirement: Sendable {
+    /// That of a read from memory, which accepts every load.
+    static let none = Requirement(level: .memory, ticket: 0)
+
+    /// The level of the read, or of the read that has begun a load.
+    let level: CacheOptions.Consistency
+    /// The position of the call, or of the beginning of a load, among all others of this process.
+    let ticket: UInt64
+
+    /// Whether the read has to be newer than memory, and takes no stale value.
+    var isStrict: Bool { self.level != .memory }
+
+    /// Whether the result of a load is good enough for the read.
+    func isMet(by load: Requirement) -> Bool {
+        !self.isStrict || load.ticket > self.ticket && (load.level == self.level || load.level == .source)
+    }
+}
+
+extension Cache {
+    /// The requirement of a read or a load that begins now.
+    func requirement(_ level: CacheOptions.Consistency) -> Requirement {
+        level == .memory ? .none : Requirement(level: level, ticket: self.service.nextLoad().number)
+    }
+
+    /// Returns the fresh value in memory, whatever the cache's level is.
+    func cachedAtAnyLevel(_ key: Key) -> Value? {
+        guard !self.answersFromMemory else { return self.cached(key) }
+        let hash = Self.hash(key)
+        self.observe(key, hash: hash)
+        return self.cachedOnSlowPath(key, hash: hash, revalidateBelow: self.generations.revalidateBelow)
+    }
+
+    /// Counts a read that memory has not answered.
+    func countMiss(of key: Key) {
+        self.locked(Self.hash(key)) { $0.counts.misses &+= 1 }
+        self.groups?.countMiss(key)
+    }
+}
+
+extension TierClient {
+    /// Whether the secondary of a ``FallbackTier`` has answered, which lacks the changes of processes that reach the
+    /// primary.
+    func isOfSecondary(_ lookup: Lookup) -> Bool {
+        self.tier.hasSides && lookup.keyState.map { $0.generation & 1 == TierSide.secondary.rawValue } ?? false
+    }
+}
