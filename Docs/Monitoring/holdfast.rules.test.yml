@@ -353,3 +353,41 @@ tests:
         exp_samples:
           - labels: 'ALERTS{alertname="HoldfastCacheMemoryFull",alertstate="firing",job="shop",instance="a",cache="pages",severity="warning"}'
             value: 1
+  # HoldfastCacheMemoryLarge. A cache may take the bytes that it was given, and each process is judged apart.
+  - interval: 1m
+    input_series:
+      - series: 'holdfast_cache_bytes{job="shop",instance="a",cache="pages",limit="entries"}'
+        values: '2000000000x20'
+      - series: 'holdfast_cache_bytes{job="shop",instance="b",cache="pages",limit="entries"}'
+        values: '900000000x20'
+      - series: 'holdfast_cache_bytes{job="shop",instance="a",cache="images",limit="bytes"}'
+        values: '4000000000x20'
+    promql_expr_test:
+      - expr: ALERTS{alertname="HoldfastCacheMemoryLarge",alertstate="firing"}
+        eval_time: 8m
+        exp_samples: []
+      - expr: ALERTS{alertname="HoldfastCacheMemoryLarge",alertstate="firing"}
+        eval_time: 12m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastCacheMemoryLarge",alertstate="firing",job="shop",instance="a",cache="pages",limit="entries",severity="warning"}'
+            value: 1
+  # HoldfastCacheTierFull. A capacity of 0 is no limit.
+  - interval: 1m
+    input_series:
+      - series: 'holdfast_cache_tier_bytes{job="serve",instance="a",tier="redis"}'
+        values: '800x5 950x30'
+      - series: 'holdfast_cache_tier_capacity_bytes{job="serve",instance="a",tier="redis"}'
+        values: '1000x36'
+      - series: 'holdfast_cache_tier_bytes{job="serve",instance="b",tier="redis"}'
+        values: '950x36'
+      - series: 'holdfast_cache_tier_capacity_bytes{job="serve",instance="b",tier="redis"}'
+        values: '0x36'
+    promql_expr_test:
+      - expr: ALERTS{alertname="HoldfastCacheTierFull",alertstate="firing"}
+        eval_time: 18m
+        exp_samples: []
+      - expr: ALERTS{alertname="HoldfastCacheTierFull",alertstate="firing"}
+        eval_time: 25m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastCacheTierFull",alertstate="firing",job="serve",instance="a",tier="redis",severity="warning"}'
+            value: 1

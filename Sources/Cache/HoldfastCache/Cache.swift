@@ -42,6 +42,8 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let weigher: (@Sendable (Key, Value) -> Int)?
     /// The largest total weight of the entries.
     let capacity: Int
+    /// Measures the memory of entries.
+    let sizer: EntrySizer<Key, Value>
     @usableFromInline
     let onRemoval: (@Sendable (Key, Value, RemovalCause) -> Void)?
     let eviction: Eviction
@@ -82,7 +84,13 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         self.rule = LifetimeRule(configuration.options)
         self.isTagged = !configuration.options.tags.isEmpty
         self.service = service
-        self.weigher = configuration.weigher
+        let sizer = EntrySizer(configuration)
+        self.sizer = sizer
+        if configuration.capacity.isBytes {
+            self.weigher = { sizer.weight($0, value: $1) }
+        } else {
+            self.weigher = configuration.weigher
+        }
         self.capacity = configuration.capacity.limit
         self.onRemoval = configuration.onRemoval
         self.eviction = configuration.eviction
@@ -104,6 +112,7 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             )
         }
         self.unretainedShards = self.shards.map { Unmanaged.passUnretained($0) }
+        if configuration.capacity.isBytes { self.changeAll { shard, _ in shard.table.weighsBytes = true } }
     }
 
     /// The hash of a key.
@@ -147,9 +156,14 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     @inlinable
     func weight(_ key: Key, content: Content<Value>) -> Int {
-        guard let weigher = self.weigher, case .value(let value) = content else { return 1 }
+        guard let weigher = self.weigher else { return 1 }
+        guard case .value(let value) = content else { return self.weight(ofAbsent: key) }
         return max(0, weigher(key, value))
     }
+
+    /// The weight of an entry which says that a key has no value.
+    @usableFromInline
+    func weight(ofAbsent key: Key) -> Int { self.sizer.capacity.isBytes ? self.sizer.weight(key, value: nil) : 1 }
 
     /// The current time.
     @usableFromInline

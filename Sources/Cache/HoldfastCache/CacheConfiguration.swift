@@ -4,22 +4,41 @@ import HoldfastSystem
 
 /// The capacity of a cache's memory.
 public struct CacheCapacity: Sendable, Hashable {
+    /// What a capacity counts.
+    package enum Unit: String, Sendable {
+        case entries, weight, bytes
+    }
+
     /// The sum of weights that fits.
     public let limit: Int
-    /// Whether entries have the weight that ``CacheConfiguration/weigher`` returns, instead of 1 each.
-    public let isWeighed: Bool
+    /// What ``limit`` counts.
+    package let unit: Unit
+
+    /// Whether entries have weights of their own, instead of 1 each.
+    public var isWeighed: Bool { self.unit != .entries }
+    /// Whether the weight of an entry is the memory that it takes.
+    public var isBytes: Bool { self.unit == .bytes }
 
     /// A number of entries.
     ///
     /// - Parameter limit: 1 or more.
     /// - Returns: The capacity.
-    public static func entries(_ limit: Int) -> CacheCapacity { CacheCapacity(limit: limit, isWeighed: false) }
+    public static func entries(_ limit: Int) -> CacheCapacity { CacheCapacity(limit: limit, unit: .entries) }
 
     /// A total weight of all entries: bytes, or whatever unit the weigher uses.
     ///
     /// - Parameter limit: 1 or more.
     /// - Returns: The capacity.
-    public static func weight(_ limit: Int) -> CacheCapacity { CacheCapacity(limit: limit, isWeighed: true) }
+    public static func weight(_ limit: Int) -> CacheCapacity { CacheCapacity(limit: limit, unit: .weight) }
+
+    /// The memory that all entries take: keys, values, and the tables of the cache.
+    ///
+    /// Each entry is measured once, when it is stored, as by ``estimatedHeapBytes(of:)``. If the cache has a
+    /// ``CacheConfiguration/weigher``, that returns the bytes of the key and the value instead.
+    ///
+    /// - Parameter limit: 1 or more.
+    /// - Returns: The capacity.
+    public static func bytes(_ limit: Int) -> CacheCapacity { CacheCapacity(limit: limit, unit: .bytes) }
 }
 
 /// The configuration of a cache: memory, eviction, options of entries, and the writer of the source.
@@ -30,7 +49,8 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     public var capacity = CacheCapacity.entries(10_000)
     /// The weight of an entry, 0 or more.
     ///
-    /// Entries of weight 0 are never evicted.
+    /// Entries of weight 0 are never evicted. With a capacity in bytes it is optional, returns the bytes that the key and
+    /// the value keep on the heap, and the cache adds its own.
     ///
     /// Called without a lock, once for each stored value, and for explanations.
     public var weigher: (@Sendable (Key, Value) -> Int)?
@@ -41,8 +61,8 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     /// The number of shards of the memory, each with a lock of its own; a power of two.
     ///
     /// `nil` chooses by capacity. Small caches have one shard, because each shard evicts on its own. So do caches with
-    /// a capacity by weight, because a value has to fit into one shard; ``CacheStatistics/tooHeavy`` counts values that
-    /// do not. More shards are faster where many threads write.
+    /// a capacity by weight or in bytes, because a value has to fit into one shard; ``CacheStatistics/tooHeavy`` counts
+    /// values that do not. More shards are faster where many threads write.
     public var shards: Int?
     /// Called for each value that has left the memory, on the thread that removed it.
     public var onRemoval: (@Sendable (Key, Value, RemovalCause) -> Void)?
@@ -58,7 +78,7 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     ///
     /// The first ``CacheLimits/maximumGroups`` groups are counted; the keys of further groups count as
     /// ``CacheLimits/otherGroup``. Called without a lock on each read, which makes a hit some tenths of a microsecond
-    /// slower. `nil`, the default, costs nothing.
+    /// slower. `nil`, the default, costs nothing; a ``MemoryProfile`` then groups keys by their first part.
     public var group: (@Sendable (Key) -> String)?
 
     /// The largest value in bytes that is written to or read from a shared tier.
@@ -145,7 +165,7 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument``.
     func validate() throws(CacheError) {
         guard self.capacity.limit > 0 else { throw CacheError(.invalidArgument, "capacity must be above zero") }
-        if self.capacity.isWeighed, self.weigher == nil {
+        if self.capacity.unit == .weight, self.weigher == nil {
             throw CacheError(.invalidArgument, "a capacity by weight needs a weigher")
         }
         let count = self.shardCount

@@ -59,6 +59,11 @@ extension CacheConfiguration<String, CachedResponse> {
     }
 }
 
+extension CachedResponse: MemorySized {
+    /// The same as ``size``.
+    public var heapBytes: Int { self.size }
+}
+
 /// A cache of responses, either in the memory of this process or shared by all processes.
 package enum ResponseStore: Sendable {
     /// A cache of this process.

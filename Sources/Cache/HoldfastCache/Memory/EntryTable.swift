@@ -95,6 +95,8 @@ struct EntryTable: Sendable {
     /// Slots that the last change evicted and that are not cleared yet.
     @usableFromInline
     private(set) var victims: [Int32] = []
+    /// Whether weights are bytes, to which the table adds those of an entry's lifetime and tags.
+    var weighsBytes = false
     /// The source of randomness.
     var generator: SplitMix64
     private var policy: any EvictionPolicy
@@ -120,6 +122,31 @@ struct EntryTable: Sendable {
 
     /// The total weight of the entries.
     var weight: Int { self.policy.weight }
+
+    /// The weight of an entry.
+    func weight(_ slot: Int32) -> Int { self.slots[Int(slot)].weight }
+
+    /// The bytes that each entry takes here.
+    ///
+    /// Beside its slot and its node in the policy, it has on average 18 bytes of the index, and 20 of the default policy's
+    /// frequencies and recently evicted keys.
+    static var bytesOfEntry: Int { MemoryLayout<Slot>.stride + MemoryLayout<SlotNode>.stride + 38 }
+
+    /// The further bytes of an entry that expires or has tags.
+    func bytesOfDetails(_ slot: Int32) -> Int {
+        guard self.slots[Int(slot)].hasDetails else { return 0 }
+        let details = self.details[Int(slot)]
+        // A set of tags is an instance and two arrays. The strings are usually shared.
+        let tags = details.tags.map { 144 + 24 * $0.names.count } ?? 0
+        return MemoryLayout<Details>.stride + ExpiryWheel.bytesOfEntry + tags + (details.entityTag?.utf8.count ?? 0)
+    }
+
+    /// Records the weight of an entry whose details are stored, and returns it.
+    private mutating func setWeight(_ slot: Int32, to weight: Int) -> Int {
+        let weight = self.weighsBytes ? weight + self.bytesOfDetails(slot) : weight
+        self.slots[Int(slot)].weight = weight
+        return weight
+    }
 
     /// The version of the next entry in a cache without a shared tier.
     @usableFromInline
@@ -192,7 +219,6 @@ struct EntryTable: Sendable {
     @usableFromInline
     mutating func admit(_ hash: UInt64, attributes: Attributes) -> Int32 {
         self.flushReads()
-        if attributes.weight > self.heaviest { self.counts.tooHeavy &+= 1 }
         let slot: Int32
         if let last = self.free.popLast() {
             slot = last
@@ -203,14 +229,15 @@ struct EntryTable: Sendable {
         let fingerprint = MemoryIndex.fingerprint(hash)
         self.index.insert(fingerprint, slot: slot)
         self.slots[Int(slot)] = Slot(
-            weight: attributes.weight,
             version: attributes.version,
             storedAt: attributes.storedAt,
             fingerprint: fingerprint,
             origin: attributes.origin
         )
         let deadline = self.setDetails(slot, attributes: attributes)
-        let entry = EvictionEntry(slot: slot, hash: hash, weight: attributes.weight, deadline: deadline)
+        let weight = self.setWeight(slot, to: attributes.weight)
+        if weight > self.heaviest { self.counts.tooHeavy &+= 1 }
+        let entry = EvictionEntry(slot: slot, hash: hash, weight: weight, deadline: deadline)
         self.policy.insert(entry, evicted: &self.victims)
         return slot
     }
@@ -223,19 +250,19 @@ struct EntryTable: Sendable {
     @usableFromInline
     mutating func replace(_ slot: Int32, hash: UInt64, attributes: Attributes) -> Bool {
         let oldWeight = self.slots[Int(slot)].weight
-        self.slots[Int(slot)].weight = attributes.weight
         self.slots[Int(slot)].version = attributes.version
         self.slots[Int(slot)].storedAt = attributes.storedAt
         self.slots[Int(slot)].origin = attributes.origin
         let deadline = self.setDetails(slot, attributes: attributes)
-        guard oldWeight != attributes.weight || self.heedsDeadlines else {
+        let weight = self.setWeight(slot, to: attributes.weight)
+        guard oldWeight != weight || self.heedsDeadlines else {
             self.touch(slot)
             return false
         }
         self.flushReads()
-        if attributes.weight > self.heaviest { self.counts.tooHeavy &+= 1 }
+        if weight > self.heaviest { self.counts.tooHeavy &+= 1 }
         self.policy.hit(slot)
-        let entry = EvictionEntry(slot: slot, hash: hash, weight: attributes.weight, deadline: deadline)
+        let entry = EvictionEntry(slot: slot, hash: hash, weight: weight, deadline: deadline)
         self.policy.update(entry, evicted: &self.victims)
         return true
     }

@@ -16,6 +16,8 @@ struct ExpiryWheel: Sendable {
         var bucket: Int32 = -1
     }
 
+    /// The bytes of each slot.
+    static var bytesOfEntry: Int { MemoryLayout<Node>.stride }
     /// The width of a bucket of each wheel, as a power of two of nanoseconds: 1.07 s, 68.7 s, 73 min, 3.3 days.
     private static let shifts: [Int64] = [30, 36, 42, 48]
     private static let bucketsOfWheel = 64

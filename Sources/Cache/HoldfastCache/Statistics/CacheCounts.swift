@@ -51,6 +51,8 @@ extension Cache {
             statistics.count += shard.count
             statistics.weight += shard.weight
         }
+        statistics.unit = self.sizer.capacity.unit
+        statistics.bytes = self.sizer.capacity.isBytes ? statistics.weight : self.bytes(ofEntries: statistics.count)
         let counts = self.counts.withLock { $0 }
         statistics.hits = memory.hits
         statistics.negativeHits = memory.negativeHits

@@ -152,6 +152,8 @@ public final class CacheMetricsObserver: CacheObserver {
         self.set(CacheNames.entries, dimensions: base, to: Double(now.count))
         self.set(CacheNames.weight, dimensions: base, to: Double(now.weight))
         self.set(CacheNames.capacity, dimensions: base, to: Double(now.capacity))
+        self.set(CacheNames.bytes, dimensions: base + [(CacheNames.limit, now.unit.rawValue)], to: Double(now.bytes))
+        if let limit = now.capacityBytes { self.set(CacheNames.capacityBytes, dimensions: base, to: Double(limit)) }
         for (reason, count) in now.rejections {
             let dimensions = base + [(CacheNames.reason, reason.rawValue)]
             self.count(

@@ -113,6 +113,22 @@ public enum CacheNames {
     ///
     /// Dimensions: ``cache``.
     public static let capacity = "holdfast_cache_capacity"
+    /// Gauge of the estimated memory of the entries.
+    ///
+    /// Dimensions: ``cache``, ``limit``.
+    public static let bytes = "holdfast_cache_bytes"
+    /// Gauge of the capacity of a cache whose capacity is in bytes.
+    ///
+    /// Dimensions: ``cache``.
+    public static let capacityBytes = "holdfast_cache_capacity_bytes"
+    /// Gauge of the memory that the shared tier uses, which `holdfast serve` exports.
+    ///
+    /// Dimensions: ``tier``.
+    public static let tierBytes = "holdfast_cache_tier_bytes"
+    /// Gauge of the memory that the shared tier may use, if it has a limit, which `holdfast serve` exports.
+    ///
+    /// Dimensions: ``tier``.
+    public static let tierCapacityBytes = "holdfast_cache_tier_capacity_bytes"
     /// Gauge of loads in progress in the service.
     public static let loadsUnderWay = "holdfast_cache_loads_under_way"
     /// Gauge: 1 while messages of other processes arrive, otherwise 0.
@@ -130,6 +146,8 @@ public enum CacheNames {
 
     /// Dimension: the name of the cache.
     public static let cache = "cache"
+    /// Dimension: what the capacity of the cache limits (`entries`, `weight`, `bytes`).
+    public static let limit = "limit"
     /// Dimension: the result of a read.
     public static let result = "result"
     /// Dimension: the result of a load or write.

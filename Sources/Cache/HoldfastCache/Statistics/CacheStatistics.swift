@@ -85,8 +85,18 @@ public struct CacheStatistics: Sendable, Hashable {
     public var count = 0
     /// The total weight of the entries in memory.
     public var weight = 0
-    /// The largest weight that the memory holds; each entry weighs 1 unless the cache has a weigher.
+    /// The largest weight that the memory holds; each entry weighs 1 unless the cache has a weigher or a capacity in bytes.
     public var capacity = 0
+    /// The estimated memory of the entries.
+    ///
+    /// With a capacity in bytes, the sum of all entries. Otherwise it comes from a sample of about 1,000 entries, which is
+    /// taken again after 10 s, or when the number of entries has changed by an eighth.
+    public var bytes = 0
+    /// What ``capacity`` counts.
+    var unit = CacheCapacity.Unit.entries
+
+    /// The capacity, if it is in bytes.
+    public var capacityBytes: Int? { self.unit == .bytes ? self.capacity : nil }
 
     /// The fraction of reads that got a fresh value, or learned that the key has none; 0 before the first read.
     public var hitRatio: Double {

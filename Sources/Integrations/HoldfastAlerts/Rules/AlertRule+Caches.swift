@@ -3,8 +3,8 @@
 extension AlertRule {
     /// The rules for caches.
     public static let caches = [
-        Self.cacheLoadErrors, Self.cacheLoadsSlow, Self.cacheHitRateFell, Self.cacheMemoryFull, Self.cacheBusSilent,
-        Self.cacheStoreUnavailable, Self.cachePartFailing, Self.deadLetters,
+        Self.cacheLoadErrors, Self.cacheLoadsSlow, Self.cacheHitRateFell, Self.cacheMemoryFull, Self.cacheMemoryLarge,
+        Self.cacheTierFull, Self.cacheBusSilent, Self.cacheStoreUnavailable, Self.cachePartFailing, Self.deadLetters,
     ]
 
     /// Loads fail.
@@ -90,6 +90,38 @@ extension AlertRule {
         "The memory of the cache {cache} is full, and most reads evict an entry.",
         advice: "Entries leave before they are read again. Raise the capacity of the cache, or keep smaller values.",
         nextStep: "holdfast cache stats {cache}"
+    )
+
+    /// A cache takes more than 1 GiB of a process, and only the number of its entries is limited.
+    ///
+    /// A cache with a capacity in bytes may take what it was given; ``cacheMemoryFull`` says when that is too little.
+    public static let cacheMemoryLarge = AlertRule(
+        "HoldfastCacheMemoryLarge",
+        when: .value(of: MetricSelector("holdfast_cache_bytes").where("limit", is: "entries")),
+        is: .above(1_073_741_824),
+        for: .seconds(600),
+        per: ["cache"]
+    ).says(
+        "The cache {cache} takes much memory, and nothing limits its bytes.",
+        advice: "Its capacity counts entries, so larger values can exhaust the memory of the process. Give it a "
+            + "capacity in bytes.",
+        nextStep: "holdfast profile"
+    )
+
+    /// The shared tier uses more than 90 % of the memory that it may use.
+    ///
+    /// `holdfast serve` exports the metrics.
+    public static let cacheTierFull = AlertRule(
+        "HoldfastCacheTierFull",
+        when: .ratio(of: "holdfast_cache_tier_bytes", to: "holdfast_cache_tier_capacity_bytes"),
+        is: .above(0.9, until: 0.85),
+        for: .seconds(900),
+        per: ["tier"]
+    ).provided(.value(of: "holdfast_cache_tier_capacity_bytes"), is: .above(0)).says(
+        "The memory of the shared tier {tier} is nearly full.",
+        advice: "At its limit it evicts entries, or refuses new values and locks. Give it more memory, shorten times "
+            + "to live, or compress values.",
+        nextStep: "holdfast profile"
     )
 
     /// The process does not learn of changes by others.

@@ -183,6 +183,24 @@ package enum GrafanaDashboard {
             lines: [Self.gauge(CacheNames.entries, by: CacheNames.cache)]
         ),
         Panel(
+            title: "Memory of the caches",
+            description: "The estimated bytes of the entries in all processes, and the capacities that are in bytes.",
+            unit: "bytes",
+            lines: [
+                Self.gauge(CacheNames.bytes, by: CacheNames.cache),
+                Self.gauge(CacheNames.capacityBytes, by: CacheNames.cache, as: "{{cache}}, capacity"),
+            ]
+        ),
+        Panel(
+            title: "Memory of the shared tier",
+            description: "What the tier uses and what it may use, as holdfast serve sees it.",
+            unit: "bytes",
+            lines: [
+                Self.ofStore(CacheNames.tierBytes, as: "{{tier}}"),
+                Self.ofStore(CacheNames.tierCapacityBytes, as: "{{tier}}, capacity"),
+            ]
+        ),
+        Panel(
             title: "Removed entries",
             description: "Entries that left the memory per second, by cause.",
             unit: "ops",

@@ -136,6 +136,21 @@ struct RuleCase: Sendable, CustomTestStringConvertible {
             $0.add(1000, to: "holdfast_cache_requests_total", ["cache": "shop", "result": "miss"])
             $0.add(900, to: "holdfast_cache_removals_total", ["cache": "shop", "cause": "evicted"])
         },
+        RuleCase(.cacheMemoryLarge, within: .seconds(615)) {
+            // A cache may take the bytes that it was given.
+            $0.set("holdfast_cache_bytes", ["cache": "images", "limit": "bytes"], to: 4e9)
+            $0.set("holdfast_cache_bytes", ["cache": "shop", "limit": "entries"], to: 2e8)
+        } bad: {
+            $0.set("holdfast_cache_bytes", ["cache": "shop", "limit": "entries"], to: 2e9)
+        },
+        RuleCase(.cacheTierFull, within: .seconds(915)) {
+            $0.set("holdfast_cache_tier_bytes", ["tier": "unlimited"], to: 9e9)
+            $0.set("holdfast_cache_tier_capacity_bytes", ["tier": "unlimited"], to: 0)
+            $0.set("holdfast_cache_tier_bytes", ["tier": "redis"], to: 8e8)
+            $0.set("holdfast_cache_tier_capacity_bytes", ["tier": "redis"], to: 1e9)
+        } bad: {
+            $0.set("holdfast_cache_tier_bytes", ["tier": "redis"], to: 9.5e8)
+        },
         RuleCase(.cacheBusSilent, within: .seconds(135)) {
             $0.set("holdfast_cache_bus_listening", to: 1)
         } bad: {

@@ -61,6 +61,20 @@ struct CacheMetricsTests {
         #expect(entries.lastValue == 1)
     }
 
+    @Test("bytes are exported with what limits them, and a capacity only if it is in bytes")
+    func bytes() throws {
+        let (factory, service) = (TestMetrics(), try CacheService(clock: self.clock))
+        for (name, capacity) in [("entries", CacheCapacity.entries(10)), ("bytes", .bytes(9000))] {
+            let cache = try service.cache(name, of: [UInt8].self, keyedBy: Int.self) { $0.capacity = capacity }
+            try cache.set([UInt8](repeating: 0, count: 5000), for: 1)
+            CacheMetricsObserver(factory: factory).report(service.report())
+            let gauge = try factory.expectGauge(CacheNames.bytes, [("cache", name), ("limit", name)])
+            #expect((5000...5400).contains(gauge.lastValue ?? 0))
+        }
+        #expect(try factory.expectGauge(CacheNames.capacityBytes, [("cache", "bytes")]).lastValue == 9000)
+        #expect((try? factory.expectGauge(CacheNames.capacityBytes, [("cache", "entries")])) == nil)
+    }
+
     @Test("a failing tier shows as an open circuit, an outage and failed requests, and keys are never a dimension")
     func outage() async throws {
         let (factory, shared) = (TestMetrics(), Shared())

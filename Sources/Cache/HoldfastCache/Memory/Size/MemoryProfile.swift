@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// What fills the memory of one cache.
+///
+/// ```swift
+/// for profile in caches.memoryProfiles() { print(profile) }
+/// ```
+///
+/// Bytes are estimates of keys, values and the tables of the cache; see ``estimatedHeapBytes(of:)``.
+public struct MemoryProfile: Sendable, Hashable {
+    /// The entries of a group of keys.
+    public struct Group: Sendable, Hashable {
+        /// The result of ``CacheConfiguration/group``, or the text before the first `/` or `:` of the keys.
+        public var name: String
+        /// The number of entries.
+        public var entries: Int
+        /// Their bytes.
+        public var bytes: Int
+
+        /// Creates a group.
+        package init(name: String, entries: Int, bytes: Int) {
+            self.name = name
+            self.entries = entries
+            self.bytes = bytes
+        }
+    }
+
+    /// One entry.
+    public struct Entry: Sendable, Hashable {
+        /// The first 256 bytes of the key's text, or of its description if it is not a ``CacheKey``.
+        public var key: String
+        /// Its bytes.
+        public var bytes: Int
+
+        /// Creates an entry.
+        package init(key: String, bytes: Int) {
+            self.key = key.cut(to: 256)
+            self.bytes = bytes
+        }
+    }
+
+    /// The largest number of entries in ``largest``.
+    static let maximumLargest = 100
+    /// The largest number of entries that are measured at random.
+    static let sampleSize = 10_000
+
+    /// The name of the cache.
+    public var cache: String
+    /// The number of entries.
+    public var entries: Int
+    /// The bytes of all entries.
+    public var bytes: Int
+    /// The capacity of the cache.
+    public var capacity: CacheCapacity
+    /// The number of entries that were measured.
+    public var examined: Int
+    /// How many of these have parts that could not be measured, and are therefore counted too small.
+    ///
+    /// ``MemorySized`` says which parts these are, and how to count them.
+    public var incomplete: Int
+    /// The ``CacheLimits/maximumGroups`` groups with the most bytes, and then ``CacheLimits/otherGroup`` with the rest.
+    public var groups: [Group]
+    /// The largest of the entries that were measured, the largest first.
+    ///
+    /// In a cache with a capacity by weight or in bytes, the heaviest entries are always measured.
+    public var largest: [Entry]
+
+    /// Whether the figures come from a sample of the entries.
+    public var isSampled: Bool { self.examined < self.entries }
+}
+
+extension Cache {
+    /// Measures what fills the memory.
+    ///
+    /// Measures up to 10,000 entries, fewer if they have many parts, and does not count as a read. Other threads can use
+    /// the cache meanwhile.
+    ///
+    /// - Parameter largest: The number of entries to name, up to 100.
+    /// - Returns: The profile.
+    public func memoryProfile(largest: Int = 10) -> MemoryProfile {
+        let largest = min(max(0, largest), MemoryProfile.maximumLargest)
+        let sample = MemorySample(of: self, size: MemoryProfile.sampleSize, heaviest: largest)
+        let all = sample.heaviest + sample.others
+        func sum(_ entries: [MemorySample<Key, Value>.Entry]) -> Double { Double(entries.reduce(0) { $0 + $1.bytes }) }
+        // Where the total is known, the sample only divides it.
+        let scale =
+            self.sizer.capacity.isBytes
+            ? max(0, Double(sample.weight) - sum(sample.heaviest)) / max(1, sum(sample.others)) : sample.scale
+        func scaled(_ number: Int, by scale: Double) -> Int { Int(min((Double(number) * scale).rounded(), 0x1p50)) }
+        var (sampled, sizes) = (GroupSizes(), GroupSizes())
+        for entry in sample.heaviest { sizes.add(self.group(of: entry.key), bytes: entry.bytes) }
+        for entry in sample.others { sampled.add(self.group(of: entry.key), bytes: entry.bytes) }
+        for group in sampled.groups {
+            let entries = scaled(group.entries, by: sample.scale)
+            sizes.add(group.name, entries: entries, bytes: scaled(group.bytes, by: scale))
+        }
+        let groups = sizes.groups
+        return MemoryProfile(
+            cache: self.name,
+            entries: sample.count,
+            bytes: self.sizer.capacity.isBytes ? sample.weight : groups.reduce(0) { $0 + $1.bytes },
+            capacity: self.sizer.capacity,
+            examined: min(all.count, sample.count),
+            incomplete: min(all.count { $0.isIncomplete }, sample.count),
+            groups: groups,
+            largest: all.sorted { $0.bytes > $1.bytes }.prefix(largest).map {
+                MemoryProfile.Entry(key: ($0.key as? any CacheKey)?.name ?? String(describing: $0.key), bytes: $0.bytes)
+            }
+        )
+    }
+
+    private func group(of key: Key) -> String {
+        if let group = self.sizer.group { return group(key).cut(to: KeyGroup.longestName) }
+        return (key as? any CacheKey).map { KeyGroup.name(of: $0.name) } ?? CacheLimits.otherGroup
+    }
+}
+
+extension SharedCache {
+    /// Measures what fills the memory of this process, as ``Cache/memoryProfile(largest:)`` does.
+    ///
+    /// - Parameter largest: The number of entries to name, up to 100.
+    /// - Returns: The profile.
+    public func memoryProfile(largest: Int = 10) -> MemoryProfile { self.memory.memoryProfile(largest: largest) }
+}
+
+extension CacheService {
+    /// Measures what fills the memory of each cache, as ``Cache/memoryProfile(largest:)`` does.
+    ///
+    /// - Parameter largest: The number of entries to name for each cache, up to 100.
+    /// - Returns: The profiles, sorted by the names of the caches.
+    public func memoryProfiles(largest: Int = 10) -> [MemoryProfile] {
+        self.caches.compactMap { ($0 as? any MemoryProfiling)?.memoryProfile(largest: largest) }
+            .sorted { $0.cache < $1.cache }
+    }
+}
+
+/// A cache with a profile, whatever the types of its keys and values.
+private protocol MemoryProfiling {
+    func memoryProfile(largest: Int) -> MemoryProfile
+}
+
+extension Cache: MemoryProfiling {}
