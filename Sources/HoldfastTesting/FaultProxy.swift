@@ -29,6 +29,12 @@ package final class FaultProxy: Sendable {
     /// The port for clients.
     package var port: UInt16 { self.loop.port }
 
+    /// The bytes that clients have sent to the proxy.
+    package var requestBytes: Int { self.loop.requestBytes.load(ordering: .relaxed) }
+
+    /// The bytes that the server has sent to the proxy.
+    package var replyBytes: Int { self.loop.replyBytes.load(ordering: .relaxed) }
+
     /// Forwards all messages, including those that were held back.
     package func pass() {
         self.loop.change { orders in
@@ -167,6 +173,8 @@ private final class ProxyLoop: Sendable {
     private let target: UInt16
     private let isFramed: Bool
     let port: UInt16
+    let requestBytes = Atomic(0)
+    let replyBytes = Atomic(0)
 
     init(to target: UInt16, isFramed: Bool) throws {
         self.target = target
@@ -264,6 +272,7 @@ private final class ProxyLoop: Sendable {
     private func pump(_ pair: inout Pair, fromClient: Bool, fromServer: Bool, orders: Orders) -> Bool {
         if fromClient {
             guard var bytes = Self.receive(pair.client) else { return false }
+            self.requestBytes.add(bytes.count, ordering: .relaxed)
             if let (old, new) = orders.addresses { bytes.replace(old, with: new, maxReplacements: 1) }
             if self.isFramed {
                 pair.toServer += bytes
@@ -276,6 +285,7 @@ private final class ProxyLoop: Sendable {
         }
         if fromServer {
             guard let bytes = Self.receive(pair.server) else { return false }
+            self.replyBytes.add(bytes.count, ordering: .relaxed)
             if orders.behaviour == .dropReplies { return true }
             if !pair.postpone(bytes, isRequest: false, pace: orders.pace), !SystemSocket.sendAll(bytes, on: pair.client)
             {

@@ -107,6 +107,16 @@ public final class HoldfastService: Sendable {
         _ = await self.endEvent().waitUncancelled()
     }
 
+    /// Records a profile of the locks and the caches; see ``CacheService/profile(for:)``.
+    ///
+    /// - Parameter duration: How long to record time and network, 0 to 1 h.
+    /// - Returns: The profile.
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` for another duration, or
+    ///   `CancellationError`.
+    public func profile(for duration: Duration) async throws -> ServiceProfile {
+        try await self.caches.profile(for: duration, including: self.locks)
+    }
+
     /// Returns an event that is woken when the service has ended.
     fileprivate func endEvent() -> OneShotEvent {
         let event = OneShotEvent()

@@ -62,6 +62,12 @@ package struct JSONText: Sendable, Hashable {
         }
     }
 
+    /// The elements of the list as they are written; `nil` if the value is not a list.
+    package var elements: [JSONText]? {
+        guard let document = self.document(startingWith: "[") else { return nil }
+        return document.withView { $0.children(of: 0).map { JSONText(part: self.bytes[document.ranges[$0]]) } }
+    }
+
     /// The parsed value; `nil` if it starts with another character.
     private func document(startingWith first: Unicode.Scalar) -> JSONDocument? {
         guard self.bytes.first == UInt8(ascii: first) else { return nil }

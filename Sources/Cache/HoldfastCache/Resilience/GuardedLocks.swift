@@ -39,6 +39,9 @@ final class GuardedLocks: Sendable {
     /// The state of the circuit breaker.
     var circuit: CircuitState { self.gate.circuit }
 
+    /// Measures the steps of the locks.
+    var profiler: TimeProfiler { self.locks.profiler }
+
     /// Whether fencing tokens grow over restarts of this process.
     var hasLastingTokens: Bool { self.locks.capabilities.scope != .process }
 

@@ -25,6 +25,8 @@ final class GuardedTier: Sendable {
     let tier: any CacheTier
     /// Whether versions may be from one of two tiers.
     let hasSides: Bool
+    /// The profiler of the service.
+    let profiler: TimeProfiler
     private let clock: CacheClock
     private let retries: RetryPolicy
     private let gate: GuardedService
@@ -47,6 +49,7 @@ final class GuardedTier: Sendable {
     ) {
         self.tier = tier
         self.hasSides = tier.fallback != nil
+        self.profiler = host.timers.profiler
         self.clock = host.clock
         self.retries = retries
         let (name, opened) = (tier.name, OneShotEvent())

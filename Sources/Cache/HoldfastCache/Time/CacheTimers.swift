@@ -34,7 +34,13 @@ final class CacheTimers: Sendable {
     private let state = Mutex(State())
     private let nudge = OneShotEvent()
 
-    init(_ clock: CacheClock) { self.clock = clock }
+    /// Measures the steps of loads, on the same clock.
+    let profiler: TimeProfiler
+
+    init(_ clock: CacheClock) {
+        self.clock = clock
+        self.profiler = TimeProfiler(clock: clock.sleeper)
+    }
 
     /// Calls a closure at a time, or soon if that has passed.
     ///

@@ -177,6 +177,8 @@ package struct ClientLocks: Sendable {
     /// - Parameter lock: The lock.
     /// - Returns: Whether the client held it; ``ReleaseReply/unknown`` if the store did not answer.
     package func release(_ lock: GrantKey) async -> ReleaseReply {
+        let span = self.engine.profiler.begin(.store, of: lock.resource)
+        defer { span?.end() }
         do { return try await self.engine.store.release(lock) } catch {
             self.engine.observe(.cleanUpFailed(lock.resource, error))
             return .unknown
@@ -193,7 +195,9 @@ package struct ClientLocks: Sendable {
 
     /// Changes the mode of a lock; see ``LockStore/convert(_:)``.
     package func convert(_ conversion: Conversion) async throws -> ConvertReply {
-        try await self.engine.store.convert(conversion)
+        let span = self.engine.profiler.begin(.store, of: conversion.key.resource)
+        defer { span?.end() }
+        return try await self.engine.store.convert(conversion)
     }
 
     /// Returns one page of the locks that are held or waited for; see ``LockStore/survey(_:after:)``.

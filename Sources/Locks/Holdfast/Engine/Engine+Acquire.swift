@@ -53,7 +53,9 @@ extension Engine {
         }
 
         // Ask the store. Its first reply grants the lock if it is free.
+        let span = self.profiler.begin(.store, of: request.resource)
         let answer = await self.ask(request, at: asked, until: deadline)
+        span?.end()
         if let lease = self.accept(answer, for: request) { return AcquireResult(lease: lease, path: path) }
         let result = try await self.waitInStore(for: request, after: answer, until: deadline)
         return path == .free ? result : AcquireResult(lease: result.lease, path: path)

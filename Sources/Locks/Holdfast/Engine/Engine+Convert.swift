@@ -34,6 +34,8 @@ extension Engine {
         }
         try Self.beginConversion(of: core)
         defer { core.endConversion() }
+        let span = self.profiler.begin(.store, of: core.key.resource)
+        defer { span?.end() }
         switch try await self.store.convert(Conversion(core.key, to: mode)) {
         case .converted(let token): try self.convert(core, to: mode, token: token)
         case .lost: throw self.end(core)
@@ -80,7 +82,9 @@ extension Engine {
         )
         var event: OneShotEvent?
         var watch = DeadlockWatch(holding: [core.key.id.reference], in: self)
+        var span = self.profiler.begin(.store, of: core.key.resource)
         defer {
+            span?.end()
             if let event {
                 self.stopWaiting(core.key.id)
                 core.unwatch(event)
@@ -99,6 +103,10 @@ extension Engine {
                 throw LockError(.storeCorrupted, "the \(self.capabilities.name) store refused to wait for an upgrade")
             case .waiting(let waiting):
                 if let end { throw end }
+                if event == nil || span == nil {
+                    span?.end()
+                    span = self.profiler.begin(.otherHolders, of: core.key.resource)
+                }
                 if event == nil {
                     let new = self.beginWaiting(core.key.id, until: deadline)
                     core.watch(new)

@@ -36,6 +36,8 @@ extension Engine {
             // The store itself reported the loss.
             return .alreadyLost
         case .deadline, .stopped, nil:
+            let span = self.profiler.begin(.store, of: core.key.resource)
+            defer { span?.end() }
             do {
                 return try await self.store.release(core.key)
             } catch {

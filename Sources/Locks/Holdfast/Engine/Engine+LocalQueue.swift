@@ -62,6 +62,8 @@ extension Engine {
         case .refused: return nil
         case .notRunning: throw self.stoppedError
         case .queued(let event):
+            let span = self.profiler.begin(.localQueue, of: request.resource)
+            defer { span?.end() }
             try await self.awaitAdmission(of: request, event: event, until: deadline)
             return .waited
         }

@@ -103,6 +103,7 @@ final class Engine: Sendable {
     let capabilities: StoreCapabilities
     let clock: any LeaseClock
     let clockReader: ClockReader
+    let profiler: TimeProfiler
     let identifiers: IdentifierSource
     let identity: ProcessIdentity
     let origin: Instant
@@ -140,6 +141,7 @@ final class Engine: Sendable {
         self.usualSpans = LeaseTimeline.Spans(lease: configuration.lease, policy: configuration.timeline)
         self.clock = clock
         self.clockReader = ClockReader(clock)
+        self.profiler = TimeProfiler(clock: clock)
         self.identifiers = IdentifierSource(generator)
         self.identity = .current(instance: self.identifiers.word(), program: configuration.program)
         self.origin = self.clockReader.now

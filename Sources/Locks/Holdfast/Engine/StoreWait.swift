@@ -51,6 +51,8 @@ struct StoreWait {
     private(set) var path = LockEvent.Acquisition.Path.free
     private var blockers: [Holder] = []
     private var deadlocks: DeadlockWatch
+    /// The time in the store's queue, with the checks during it; `nil` outside the queue and without a profile.
+    private var queueSpan: TimeProfiler.Span?
 
     /// The pause before the second and each further restart with a new id.
     ///
@@ -89,6 +91,8 @@ struct StoreWait {
 
     /// Sends the request to the store, which restarts its wait limit.
     mutating func ask() async -> StoreAnswer {
+        let span = self.queueSpan == nil ? self.engine.profiler.begin(.store, of: self.request.resource) : nil
+        defer { span?.end() }
         let now = self.engine.now
         guard self.caller == .task else { return await self.engine.ask(self.request, at: now, until: nil) }
         self.request.limitWait(to: self.deadline, from: now)
@@ -99,6 +103,7 @@ struct StoreWait {
     mutating func end() {
         if self.event != nil { self.engine.stopWaiting(self.request.id, call: self.call) }
         self.deadlocks.end()
+        self.queueSpan.take()?.end()
     }
 
     /// Waits in the store's queue until the request has to be sent again.
@@ -108,6 +113,7 @@ struct StoreWait {
     private mutating func sleep(after waiting: AcquireReply.Waiting) async throws -> StoreAnswer? {
         let isFirst = self.event == nil
         (self.path, self.blockers) = (.waited, waiting.blockers)
+        self.queueSpan = self.queueSpan ?? self.engine.profiler.begin(.otherHolders, of: self.request.resource)
         let event = self.beginSleeping()
         var delay = self.engine.checkDelay(after: waiting)
         if self.caller == .client {
@@ -164,6 +170,8 @@ struct StoreWait {
         guard self.caller == .task else { return Reply(content: try first.reply.get(), sentAt: first.sentAt) }
         var answer = first
         var schedule = RetrySchedule(base: .milliseconds(20), cap: .milliseconds(500))
+        var outage: TimeProfiler.Span?
+        defer { outage?.end() }
         while true {
             do {
                 let content = try answer.reply.get()
@@ -177,6 +185,8 @@ struct StoreWait {
             } catch let error as LockError where error.code == .storeUnavailable && self.request.contention == .queue {
                 if answer.mayHold { self.mayBeKnown = true }
                 self.engine.noteSilence()
+                self.queueSpan.take()?.end()
+                outage = outage ?? self.engine.profiler.begin(.store, of: self.request.resource)
                 let pause = self.engine.identifiers.pause(&schedule)
                 try await self.pause(for: pause, inOutageSince: first.sentAt, because: error)
             } catch {

@@ -110,6 +110,22 @@ public enum LockNames {
     /// Dimensions: ``version``. Observers of locks and of caches export it, so that it finds all programs that use
     /// Holdfast.
     public static let buildInfo = "holdfast_build_info"
+    /// Counter: commands that a server has answered.
+    ///
+    /// Dimensions: ``client``.
+    public static let networkCommandsTotal = "holdfast_network_commands_total"
+    /// Counter: writes to the socket of a server.
+    ///
+    /// Dimensions: ``client``.
+    public static let networkRoundTripsTotal = "holdfast_network_round_trips_total"
+    /// Counter: bytes that were sent to servers.
+    ///
+    /// Dimensions: ``client``.
+    public static let networkSentBytesTotal = "holdfast_network_sent_bytes_total"
+    /// Counter: bytes that were received from servers.
+    ///
+    /// Dimensions: ``client``.
+    public static let networkReceivedBytesTotal = "holdfast_network_received_bytes_total"
 
     /// Dimension: the short name of the store.
     ///
@@ -125,6 +141,8 @@ public enum LockNames {
     public static let reason = "reason"
     /// Dimension: the name of a scheduled job.
     public static let schedule = "schedule"
+    /// Dimension: the kind of network client, such as `redis`.
+    public static let client = "client"
     /// Dimension: the version of Holdfast.
     public static let version = "version"
 

@@ -13,7 +13,8 @@ import Foundation
 /// Records lock events as metrics of swift-metrics, with the names in ``LockNames``.
 ///
 /// The meters of frequent events are created once. Resources are never a dimension, so the number of series is limited
-/// to stores × modes × outcomes. Each scheduled job adds ten series.
+/// to stores × modes × outcomes. Each scheduled job adds ten series. While the observer exists, it also exports the
+/// network traffic of the process, once for each factory.
 public struct MetricsObserver: LockObserver, StoreCallObserver, JobObserver {
     private let store: String
     private let factory: any MetricsFactory
@@ -22,6 +23,7 @@ public struct MetricsObserver: LockObserver, StoreCallObserver, JobObserver {
     private let renewalUnknown: Counter
     private let renewal: Timer
     private let interruptions: Counter
+    private let network: NetworkMetrics
     private let modes: [LockMode.Kind: ModeMeters]
     private let calls: [StoreCall.Operation: (answered: Timer, failed: Timer)]
 
@@ -39,6 +41,7 @@ public struct MetricsObserver: LockObserver, StoreCallObserver, JobObserver {
         let factory = factory ?? MetricsSystem.factory
         self.store = store
         self.factory = factory
+        self.network = NetworkMetrics(factory: factory)
         func renewals(_ outcome: String) -> Counter {
             Counter(
                 label: LockNames.renewalsTotal,

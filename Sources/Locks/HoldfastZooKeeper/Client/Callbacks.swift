@@ -9,6 +9,7 @@ import CZooKeeper
 func context(_ number: UInt) -> UnsafeMutableRawPointer? { unsafe UnsafeMutableRawPointer(bitPattern: number) }
 
 private func complete(_ context: UnsafeRawPointer?, with reply: CallReply) {
+    Traffic.received(reply)
     CallbackTable.shared.complete(UInt(bitPattern: context), with: reply)
 }
 

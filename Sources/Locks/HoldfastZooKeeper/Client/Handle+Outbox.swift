@@ -66,6 +66,7 @@ extension Handle {
     }
 
     private func submit(_ change: Outbox.Change, to raw: OpaquePointer, outbox: inout Outbox) -> [FailedCall] {
+        Traffic.sent(change)
         let ok = ServerCode.ok.rawValue
         let code =
             switch change.kind {
@@ -105,6 +106,7 @@ extension Handle {
 
     private func submit(_ transaction: Transaction, to raw: OpaquePointer) -> [FailedCall] {
         let number = self.enter(reachesLeader: true) { [self] in self.completed(transaction, with: $0) }
+        Traffic.sent(together: transaction.changes)
         let code = unsafe transaction.submit(to: raw, context: context(number))
         guard code == ServerCode.ok.rawValue else {
             return (transaction.changes.flatMap(\.calls) + [number]).map { FailedCall(number: $0, code: code) }

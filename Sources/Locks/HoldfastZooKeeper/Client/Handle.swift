@@ -145,6 +145,7 @@ final class Handle: Sendable {
         unsafe self.withLibrary(orFail: [number]) { raw, outbox in
             // Queued changes are sent first, so that the servers receive all calls in the order of their creation.
             var failed = unsafe self.flush(&outbox, to: raw, isUrgent: true)
+            Traffic.sent(call)
             let code = unsafe self.submit(call, to: raw, as: number, results: results)
             if code != ServerCode.ok.rawValue { failed.append(FailedCall(number: number, code: code)) }
             return failed
