@@ -56,7 +56,8 @@ struct ServiceProfileTests {
     }
 
     @Test func `the wait for another process includes the reads of the tier during it`() throws {
-        try simulateNodes(2, configure: { $0.group = { _ in "tenant" } }) { shared, nodes in
+        let configure: @Sendable (inout CacheConfiguration<String, String>) -> Void = { $0.group = { _ in "tenant" } }
+        try simulateNodes(2, configure: configure) { shared, nodes in
             let clock = shared.clock
             shared.tier.fault = .delay(.milliseconds(10))
             async let holder: Void = Self.read("k", on: nodes[0], taking: .seconds(3), clock: clock)
