@@ -147,6 +147,25 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: The memory of the cache {{ $labels.cache }} is full, and most reads evict an entry."
           description: "Entries leave before they are read again. Raise the capacity of the cache, or keep smaller values. Next step: holdfast cache stats {{ $labels.cache }}"
+      - alert: HoldfastCacheMemoryLarge
+        expr: |-
+          holdfast_cache_bytes{limit="entries"} > 1073741824
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }}: The cache {{ $labels.cache }} takes much memory, and nothing limits its bytes."
+          description: "Its capacity counts entries, so larger values can exhaust the memory of the process. Give it a capacity in bytes. Next step: holdfast profile"
+      - alert: HoldfastCacheTierFull
+        expr: |-
+          holdfast_cache_tier_bytes / holdfast_cache_tier_capacity_bytes > 0.9
+          and on (job, tier, instance) holdfast_cache_tier_capacity_bytes > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }}: The memory of the shared tier {{ $labels.tier }} is nearly full."
+          description: "At its limit it evicts entries, or refuses new values and locks. Give it more memory, shorten times to live, or compress values. Next step: holdfast profile"
       - alert: HoldfastCacheBusSilent
         expr: |-
           holdfast_cache_bus_listening < 1

@@ -114,4 +114,23 @@ struct MemoryEstimateTests {
         print("\(shape): \(numbers[0]) entries, estimate \(numbers[1]), growth \(numbers[2]), error \(error)")
         #expect(abs(error) < 0.25)
     }
+
+    @Test("a profile of a million entries in as many groups is bounded, while another task changes them")
+    func million() async throws {
+        let cache = try CacheService().cache("test", of: String.self, keyedBy: String.self) {
+            $0.capacity = .entries(2_000_000)
+        }
+        for number in 0..<1_000_000 { try cache.set(Self.text(number, upTo: 100), for: "\(number)/a") }
+        try await withThrowingDiscardingTaskGroup { group in
+            group.addTask {
+                for number in 0..<50_000 { try cache.set(Self.text(number + 1, upTo: 100), for: "\(number)/a") }
+            }
+            let start = ContinuousClock.now
+            let profile = cache.memoryProfile()
+            print("a profile of \(profile.entries) entries measured \(profile.examined) in \(.now - start)")
+            #expect(profile.entries == 1_000_000 && (9900...10_000).contains(profile.examined))
+            #expect(profile.groups.count == 65 && profile.json.text.utf8.count < 10_000)
+            #expect(abs(Double(profile.bytes) / Double(cache.statistics().bytes) - 1) < 0.05)
+        }
+    }
 }

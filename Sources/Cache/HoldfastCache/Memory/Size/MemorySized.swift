@@ -14,7 +14,8 @@
 public protocol MemorySized: SendableMetatype {
     /// The bytes that the properties keep on the heap, without the value or instance itself.
     ///
-    /// Called on any thread, and without a lock of the cache.
+    /// Called on any thread, and without a lock of the cache. Do not pass ``estimatedHeapBytes(of:)`` anything that refers
+    /// back to `self`, which would call this property again.
     var heapBytes: Int { get }
 }
 
