@@ -2,6 +2,7 @@
 
 import Foundation
 import HoldfastCache
+import HoldfastSupport
 import Testing
 
 /// Fills a cache in a process of its own, and compares the estimate with the growth of the resident memory.
