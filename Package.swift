@@ -38,7 +38,8 @@ let package = Package(
         .trait(name: "Tracing", description: "TracingObserver: lock events to swift-distributed-tracing."),
         .trait(name: "ServiceLifecycle", description: "LockService conforms to ServiceLifecycle.Service."),
         .trait(name: "Configuration", description: "HoldfastService(config:), with swift-configuration."),
-        .trait(name: "RedisTLS", description: "rediss://, with swift-nio-ssl, which compiles BoringSSL."),
+        .trait(name: "TLS", description: "TLS to Redis, Memcached, NATS and Hazelcast.", enabledTraits: ["RedisTLS"]),
+        .trait(name: "RedisTLS", description: "The same as TLS, with swift-nio-ssl, which compiles BoringSSL."),
         .trait(name: "ServerTLS", description: "TLS of holdfast-serve.", enabledTraits: ["Hummingbird", "RedisTLS"]),
         .trait(name: "Macros", description: "@Cached and @Locked of HoldfastMacros, with swift-syntax."),
         .trait(name: "Hummingbird", description: "Middleware and the server.", enabledTraits: ["ServiceLifecycle"]),
@@ -46,7 +47,7 @@ let package = Package(
         .trait(name: "LZ4", description: "The compression .lz4Frame of HoldfastCompression, with liblz4."),
         .trait(name: "Snappy", description: "The compressions .snappy and .snappyFramed, with libsnappy."),
         .trait(name: "Zstd", description: "The compression .zstd and its dictionaries, with libzstd."),
-        .trait(name: "Encryption", description: "HoldfastEncryption, with swift-crypto, which compiles BoringSSL."),
+        .trait(name: "Encryption", description: "HoldfastEncryption and NATS credentials, with swift-crypto."),
         .trait(name: "Protobuf", description: "ProtobufCacheCodec of HoldfastCodec, with swift-protobuf."),
         .trait(name: "YAML", description: "YAMLCacheCodec of HoldfastCodec, with Yams."),
         .default(enabledTraits: []),
@@ -83,6 +84,7 @@ let deque = use("DequeModule", from: "swift-collections")
 let heap = use("HeapModule", from: "swift-collections")
 let crypto = use("Crypto", from: "swift-crypto")
 let encryption = use("Crypto", "CryptoExtras", from: "swift-crypto", if: "Encryption")
+let signatures = use("Crypto", from: "swift-crypto", if: "Encryption")
 let grdb = use("GRDB", from: "GRDB.swift")
 let nio = use("NIOCore", "NIOPosix", from: "swift-nio")
 let tls = use("NIOSSL", from: "swift-nio-ssl", if: "RedisTLS")
@@ -136,9 +138,10 @@ area("Base") {
     Target.target(name: "HoldfastSupport", dependencies: ["HoldfastCore", "HoldfastSystem"], swiftSettings: strict())
 }
 area("Clients") {
-    module("HoldfastRedisClient", uses: ["CHiredisReader"] + deque + nio + tls + metrics, isUnsafe: true)
-    module("HoldfastConnection", uses: nio)
-    module("HoldfastMemcachedClient", uses: ["HoldfastConnection"] + deque + nio)
+    let transport: Uses = ["HoldfastConnection"] + deque + nio
+    module("HoldfastRedisClient", uses: ["CHiredisReader"] + transport + metrics, isUnsafe: true)
+    module("HoldfastConnection", uses: nio + tls)
+    module("HoldfastMemcachedClient", uses: transport)
     module("HoldfastSQLiteClient", uses: ["CHoldfastSQLite"])
 }
 area("Locks") {
@@ -154,7 +157,7 @@ area("Cache") {
     module("HoldfastFileCache", uses: cache + ["HoldfastSQLiteClient"])
     module("HoldfastMemcached", uses: cache + ["HoldfastMemcachedClient"] + nio)
     module("HoldfastKeyValue", uses: cache + ["HoldfastConnection"] + nio)
-    module("HoldfastNATS", uses: cache + ["HoldfastConnection", "HoldfastKeyValue"] + deque + nio)
+    module("HoldfastNATS", uses: cache + ["HoldfastConnection", "HoldfastKeyValue"] + deque + nio + signatures)
     module("HoldfastHazelcast", uses: cache + ["HoldfastConnection", "HoldfastKeyValue"] + nio)
 }
 area("Values") {
@@ -238,8 +241,8 @@ tests("Cache/RedisCache", .integration, .fault, uses: ["RedisTestSupport"])
 tests("Cache/FileCache", .integration, uses: ["HoldfastFileCache", "HoldfastSQLiteLocks"])
 tests("Cache/Memcached", .unit, uses: ["HoldfastMemcached"])
 tests("Cache/Memcached", .integration, uses: ["HoldfastMemcached"], scripts: ["Partners"])
-tests("Cache/NATS", .unit, .integration, .trait, uses: ["HoldfastNATS"] + tls)
-tests("Cache/Tiers", .unit, uses: ["HoldfastHazelcast", "HoldfastNATS"])
+tests("Cache/NATS", .unit, .integration, .trait, uses: ["HoldfastNATS"] + tls + signatures)
+tests("Cache/Tiers", .unit, uses: ["HoldfastHazelcast", "HoldfastMemcached", "HoldfastNATS"])
 tests("Values/Codec", .unit, uses: ["HoldfastCodec"])
 tests("Values/Codec", .integration, uses: ["HoldfastCodec"], scripts: ["Pickle/Partners"])
 tests("Values/Python", .unit, uses: ["HoldfastPython", "HoldfastCodec"])
@@ -261,7 +264,8 @@ if isLinux {
     tests("Locks/Stores", .integration, .fault, uses: stores + ["HoldfastSQLite", "HoldfastViews", "RedisTestSupport"])
     tests("Locks/ZooKeeper", .integration, uses: ["ZooKeeperTestSupport"] + recorders)
     tests("Locks/SQLite", .fault, uses: ["HoldfastSQLite"] + commands)
-    tests("Cache/Tiers", .integration, uses: ["TierTestSupport"] + commands)
+    tests("Cache/Tiers", .integration, uses: ["TierTestSupport"] + commands + nio)
+    tests("Cache/Tiers", .trait, uses: ["TierTestSupport"])
     tests("Cache/Tiers", .fault, uses: ["TierTestSupport", "CacheWorker"] + commands, scripts: ["Partners"])
     tests("Values/Values", .trait, uses: values + commands)
     tests("Server/Server", .trait, uses: server + commands, scripts: ["Clients", "Conformance", "Load", "Outage"])

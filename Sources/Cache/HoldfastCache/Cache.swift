@@ -54,6 +54,12 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let groups: GroupTable<Key>?
     /// The shared tier; `nil` for a cache of this process only.
     let tierClient: TierClient<Key, Value>?
+    /// The other processes of a broadcast cache; `nil` for all other caches.
+    @usableFromInline
+    let peers: BusPeers<Key>?
+    /// Whether the cache's consistency level lets memory alone answer a read.
+    @usableFromInline
+    let answersFromMemory: Bool
     /// The writer of the source; `nil` unless ``CacheConfiguration/writing`` is set.
     let source: SourceAccess<Key, Value>?
     let shards: [LockedShard<Key, Value>]
@@ -73,10 +79,14 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         name: String,
         configuration: CacheConfiguration<Key, Value>,
         service: CacheService,
-        tierClient: TierClient<Key, Value>? = nil
+        tierClient: TierClient<Key, Value>? = nil,
+        peers: BusPeers<Key>? = nil
     ) {
         self.name = name
         self.tierClient = tierClient
+        self.peers = peers
+        let level = configuration.options.consistency
+        self.answersFromMemory = level == .memory || level == .confirmed && tierClient == nil
         self.source = configuration.writing.map {
             SourceAccess($0, packing: ValuePacking(configuration), name: name, service: service)
         }
@@ -249,9 +259,13 @@ extension Cache {
         loader: @escaping Loader
     ) async throws -> Value {
         let hash = Self.hash(key)
-        let revalidateBelow = self.generations.revalidateBelow
-        let result = self.fastRead(key, hash: hash, revalidateBelow: revalidateBelow, countsMisses: false)
-        if case .hit(let value) = result { return value }
+        if options?.consistency ?? self.options.consistency == .memory {
+            let revalidateBelow = self.generations.revalidateBelow
+            let result = self.fastRead(key, hash: hash, revalidateBelow: revalidateBelow, countsMisses: false)
+            if case .hit(let value) = result { return value }
+        } else {
+            self.observe(key, hash: hash)
+        }
         let options = options ?? self.options
         try options.validate()
         let read = KeyRead(cache: self, key: key, hash: hash, options: options) { _, context in
@@ -301,9 +315,13 @@ extension Cache {
             let values = try await loader(keys, context)
             return keys.map { values[$0].map { .value($0) } ?? .notFound }
         }
+        let keys = Set(keys)
+        let requirement = self.requirement(AccessContext.isAhead ? .memory : options.consistency)
+        let first = ConsistentRead(cache: self, requirement: requirement, options: options)
+        let known = requirement.isStrict ? try await first.begin(Array(keys)) : [:]
         // All keys share one load id: a caller that waits for one of them waits for the loader, and so for all.
         let id = self.service.nextLoad()
-        var values: [Key: Value] = [:]
+        var values: [Key: Value] = known.compactMapValues { try? $0.get() }
         var waits: [(read: KeyRead<Key, Value>, step: KeyRead<Key, Value>.Step)] = []
         var requests: [LoadRequest<Key, Value>] = []
         func start() {
@@ -311,10 +329,12 @@ extension Cache {
             LoadOperation(for: self, id: id, requests: requests, options: options, loader: load).start()
         }
         do {
-            for key in Set(keys) {
+            for key in keys {
                 var read = KeyRead(cache: self, key: key, hash: Self.hash(key), options: options, loader: load)
                 read.isAhead = AccessContext.isAhead
                 if !read.isAhead { self.observe(key, hash: read.hash) }
+                guard known[key] == nil else { continue }
+                read.requirement = requirement
                 // One task loads all keys; the first key reserves a load slot of the service.
                 let (step, request) = try await read.lookUp(isFirst: true, as: id, hasLoadSlot: !requests.isEmpty)
                 if let request { requests.append(request) }
@@ -377,9 +397,11 @@ extension Cache {
     /// Counts as a read of the entry. Takes about 0.1 µs and allocates nothing.
     ///
     /// - Parameter key: The key.
-    /// - Returns: The value; `nil` when memory has none, it is stale, or the key is known to have no value.
+    /// - Returns: The value; `nil` when memory has none, it is stale, the key is known to have no value, or the cache's
+    ///   ``CacheOptions/consistency`` requires the tier or the source.
     @inlinable
     public func cached(_ key: Key) -> Value? {
+        guard self.answersFromMemory else { return nil }
         let hash = Self.hash(key)
         let revalidateBelow = self.generations.revalidateBelow
         switch self.fastRead(key, hash: hash, revalidateBelow: revalidateBelow, countsMisses: true) {
@@ -418,6 +440,7 @@ extension Cache {
     /// - Parameter key: The key.
     /// - Returns: Whether ``cached(_:)`` would return a value.
     public func contains(_ key: Key) -> Bool {
+        guard self.answersFromMemory else { return false }
         let hash = Self.hash(key)
         let now = self.service.clock.now
         let revalidateBelow = self.generations.revalidateBelow
@@ -479,6 +502,7 @@ extension Cache {
             )
             shard.store(key, hash: hash, content: .value(value), attributes: attributes, removed: &removed)
         }
+        self.peers?.changed(key)
     }
 
     /// Removes a key from the cache only.
@@ -490,6 +514,7 @@ extension Cache {
     ///
     /// - Parameter key: The key.
     public func remove(_ key: Key) {
+        defer { self.peers?.changed(key) }
         let hash = Self.hash(key)
         let now = self.service.clock.now
         self.change(hash) { shard, removed in
@@ -506,6 +531,7 @@ extension Cache {
     ///
     /// - Parameter key: The key.
     public func expire(_ key: Key) {
+        defer { self.peers?.expired(key) }
         let hash = Self.hash(key)
         let now = self.service.clock.now
         self.change(hash) { shard, removed in
@@ -523,7 +549,10 @@ extension Cache {
     /// The tag is also invalidated in the caches whose loaders have read this one in this process.
     ///
     /// - Parameter tag: The tag.
-    public func invalidate(tag: String) { self.invalidate(tag: tag, from: .thisProcess) }
+    public func invalidate(tag: String) {
+        self.invalidate(tag: tag, from: .thisProcess)
+        self.peers?.invalidated(.tag(tag))
+    }
 
     func invalidate(tag: String, from origin: DependentCaches.Origin) {
         self.generations.invalidate(tag: tag, at: self.service.clock.now)
@@ -535,6 +564,12 @@ extension Cache {
     /// Visits each entry, one shard after the other. After this returns, no new caller gets a value that was stored or
     /// being loaded before.
     public func invalidateAll() {
+        self.invalidateMemory()
+        self.peers?.invalidated(.all)
+    }
+
+    /// Removes all entries of this process.
+    func invalidateMemory() {
         self.generations.invalidateAll()
         let now = self.service.clock.now
         self.changeAll { shard, removed in
@@ -593,7 +628,9 @@ extension Cache {
                 shard.store(key, hash: hash, content: .value(new), attributes: attributes, removed: &removed)
                 return true
             }
-            if isDone { return new }
+            guard isDone else { continue }
+            self.peers?.changed(key)
+            return new
         }
         throw CacheError(.conflict, "other writers changed the entry during each attempt")
     }
@@ -626,7 +663,10 @@ extension Cache where Key: CacheKey {
     /// Visits each entry, one shard after the other. Values of such keys that are being loaded are not stored.
     ///
     /// - Parameter prefix: The prefix, compared by bytes after Unicode normalization.
-    public func invalidate(prefix: String) { self.invalidate(prefix: prefix) { $0.name } }
+    public func invalidate(prefix: String) {
+        self.invalidate(prefix: prefix) { $0.name }
+        self.peers?.invalidated(.prefix(prefix))
+    }
 }
 
 extension Cache {
