@@ -23,9 +23,10 @@ struct HazelcastMap: KeyValueStore {
 
     init(_ configuration: HazelcastConfiguration) throws(CacheError) {
         self.requests = MapRequests(name: configuration.map)
-        let options = try configuration.connectionOptions(
+        var options = try configuration.connectionOptions(
             for: configuration.members.map { .host($0.host, port: $0.port) }
         )
+        options.meter = .hazelcast
         self.client = RequestClient(of: "Hazelcast", options: options) { HazelcastSession(configuration) }
     }
 

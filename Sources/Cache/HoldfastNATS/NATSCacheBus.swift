@@ -124,6 +124,7 @@ public final class NATSCacheBus: CacheBus {
         try await withCheckedContinuation { (promise: Promise) in
             self.connection.loop.execute { self.advance(.publish(message, promise, deadline: .now() + timeout)) }
         }.get()
+        NetworkMeter.nats.answered(commands: 1)
     }
 
     /// Subscribes to messages; see `CacheBus.subscribe(_:)`.

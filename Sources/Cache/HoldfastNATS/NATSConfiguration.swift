@@ -174,7 +174,9 @@ public struct NATSConfiguration: Sendable {
     /// Reads the files for TLS, checks the credentials file, and returns the options of a connection.
     func connectionOptions() throws(CacheError) -> ConnectionOptions {
         if case .failure(let error)? = self.readCredentials() { throw CacheError(.invalidArgument, error.message) }
-        return try self.connectionOptions(for: self.servers.map { .host($0.host, port: $0.port) })
+        var options = try self.connectionOptions(for: self.servers.map { .host($0.host, port: $0.port) })
+        options.meter = .nats
+        return options
     }
 
     /// Reads the credentials file as it is now; `nil` if there is none.

@@ -128,7 +128,10 @@ package final class Connection: Sendable {
         }
         let handler = ByteHandler(
             onError: { self.fail(ConnectionFailure($0), attempt: number) },
-            onBytes: { self.receiver(of: number)?(.received($0)) }
+            onBytes: { bytes in
+                self.options.meter?.received(bytes: bytes.readableBytes)
+                self.receiver(of: number)?(.received(bytes))
+            }
         )
         try channel.pipeline.syncOperations.addHandler(handler)
         onEvent(.connected)
@@ -152,14 +155,25 @@ package final class Connection: Sendable {
 
     private var channel: (any Channel)? { self.state.withLock { $0.channel } }
 
+    /// Returns the channel, and counts what is about to be sent on it.
+    private func channel(sending bytes: Int, roundTrips: Int = 1) -> (any Channel)? {
+        guard let channel = self.channel else { return nil }
+        self.options.meter?.sent(bytes: bytes, roundTrips: roundTrips)
+        return channel
+    }
+
     /// Queues bytes for the next ``flush()``.
-    package func write(_ bytes: ByteBuffer) { self.channel?.write(bytes, promise: nil) }
+    package func write(_ bytes: ByteBuffer) {
+        self.channel(sending: bytes.readableBytes, roundTrips: 0)?.write(bytes, promise: nil)
+    }
 
     /// Sends the queued bytes.
-    package func flush() { self.channel?.flush() }
+    package func flush() { self.channel(sending: 0)?.flush() }
 
     /// Sends bytes at once.
-    package func writeAndFlush(_ bytes: ByteBuffer) { self.channel?.writeAndFlush(bytes, promise: nil) }
+    package func writeAndFlush(_ bytes: ByteBuffer) {
+        self.channel(sending: bytes.readableBytes)?.writeAndFlush(bytes, promise: nil)
+    }
 
     /// Puts the handlers for TLS between the socket and the protocol.
     package func startTLS() {

@@ -33,6 +33,8 @@ package struct ConnectionOptions: Sendable {
     package var securesAtOnce = false
     /// The time of silence before TCP probes the server; `nil` for no probes.
     package var keepAlive: Duration? = KeepAlive.standard
+    /// Counts the traffic.
+    package var meter: NetworkMeter?
     /// The pauses of ``Connection/nextPause()``.
     package var pauses = RetrySchedule(base: .milliseconds(10), cap: .seconds(1))
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import HoldfastCore
 
 /// One caller's read of a key.
@@ -397,7 +398,10 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             alarms.append(alarm)
         }
         if let limit { alarms.append(service.timers.schedule(at: limit) { load.release(caller, with: .overdue) }) }
+        // The time of the first caller is that of the steps of the load.
+        let span = caller == 0 ? nil : cache.begin(.localQueue, of: [self.key])
         let end = await self.end(of: load, for: caller)
+        span?.end()
         for alarm in alarms { service.timers.cancel(alarm) }
         return end
     }

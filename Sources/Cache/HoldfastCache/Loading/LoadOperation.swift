@@ -220,6 +220,8 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
         let start = self.cache.now
         func outcome(_ item: Item) async -> LockOutcome {
+            let span = self.cache.begin(.store, of: [item.request.key])
+            defer { span?.end() }
             do {
                 let resource = tierClient.resource(item.name ?? "")
                 let lease = try await locks.tryAcquire(resource, lease: tierClient.loadLease, by: self.lockBudget)
@@ -300,6 +302,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         let generation = cache.generations.current
         for load in loads { load.isCallingLoader.store(true, ordering: .relaxed) }
         let start = cache.now
+        let span = cache.begin(.loader, of: items.map(\.request.key))
         let contents: [Result<Content<Value>, any Error>]
         do {
             contents = try await context.run {
@@ -310,6 +313,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         } catch {
             contents = items.map { _ in .failure(error) }
         }
+        span?.end()
         cache.countLoader(since: start)
         var settings = context.close()
         if loads.allSatisfy(\.isAhead) { settings.restrictToGuess() }
@@ -343,7 +347,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         for batch in writes.batches {
             do {
                 let writes = batch.map(\.write)
-                let replies = try await tierClient.ask(.write, by: self.budget) {
+                let replies = try await tierClient.ask(.write, about: writes.map(\.key), by: self.budget) {
                     try await $0.write(writes, in: tierClient.namespace)
                 }
                 for (one, reply) in zip(batch, replies) { results[one.index].note(reply, toWriteOf: one.write.key) }
@@ -396,7 +400,9 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
         guard let locks = self.cache.service.locks else { return await self.load([item]) }
         request.load.lockWaits.add(.unknown)
-        let outcome = await self.waitForLockOrValue(for: item, in: tierClient, with: locks)
+        let outcome = await self.cache.measureWait(for: request.key) {
+            await self.waitForLockOrValue(for: item, in: tierClient, with: locks)
+        }
         tierClient.meter.record(.lockWait, since: item.lockAskedAt)
         guard let ready = await self.take(outcome, for: item) else { return }
         if ready.lease == nil { return await self.load([ready]) }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import HoldfastCore
 
 /// The access of one cache to its shared tier and bus.
@@ -62,9 +63,12 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// - Throws: As ``GuardedTier/ask(_:by:call:)``. Calls that the circuit breaker rejects are not measured.
     func ask<Answer: Sendable>(
         _ kind: TierCall,
+        about names: @autoclosure () -> [String] = [],
         by budget: TimeoutBudget? = nil,
         call: @escaping @Sendable (any CacheTier) async throws -> Answer
     ) async throws -> Answer {
+        let span = self.begin(.tier, of: names())
+        defer { span?.end() }
         // The call may run in another task.
         let purpose = TierReadPurpose.current ?? .lookup
         return try await self.tier.ask(kind, by: budget) { tier in
@@ -109,11 +113,13 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private func lookUpOnce(_ names: [String], budget: TimeoutBudget?) async throws -> [Lookup] {
         // Read before the tier, which may get a pending removal after it has answered.
         let pending = self.recovery.pending
-        let reading = try await self.ask(.read, by: budget) { try await $0.read(names, in: self.namespace) }
+        let reading = try await self.ask(.read, about: names, by: budget) {
+            try await $0.read(names, in: self.namespace)
+        }
         let opened = zip(reading.entries, names).map { self.open($0, for: $1) }
         let envelopes = opened.compactMap { if case .envelope(let envelope) = $0 { envelope } else { nil } }
         let tagGenerations = try await TagGenerations(of: envelopes) { tags in
-            try await self.ask(.read, by: budget) { try await $0.marks(of: tags, in: self.namespace) }
+            try await self.ask(.read, about: names, by: budget) { try await $0.marks(of: tags, in: self.namespace) }
         }
         return zip(zip(reading.entries, opened), names).map { pair, name in
             let keyState = KeyState(version: pair.0.version, generation: reading.marks.current)
@@ -161,6 +167,8 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     /// Decrypts, decompresses, decodes and validates the value of an entry.
     func content(_ envelope: Envelope, for name: String) throws(ValueRejection) -> Content<Value> {
+        let span = self.begin(.codec, of: [name])
+        defer { span?.end() }
         let packing = self.packing.accepting(envelope, for: name, in: self.namespace)
         let bytes = try packing.unpack(envelope.payload, form: envelope.form, limit: self.maximumValue) {
             envelope.context(for: name, in: self.namespace, form: $0)
@@ -185,6 +193,8 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         generation: UInt64,
         if condition: TierWrite.Condition
     ) throws -> TierWrite? {
+        let span = self.begin(.codec, of: [name])
+        defer { span?.end() }
         var envelope = metadata.envelope(codec: self.codec.id, generation: generation)
         envelope.writer = self.writer
         switch content {

@@ -30,6 +30,7 @@ public final class CacheMetricsObserver: CacheObserver {
     }
 
     private let factory: any MetricsFactory
+    private let network: NetworkMetrics
     private let state = Mutex(State())
 
     /// Creates an observer.
@@ -37,6 +38,7 @@ public final class CacheMetricsObserver: CacheObserver {
     /// - Parameter factory: Creates the meters; the global factory by default.
     public init(factory: (any MetricsFactory)? = nil) {
         self.factory = factory ?? MetricsSystem.factory
+        self.network = NetworkMetrics(factory: self.factory)
         self.set(LockNames.buildInfo, dimensions: [(LockNames.version, Release.version)], to: 1)
     }
 

@@ -97,7 +97,11 @@ package final class RequestClient<Session: ClientProtocol>: Sendable {
             case .ready: self.connection.didLogIn()
             case .announce(let servers): self.connection.announce(servers)
             case .wake(let deadline): self.connection.wake(at: deadline)
-            case .resume(let promise, let result): promise.resume(with: result)
+            case .resume(let promise, let result):
+                if case .success(let replies) = result {
+                    self.connection.options.meter?.answered(commands: replies.count)
+                }
+                promise.resume(with: result)
             case .close(let error):
                 self.connection.close()
                 self.advance(.lost(self.connection.attempt.reported(error)))

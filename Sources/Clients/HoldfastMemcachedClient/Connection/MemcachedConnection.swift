@@ -44,6 +44,7 @@ final class MemcachedConnection: Sendable {
         var options = ConnectionOptions(servers: [server], timeout: configuration.timeout, secure: configuration.secure)
         options.securesAtOnce = true
         options.keepAlive = configuration.keepAlive
+        options.meter = .memcached
         self.connection = Connection(options)
         let login = configuration.user.flatMap { user in configuration.password.map { (user: user, password: $0) } }
         self.state = Mutex(State(pipeline: Pipeline(login: login, maximumValue: configuration.maximumValue)))
@@ -136,7 +137,11 @@ final class MemcachedConnection: Sendable {
             case .write(let bytes):
                 self.connection.write(bytes)
                 hasWritten = true
-            case .resume(let promise, let result): promise.resume(returning: result)
+            case .resume(let promise, let result):
+                if case .success(let answer) = result {
+                    NetworkMeter.memcached.answered(commands: answer.replies.count)
+                }
+                promise.resume(returning: result)
             case .ready: self.connection.didLogIn()
             case .close(let error):
                 self.end(with: MemcachedError(error.code, message: "\(error.message) (\(self.address))"))

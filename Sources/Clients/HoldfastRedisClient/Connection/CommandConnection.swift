@@ -329,6 +329,7 @@ package final class CommandConnection: RedisConnectionDelegate {
 
     /// Fails the commands that could not be sent with a batch, and watches the deadlines of the others.
     func conclude(_ batch: Batch) {
+        if let bytes = batch.bytes { NetworkMeter.redis.sent(bytes: bytes.readableBytes) }
         if !batch.refused.isEmpty { self.fail(batch.refused, with: Self.closed) }
         if !batch.expired.isEmpty { self.fail(batch.expired, with: self.connection.unsent) }
         self.setTimer(batch.deadline)
@@ -416,6 +417,7 @@ package final class CommandConnection: RedisConnectionDelegate {
     /// Removes the commands that replies belong to; `nil` if there are more replies than commands.
     func match(_ replies: [RedisReply]) -> Delivery? {
         guard let recipients = self.pending.withLock({ $0.answered(replies.count) }) else { return nil }
+        NetworkMeter.redis.answered(commands: replies.count)
         if let statistics = self.configuration.statistics {
             let commands = self.pending.withLock { $0.takeMeasured(replies.count) }
             statistics.count(zip(commands, replies).lazy.map { (command: $0, reply: $1) }, at: .now())

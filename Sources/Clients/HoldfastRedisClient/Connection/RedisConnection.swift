@@ -208,6 +208,7 @@ final class RedisConnection: Sendable {
             return true
         }
         guard isWanted else { return channel.close(promise: nil) }
+        NetworkMeter.redis.sent(bytes: encoder.buffer.readableBytes)
         channel.writeAndFlush(encoder.buffer, promise: nil)
     }
 
@@ -271,6 +272,7 @@ final class RedisConnection: Sendable {
         } else if isReady {
             delegate?.connectionReceived(replies)
         } else if let asked, questions.buffer.readableBytes > 0 {
+            NetworkMeter.redis.sent(bytes: questions.buffer.readableBytes)
             asked.writeAndFlush(questions.buffer, promise: nil)
         }
     }
@@ -362,6 +364,7 @@ final class ReplyHandler: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let bytes = self.unwrapInboundIn(data)
+        NetworkMeter.redis.received(bytes: bytes.readableBytes)
         var failure: ReplyReader.Failure?
         unsafe bytes.withUnsafeReadableBytes { part in
             do { unsafe try self.reader.read(part, into: &self.replies) } catch {

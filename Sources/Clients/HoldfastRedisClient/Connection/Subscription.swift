@@ -192,7 +192,9 @@ package final class Subscription: RedisConnectionDelegate {
     private func send(_ command: [String]) {
         var encoder = CommandEncoder(ByteBuffer())
         encoder.command(command)
-        self.connection.channel?.writeAndFlush(encoder.buffer, promise: nil)
+        guard let channel = self.connection.channel else { return }
+        NetworkMeter.redis.sent(bytes: encoder.buffer.readableBytes)
+        channel.writeAndFlush(encoder.buffer, promise: nil)
     }
 
     private func beat(_ epoch: Int) {

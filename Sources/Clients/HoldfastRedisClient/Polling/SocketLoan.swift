@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCore
 import HoldfastSystem
 import NIOCore
 
@@ -70,6 +71,8 @@ struct SocketLoan: ~Copyable {
         // then be only the end of a reply.
         guard self.socket.isQuiet else { return .unusual }
         defer { self.replies = [] }
+        // Bytes that are given back are counted by the channel.
+        NetworkMeter.redis.received(bytes: self.received.readableBytes)
         self.received.clear()
         return .complete(self.replies)
     }
