@@ -36,6 +36,12 @@ enum CacheFailure {
                 underlying: error
             )
         }
+        if error.underlying is ReplicaBacklog {
+            return CacheError(.tierUnavailable, error.message, underlying: UnconfirmedChange())
+        }
+        if let change = error.underlying as? UnconfirmedChange {
+            return CacheError(.tierUnavailable, error.message, underlying: change)
+        }
         return CacheError(Self.code(error.code), error.message, underlying: error)
     }
 

@@ -17,8 +17,9 @@ import NIOPosix
 /// Connects to one server, to the master that Sentinels report, or to a cluster. Several independent servers need a
 /// connection each; `ShardedTier` divides a cache among them.
 ///
-/// Both connections are opened at their first use, and closed when the object is released. The settings
-/// ``RedisConfiguration/replicas`` and ``RedisConfiguration/offersExecutor`` are for locks and have no effect here.
+/// Both connections are opened at their first use, and closed when the object is released. ``RedisConfiguration/replicas``
+/// adds one for changes, and ``RedisConfiguration/readsFromReplicas`` one to each replica.
+/// ``RedisConfiguration/offersExecutor`` is for locks and has no effect here.
 ///
 /// **Several applications on one server** need a database or a ``RedisConfiguration/prefix`` each (`redis://host/2`,
 /// `redis://host?prefix=staging:`), so that neither their entries nor their messages mix.
@@ -55,7 +56,7 @@ public final class RedisCacheConnection: Sendable {
         }
         self.prefix = configuration.prefix
         var configuration = configuration
-        (configuration.offersExecutor, configuration.replicas, configuration.prefix) = (false, 0, "")
+        (configuration.offersExecutor, configuration.prefix) = (false, "")
         self.configuration = configuration
         self.channel = channel
         configuration.allowsEviction = true

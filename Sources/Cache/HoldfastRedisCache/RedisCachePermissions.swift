@@ -7,17 +7,17 @@ public enum RedisCachePermissions {
     /// Some are optional. Without `role`, a replica is only detected when it refuses a write. Without `info`, the
     /// server counts as one that evicts keys. Without `del`, a server without free memory refuses removals and
     /// invalidations. `scan` lists keys, `select` chooses a database other than 0, and `client|setname` names the
-    /// connection for operators.
+    /// connection for operators. `wait` is for `replicas=`.
     static let commands = [
         "eval", "evalsha", "time", "get", "getrange", "set", "del", "pttl", "scan", "publish", "subscribe", "ping",
-        "client|setname", "info", "role", "select",
+        "client|setname", "info", "role", "select", "wait",
     ]
 
     /// The additional commands of a ``RedisStreamBus``, as rules for `ACL SETUSER`.
     public static let streamCommands = ["+xadd", "+xread", "+xrange", "+xrevrange", "+expire"]
 
-    /// The additional commands on a cluster: its slot map, and slots that are migrating.
-    static let clusterCommands = ["cluster|info", "cluster|slots", "asking"]
+    /// The additional commands on a cluster: its slot map, slots that are migrating, and reads from replicas.
+    static let clusterCommands = ["cluster|info", "cluster|slots", "asking", "readonly"]
 
     /// Returns the rules for `ACL SETUSER`: keys, channels and commands.
     ///

@@ -111,14 +111,12 @@ extension RedisCacheTier {
     /// Parses the server's clock, in µs.
     private static func time(_ reply: RedisReply) throws(LockError) -> UInt64 {
         if case .error(let line) = reply { throw RedisErrorLine(line).error }
-        guard let parts = reply.elements, parts.count == 2, let seconds = parts[0].text.flatMap({ UInt64($0) }),
-            let rest = parts[1].text.flatMap({ UInt64($0) }), seconds < 1 << 40, rest < 1_000_000
-        else { throw CacheFailure.unreadable }
-        return seconds * 1_000_000 + rest
+        guard let time = reply.microseconds else { throw CacheFailure.unreadable }
+        return time
     }
 
     /// Returns a command that reads an entry, limited to the maximum size of an entry.
-    private static func get(_ key: String, upTo end: Int = maximumPayload + CacheRecord.longestHead) -> [String] {
+    static func get(_ key: String, upTo end: Int = maximumPayload + CacheRecord.longestHead) -> [String] {
         ["GETRANGE", key, "0", String(end)]
     }
 

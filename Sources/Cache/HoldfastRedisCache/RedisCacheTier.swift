@@ -27,7 +27,8 @@ import Synchronization
 ///
 /// **Failovers and restarts.** A new master can lack the latest entries, tombstones and generations, because
 /// replication is asynchronous. Entries that were removed or invalidated last can then become valid again. The bus
-/// reports `interrupted` in this case. Caches do not use the entries that a server has read from a snapshot at its
+/// reports `interrupted` in this case. With ``RedisConfiguration/replicas``, a change returns only when that many replicas
+/// have it. Otherwise it throws `tierUnavailable`, although the master has it. Caches do not use the entries that a server has read from a snapshot at its
 /// start, unless it keeps an append-only file.
 ///
 /// The Redis user needs only the permissions of ``RedisCachePermissions/rules(prefix:channel:isCluster:)``.
@@ -63,6 +64,8 @@ public final class RedisCacheTier: CacheTier {
     /// Whether the tier keeps the locks of loads; `nil` until the server has told its eviction policy.
     private let locksLoads: Mutex<Bool?>
     let restored = RestoredEntries()
+    /// When this tier has changed the keys of entries and generations, which a replica must have.
+    let changes = RecentChanges()
 
     /// The current generations of namespaces as of their last read.
     let seen = Mutex<[[UInt8]: UInt64]>([:])
@@ -189,14 +192,18 @@ public final class RedisCacheTier: CacheTier {
             )
         }
         let keys = self.keys(namespace)
+        // The loss of a loaded value or of the lock of a load only costs another load.
+        let awaitsReplicas = TierReadPurpose.current != .loadResult && namespace != TierLockStore.namespace
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             try await self.client.atOnce(writes) { write throws(LockError) in
-                try await self.write(write, at: keys.entry(write.key))
+                try await self.write(write, at: keys.entry(write.key), awaitsReplicas: awaitsReplicas)
             }
         }
     }
 
-    private func write(_ write: TierWrite, at key: String) async throws(LockError) -> TierWriteReply {
+    private func write(_ write: TierWrite, at key: String, awaitsReplicas: Bool) async throws(LockError)
+        -> TierWriteReply
+    {
         // The server has restarted since the writer's read, and may have lost a removal.
         if case .version(let seen) = write.condition, try await self.isRestored(seen, at: key) {
             return .refused(version: seen)
@@ -210,7 +217,7 @@ public final class RedisCacheTier: CacheTier {
         let ttl = Self.milliseconds(write.timeToLive)
         let content =
             CacheRecord.times(of: write.payload[...]).map { $0.fresh > .zero ? "fresh" : "expired" } ?? "other"
-        let answer = try await self.client.send(to: .slot(RedisSlot(of: key))) { encoder, isKnown in
+        let answer = try await self.change(key, awaitsReplicas: awaitsReplicas) { encoder, isKnown in
             CacheScripts.write.begin(&encoder, keys: 1, arguments: 5, isKnown: isKnown)
             encoder.part(key)
             encoder.part(condition)
@@ -222,11 +229,17 @@ public final class RedisCacheTier: CacheTier {
         guard let parts = answer.reply.elements, parts.count == 2, let version = parts[1].version else {
             throw CacheFailure.unreadable
         }
-        if parts[0] == .integer(1) { return .written(version: version) }
+        if parts[0] == .integer(1) {
+            try self.requireConfirmations(of: [answer])
+            return .written(version: version)
+        }
         if answer.isRepeat, let record = try await self.record(at: key), record.kind != .tombstone,
             record.token == write.token, record.payload.elementsEqual(write.payload)
         {
-            // The first copy of the call took effect, but its reply was lost.
+            // The first copy of the call took effect, but its reply was lost, and with it the confirmations.
+            if awaitsReplicas, self.connection.configuration.replicas > 0 {
+                throw self.shortfall(0, of: UnconfirmedChange())
+            }
             return .written(version: record.version)
         }
         return .refused(version: version)
@@ -247,22 +260,24 @@ public final class RedisCacheTier: CacheTier {
         try CacheLimits.check(keys, in: namespace)
         let names = self.keys(namespace)
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
-            try await self.client.atOnce(keys) { key throws(LockError) in
-                try await self.remove(at: names.entry(key), keepFor: keepFor)
+            let answers = try await self.client.atOnce(keys) { key throws(LockError) in
+                try await self.remove(at: names.entry(key), keepFor: keepFor, awaitsReplicas: true)
             }
+            let versions = answers.compactMap(\.reply.version)
+            guard versions.count == keys.count else { throw CacheFailure.unreadable }
+            try self.requireConfirmations(of: answers, removing: keys)
+            return versions
         }
     }
 
-    /// Leaves a tombstone at a key of the server, and returns its version.
-    func remove(at key: String, keepFor: Duration) async throws(LockError) -> UInt64 {
+    /// Leaves a tombstone at a key of the server; the reply is its version.
+    func remove(at key: String, keepFor: Duration, awaitsReplicas: Bool) async throws(LockError) -> RedisClient.Answer {
         let ttl = Self.milliseconds(keepFor)
-        let answer = try await self.client.send(to: .slot(RedisSlot(of: key))) { encoder, isKnown in
+        return try await self.change(key, awaitsReplicas: awaitsReplicas) { encoder, isKnown in
             CacheScripts.remove.begin(&encoder, keys: 1, arguments: 1, isKnown: isKnown)
             encoder.part(key)
             encoder.part(ttl)
         }
-        guard let version = answer.reply.version else { throw CacheFailure.unreadable }
-        return version
     }
 
     // MARK: - Generations
@@ -294,12 +309,12 @@ public final class RedisCacheTier: CacheTier {
             }
         let keys = [names.generations, names.index] + tagKeys
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
-            let reply = try await self.client.run(
-                CacheScripts.invalidate,
-                keys: keys,
-                arguments: [word, String(ttl), prefix]
-            )
-            guard let generation = reply.version else { throw CacheFailure.unreadable }
+            let answer = try await self.change(names.generations, awaitsReplicas: true) { encoder, isKnown in
+                CacheScripts.invalidate.begin(&encoder, keys: keys.count, arguments: 3, isKnown: isKnown)
+                for part in keys + [word, String(ttl), prefix] { encoder.part(part) }
+            }
+            guard let generation = answer.reply.version else { throw CacheFailure.unreadable }
+            try self.requireConfirmations(of: [answer])
             return generation
         }
     }

@@ -68,8 +68,12 @@ extension RedisCacheTier {
             entries[index].payload = nil
             guard let purpose = TierReadPurpose.current, purpose != .inspection else { continue }
             // If the server accepts no writes, the read still succeeds.
-            let version = try? await self.remove(at: key, keepFor: purpose.reservation ?? .seconds(60))
-            if let version { entries[index] = TierEntry(payload: nil, version: version) }
+            let answer = try? await self.remove(
+                at: key,
+                keepFor: purpose.reservation ?? .seconds(60),
+                awaitsReplicas: false
+            )
+            if let version = answer?.reply.version { entries[index] = TierEntry(payload: nil, version: version) }
         }
         return entries
     }

@@ -9,7 +9,7 @@ import Synchronization
 /// Meanwhile this process does not use the entries of the tier that they concern. FusionCache calls this auto-recovery.
 final class InvalidationRecovery: Sendable {
     private struct State {
-        var pending = PendingInvalidations()
+        var pending = OutstandingInvalidations()
         /// Why the last attempt failed; `nil` while nothing is pending.
         var error: (any Error)?
         /// Whether something is pending of which no caller has got an error.
@@ -36,8 +36,8 @@ final class InvalidationRecovery: Sendable {
         self.clock = service.clock
     }
 
-    /// The removals and invalidations that have not reached the tier.
-    var pending: PendingInvalidations { self.state.withLock { $0.pending } }
+    /// The removals and invalidations that have not reached the tier, or its replicas.
+    var pending: OutstandingInvalidations { self.state.withLock { $0.pending } }
 
     /// Why something has not reached the tier; `nil` unless an attempt has failed.
     var error: (any Error)? { self.state.withLock { $0.error } }
@@ -47,7 +47,7 @@ final class InvalidationRecovery: Sendable {
     /// The other processes drop the keys from memory now, because the tier may have changed in spite of the error.
     func add(keys: [String], after error: any Error) {
         let keys = keys.filter { $0.utf8.count <= CacheLimits.maximumKey }
-        self.change(after: error) { pending in for key in keys { pending.add(key: key) } }
+        self.change(after: error) { pending in for key in keys { pending.unsent.add(key: key) } }
         for key in keys { self.bus?.publish(.changed(key: key, version: .max), in: self.namespace) }
         self.wake.wake(.signal)
     }
@@ -55,7 +55,7 @@ final class InvalidationRecovery: Sendable {
     /// Keeps an invalidation that failed, or that nobody waits for.
     func add(_ scope: InvalidationScope, after error: (any Error)? = nil) {
         guard (try? CacheLimits.check(scope, in: self.namespace)) != nil else { return }
-        self.change(after: error) { $0.add(scope) }
+        self.change(after: error) { $0.unsent.add(scope) }
         if error == nil { self.owe() }
         if error != nil { self.bus?.publish(.invalidated(scope, generation: .max), in: self.namespace) }
         self.wake.wake(.signal)
@@ -65,12 +65,14 @@ final class InvalidationRecovery: Sendable {
     func owe() { self.state.withLock { $0.isOwed = $0.pending.count > 0 } }
 
     /// Records that keys were removed or replaced by a call that began after ``PendingInvalidations/last`` was read.
-    func settle(keys: [String], upTo number: UInt64) { self.change { $0.settle(keys: keys, upTo: number) } }
+    func settle(keys: [String], upTo number: UInt64) { self.change { $0.unsent.settle(keys: keys, upTo: number) } }
 
     /// Records that entries were invalidated by a call that began after ``PendingInvalidations/last`` was read.
-    func settle(_ scope: InvalidationScope, upTo number: UInt64) { self.change { $0.settle(scope, upTo: number) } }
+    func settle(_ scope: InvalidationScope, upTo number: UInt64) {
+        self.change { $0.unsent.settle(scope, upTo: number) }
+    }
 
-    private func change(after error: (any Error)? = nil, _ body: (inout PendingInvalidations) -> Void) {
+    private func change(after error: (any Error)? = nil, _ body: (inout OutstandingInvalidations) -> Void) {
         self.state.withLock { state in
             body(&state.pending)
             state.error = state.pending.count == 0 ? nil : error ?? state.error
@@ -99,9 +101,11 @@ final class InvalidationRecovery: Sendable {
     }
 
     private func attempt() async {
+        let areConfirmed = await self.pending.areConfirmed()
+        self.change { $0.conclude(areConfirmed: areConfirmed) }
         let pending = self.state.withLock { state in
             state.attempts.begun += 1
-            return state.pending
+            return state.pending.unsent
         }
         defer {
             self.state.withLock { $0.attempts.ended = $0.attempts.begun }
@@ -128,13 +132,20 @@ final class InvalidationRecovery: Sendable {
     }
 
     private func invalidate(_ scope: InvalidationScope, upTo number: UInt64) async throws {
+        var unconfirmed: [CacheError] = []
         for form in scope.unicodeForms {
-            let generation = try await self.tier.probe {
-                try await $0.invalidate(form, in: self.namespace, keepFor: CacheLimits.markLife)
+            var generation = UInt64.max
+            do {
+                generation = try await self.tier.probe {
+                    try await $0.invalidate(form, in: self.namespace, keepFor: CacheLimits.markLife)
+                }
+            } catch let error as CacheError where error.unconfirmed?.receipts.isEmpty == false {
+                unconfirmed.append(error)
             }
             self.bus?.publish(.invalidated(form, generation: generation), in: self.namespace)
         }
-        self.settle(scope, upTo: number)
+        guard let error = unconfirmed.first else { return self.settle(scope, upTo: number) }
+        self.change(after: error) { $0.hold(unconfirmed.compactMap(\.unconfirmed), scope: scope, upTo: number) }
     }
 
     private func remove(_ keys: [String], upTo number: UInt64) async throws {
@@ -147,6 +158,10 @@ final class InvalidationRecovery: Sendable {
             // The keys on other servers must not be removed again and again.
             for key in keys { try? await self.remove([key], upTo: number) }
             throw error
+        } catch let error as CacheError {
+            guard let change = error.unconfirmed, !change.receipts.isEmpty else { throw error }
+            for key in change.keys { self.bus?.publish(.changed(key: key, version: .max), in: self.namespace) }
+            return self.change(after: error) { $0.hold([change], scope: nil, upTo: number) }
         }
         for (key, version) in zip(keys, versions) {
             self.bus?.publish(.changed(key: key, version: version), in: self.namespace)

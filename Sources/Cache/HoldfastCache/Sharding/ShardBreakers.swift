@@ -36,7 +36,7 @@ package final class ShardBreakers: Sendable {
             let reply = try await body()
             self.breakers.withLock { $0[index].succeeded(at: self.clock.now) }
             return reply
-        } catch let error as CacheError where error.code == .tierUnavailable {
+        } catch let error as CacheError where error.code == .tierUnavailable && error.unconfirmed == nil {
             let now = self.clock.now
             _ = self.breakers.withLock { $0[index].failed(at: now, after: now - start) }
             throw self.outage("\(self.names[index]): \(error.message)", cause: error)

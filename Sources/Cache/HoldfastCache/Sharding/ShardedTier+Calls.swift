@@ -11,10 +11,12 @@ struct ShardOutage: Error {
 
 extension CacheError {
     /// Whether one of several servers is unavailable.
-    var isOutageOfOneServer: Bool { self.code == .tierUnavailable && !self.isTierOutage }
+    var isOutageOfOneServer: Bool { self.code == .tierUnavailable && self.underlying is ShardOutage }
 
-    /// Whether the whole tier is unavailable, and not only one of its shards.
-    package var isTierOutage: Bool { self.code == .tierUnavailable && !(self.underlying is ShardOutage) }
+    /// Whether the whole tier is unavailable, and not only one of its shards or replicas.
+    package var isTierOutage: Bool {
+        self.code == .tierUnavailable && !(self.underlying is ShardOutage) && self.unconfirmed == nil
+    }
 }
 
 /// Calls of one or several shards.

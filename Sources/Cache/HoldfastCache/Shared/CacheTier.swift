@@ -166,6 +166,8 @@ package enum TierReadPurpose: Sendable, Hashable {
     case load(timeout: Duration)
     /// A cache calls the tier, and no load follows.
     case lookup
+    /// A load stores its value, whose loss would only cost another load, so the tier does not wait for replicas.
+    case loadResult
     /// An operator looks at entries, so the tier writes nothing.
     case inspection
 

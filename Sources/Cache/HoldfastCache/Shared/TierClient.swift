@@ -28,6 +28,8 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// The group of a key in statistics; see ``CacheConfiguration/group``.
     let group: (@Sendable (Key) -> String)?
     let watches = KeyWatches()
+    /// The changes that other processes have reported, which a replica must have.
+    let heard = RecentChanges()
     /// Measures calls of the tier and waits for locks.
     let meter: LayerMeter
 
@@ -66,7 +68,8 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         call: @escaping @Sendable (any CacheTier) async throws -> Answer
     ) async throws -> Answer {
         // The call may run in another task.
-        let purpose = TierReadPurpose.current ?? .lookup
+        let purpose: TierReadPurpose =
+            kind == .write && budget != nil ? .loadResult : TierReadPurpose.current ?? .lookup
         return try await self.tier.ask(kind, by: budget) { tier in
             try await TierReadPurpose.$current.withValue(purpose) {
                 try await self.meter.measure(kind.step) { try await call(tier) }
@@ -81,9 +84,10 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// - Parameters:
     ///   - name: The name of the key.
     ///   - budget: The timeout budget of the load that reads; `nil` for other callers.
+    ///   - mayUseReplica: Whether a fresh entry may come from a replica.
     /// - Returns: The entry.
-    func lookUp(_ name: String, by budget: TimeoutBudget? = nil) async -> Lookup {
-        await self.lookUp([name], by: budget).first ?? .nothing(.empty)
+    func lookUp(_ name: String, by budget: TimeoutBudget? = nil, mayUseReplica: Bool = false) async -> Lookup {
+        await self.lookUp([name], by: budget, mayUseReplica: mayUseReplica).first ?? .nothing(.empty)
     }
 
     /// Reads the entries of several keys.
@@ -93,11 +97,16 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// - Parameters:
     ///   - names: The names of the keys.
     ///   - budget: The timeout budget of the load that reads; `nil` for other callers.
+    ///   - mayUseReplica: Whether fresh entries may come from a replica.
     /// - Returns: An entry for each key, in order.
-    func lookUp(_ names: [String], by budget: TimeoutBudget? = nil) async -> [Lookup] {
+    func lookUp(_ names: [String], by budget: TimeoutBudget? = nil, mayUseReplica: Bool = false) async -> [Lookup] {
         var lookups: [Lookup] = []
         for batch in names.batches {
             do {
+                if mayUseReplica, let found = try await self.lookUpOnReplicas(batch, by: budget) {
+                    lookups += found
+                    continue
+                }
                 lookups += try await self.tier.tier.steadily { try await self.lookUpOnce(batch, budget: budget) }
             } catch {
                 lookups += batch.map { _ in .unavailable(error) }
@@ -110,6 +119,17 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         // Read before the tier, which may get a pending removal after it has answered.
         let pending = self.recovery.pending
         let reading = try await self.ask(.read, by: budget) { try await $0.read(names, in: self.namespace) }
+        return try await self.lookups(of: names, in: reading, besides: pending, budget: budget, isFinal: true)
+    }
+
+    /// Decodes what was read and checks it against invalidations; unreadable entries are counted if the read is final.
+    func lookups(
+        of names: [String],
+        in reading: TierReading,
+        besides pending: OutstandingInvalidations,
+        budget: TimeoutBudget?,
+        isFinal: Bool
+    ) async throws -> [Lookup] {
         let opened = zip(reading.entries, names).map { self.open($0, for: $1) }
         let envelopes = opened.compactMap { if case .envelope(let envelope) = $0 { envelope } else { nil } }
         let tagGenerations = try await TagGenerations(of: envelopes) { tags in
@@ -118,7 +138,7 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         return zip(zip(reading.entries, opened), names).map { pair, name in
             let keyState = KeyState(version: pair.0.version, generation: reading.marks.current)
             func reject(_ rejection: EntryRejection) -> Lookup {
-                self.meter.reject(rejection, group: self.keyNamed(name).flatMap { self.group?($0) })
+                if isFinal { self.meter.reject(rejection, group: self.keyNamed(name).flatMap { self.group?($0) }) }
                 return .unreadable(keyState)
             }
             if case .unreadable(let rejection) = pair.1 { return reject(rejection) }

@@ -7,30 +7,37 @@ import Synchronization
 
 /// A connection for commands that replicas must confirm (`WAIT`).
 ///
-/// `WAIT` blocks the following commands for up to ``RedisConfiguration/replicaTimeout``, so renewals and releases use
-/// another connection. A late reply closes the connection. Therefore the connection sends only as many commands as it
-/// can finish in time even if no replica confirms any. The others wait in a queue, where each can time out alone.
+/// `WAIT` blocks the following commands for up to ``RedisConfiguration/replicaTimeout``, so reads, renewals and releases
+/// use another connection. One batch of commands is in flight at a time, with one `WAIT` behind it. Commands that arrive
+/// meanwhile form the next batch; until it is sent, each can time out alone.
 final class ConfirmingConnection: Sendable {
+    /// The replies to the commands of one caller.
+    struct Replies: Sendable {
+        let outcomes: [CommandConnection.Outcome]
+        /// How many replicas have the writes; `nil` if the server did not say.
+        var confirmations: Int?
+        /// The ``CommandConnection/session`` of the replies; `nil` if the commands were not sent, or it has ended.
+        var session: Int?
+    }
+
     private struct QueuedRequest: Sendable {
         let number: Int
+        let commands: [CommandRequest]
         let deadline: NIODeadline
-        let continuation: CheckedContinuation<Bool, Never>
+        let continuation: CheckedContinuation<Replies, Never>
     }
 
     private struct State {
-        var inFlight = 0
+        var isSending = false
         var queue: Deque<QueuedRequest> = []
         var lastNumber = 0
-        var isClosed = false
     }
 
     let connection: CommandConnection
-    private let configuration: RedisConfiguration
+    let configuration: RedisConfiguration
     /// By how much a server can exceed the timeout of `WAIT`, because it checks timeouts ten times a second (`hz`).
     private static let timerDelay: TimeAmount = .milliseconds(110)
 
-    /// The longest duration of one command.
-    private let longest: TimeAmount
     /// The remaining time below which a command is no longer sent.
     private let reserve: TimeAmount
     private let state = Mutex(State())
@@ -45,8 +52,8 @@ final class ConfirmingConnection: Sendable {
         guard configuration.replicas > 0 else { return nil }
         self.configuration = configuration
         self.connection = CommandConnection(connector, failsFast: failsFast)
-        self.longest = .nanoseconds(configuration.replicaTimeout.nanoseconds / 10 * 11) + Self.timerDelay
-        self.reserve = min(self.longest, .nanoseconds(configuration.timeout.nanoseconds / 2))
+        let longest = TimeAmount.nanoseconds(configuration.replicaTimeout.nanoseconds / 10 * 11) + Self.timerDelay
+        self.reserve = min(longest, .nanoseconds(configuration.timeout.nanoseconds / 2))
     }
 
     /// The error of a command that timed out in the queue.
@@ -58,92 +65,92 @@ final class ConfirmingConnection: Sendable {
             """
             the request timed out behind others that wait for the replicas of \(self.configuration); check the \
             replicas, or lower replicas=
-            """
+            """,
+            underlying: ReplicaBacklog()
         )
     }
 
-    /// Sends commands followed directly by `WAIT`, and waits for all replies.
+    /// Sends commands followed by `WAIT`, and waits for all replies.
     ///
     /// - Parameters:
-    ///   - commands: The commands, at least one.
+    ///   - commands: The commands; none to ask again about the earlier ones.
     ///   - deadline: The time limit.
-    /// - Returns: A reply for each command, and then the number of replicas that have their writes.
+    /// - Returns: A reply for each command, and the number of replicas that have their writes.
     @concurrent
-    func send(all commands: [CommandRequest], by deadline: NIODeadline) async -> [CommandConnection.Outcome] {
-        guard await self.waitToSend(by: deadline) else {
-            return Array(repeating: .failure(self.queueTimeout), count: commands.count + 1)
+    func send(all commands: [CommandRequest], by deadline: NIODeadline) async -> Replies {
+        guard .now() < deadline - self.reserve else { return self.timedOut(commands) }
+        return await withCheckedContinuation { continuation in
+            let (number, isBehindOthers) = self.state.withLock { state in
+                state.lastNumber += 1
+                state.queue.append(
+                    QueuedRequest(
+                        number: state.lastNumber,
+                        commands: commands,
+                        deadline: deadline,
+                        continuation: continuation
+                    )
+                )
+                defer { state.isSending = true }
+                return (state.lastNumber, state.isSending)
+            }
+            guard isBehindOthers else { return self.sendBatch() }
+            self.connection.loop.scheduleTask(deadline: deadline - self.reserve) { self.expire(number) }
         }
-        defer { self.end() }
-        let milliseconds = self.configuration.replicaTimeout.millisecondsRoundedUp
-        let wait = ["WAIT", String(self.configuration.replicas), String(milliseconds)]
-        return await self.connection.send(all: commands + [.strings(wait)], by: deadline)
     }
 
     /// Closes the connection if it leads to another server than the master.
     func startAnew(unlessAt master: RedisAddress) { self.connection.startAnew(unlessAt: master) }
 
     /// Closes the connection permanently; pending commands fail.
-    func close() {
-        let queue = self.state.withLock { state in
-            state.isClosed = true
-            state.inFlight += state.queue.count
-            defer { state.queue = [] }
-            return state.queue
-        }
-        for request in queue { request.continuation.resume(returning: true) }
-        self.connection.close()
-    }
+    func close() { self.connection.close() }
 
-    /// Waits until a command may be sent.
-    ///
-    /// - Returns: Whether enough time is left to send it.
-    private func waitToSend(by deadline: NIODeadline) async -> Bool {
-        await withCheckedContinuation { continuation in
-            let now = NIODeadline.now()
-            var number = 0
-            let answer = self.state.withLock { state -> Bool? in
-                if !state.isClosed, now >= deadline - self.reserve { return false }
-                // A closed connection reports its own error.
-                let isNext = state.queue.isEmpty && self.maySend(behind: state.inFlight, at: now, by: deadline)
-                if state.isClosed || isNext {
-                    state.inFlight += 1
-                    return true
-                }
-                state.lastNumber += 1
-                number = state.lastNumber
-                state.queue.append(QueuedRequest(number: number, deadline: deadline, continuation: continuation))
-                return nil
+    /// Sends the commands in the queue, and again after their replies, until it is empty.
+    private func sendBatch() {
+        // A request has up to two commands.
+        let limit = max(1, (self.configuration.maximumPending - 1) / 2)
+        let batch = self.state.withLock { state in
+            let batch = Array(state.queue.prefix(limit))
+            state.queue.removeFirst(batch.count)
+            state.isSending = !batch.isEmpty
+            return batch
+        }
+        guard let deadline = batch.map(\.deadline).min() else { return }
+        // A late reply would close the connection, so `WAIT` must end in time even if no replica answers.
+        let left = (deadline - .now()).nanoseconds
+        let wait = min(
+            self.configuration.replicaTimeout.nanoseconds,
+            max(left / 2, left - 2 * Self.timerDelay.nanoseconds)
+        )
+        let command = ["WAIT", String(self.configuration.replicas), String(max(1, wait / 1_000_000))]
+        self.connection.submit(all: batch.flatMap(\.commands) + [.strings(command)], by: deadline) { outcomes in
+            let confirmations = (try? outcomes.last?.get())?.number.map { Int(clamping: $0) }
+            let session = self.connection.session
+            var rest = outcomes[...]
+            for request in batch {
+                let own = Array(rest.prefix(request.commands.count))
+                rest = rest.dropFirst(own.count)
+                request.continuation.resume(
+                    returning: Replies(outcomes: own, confirmations: confirmations, session: session)
+                )
             }
-            if let answer { return continuation.resume(returning: answer) }
-            self.connection.loop.scheduleTask(deadline: deadline - self.reserve) { [number] in self.expire(number) }
+            self.connection.loop.execute { self.sendBatch() }
         }
-    }
-
-    private func maySend(behind others: Int, at now: NIODeadline, by deadline: NIODeadline) -> Bool {
-        others == 0 || now + self.longest * (others + 1) <= deadline
     }
 
     private func expire(_ number: Int) {
         let request = self.state.withLock { state -> QueuedRequest? in
-            guard let index = state.queue.firstIndex(where: { $0.number == number }) else { return nil }
+            guard let index = state.queue.firstIndex(where: { $0.number >= number }),
+                state.queue[index].number == number
+            else { return nil }
             return state.queue.remove(at: index)
         }
-        request?.continuation.resume(returning: false)
+        if let request { request.continuation.resume(returning: self.timedOut(request.commands)) }
     }
 
-    /// Records that a command was answered, and lets the next ones start.
-    private func end() {
-        let now = NIODeadline.now()
-        let next = self.state.withLock { state in
-            state.inFlight -= 1
-            var next: [QueuedRequest] = []
-            while let first = state.queue.first, self.maySend(behind: state.inFlight, at: now, by: first.deadline) {
-                state.queue.removeFirst()
-                state.inFlight += 1
-                next.append(first)
-            }
-            return next
-        }
-        for request in next { request.continuation.resume(returning: true) }
+    private func timedOut(_ commands: [CommandRequest]) -> Replies {
+        Replies(outcomes: Array(repeating: .failure(self.queueTimeout), count: commands.count))
     }
 }
+
+/// The cause of the error of a command that was not sent, because others waited for replicas.
+package struct ReplicaBacklog: Error {}

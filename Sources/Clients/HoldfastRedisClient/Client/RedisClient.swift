@@ -16,6 +16,8 @@ package final class RedisClient: Sendable {
         package let isRepeat: Bool
         /// How many replicas confirmed the command, if it asked for confirmations.
         package let confirmations: Int
+        /// The receipt of a command that too few replicas confirmed.
+        package fileprivate(set) var unconfirmed: ReplicationReceipt?
 
         /// Creates an answer.
         package init(reply: RedisReply, isRepeat: Bool, confirmations: Int = 0) {
@@ -58,8 +60,8 @@ package final class RedisClient: Sendable {
         case call(ScriptCall)
 
         /// Returns the command in the form for one attempt on one server.
-        func encoded(isKnown: Bool, keys encoding: KeyEncoding = .stable) -> CommandRequest {
-            if case .call(let call) = self, call.isBatchable { return .call(call, isKnown: isKnown) }
+        func encoded(isKnown: Bool, keys encoding: KeyEncoding = .stable, isAlone: Bool = false) -> CommandRequest {
+            if case .call(let call) = self, call.isBatchable, !isAlone { return .call(call, isKnown: isKnown) }
             return .command { encoder in
                 encoder.keyEncoding = encoding
                 switch self {
@@ -168,6 +170,10 @@ package final class RedisClient: Sendable {
     private struct Target {
         let connection: CommandConnection
         let confirming: ConfirmingConnection?
+
+        init(_ connection: CommandConnection, confirming: ConfirmingConnection?) {
+            (self.connection, self.confirming) = (confirming?.connection ?? connection, confirming)
+        }
     }
 
     /// Runs a command.
@@ -231,7 +237,9 @@ package final class RedisClient: Sendable {
             if try await self.follow(line, from: target.connection, exchange: &exchange) { return .sendAgain }
             return .sendLater(try await self.retryReason(for: error, from: target.connection, sentAt: sentAt))
         case .success(let reply):
-            return .finish(Answer(reply: reply, isRepeat: exchange.isRepeat, confirmations: outcomes.confirmations))
+            var answer = Answer(reply: reply, isRepeat: exchange.isRepeat, confirmations: outcomes.confirmations)
+            answer.unconfirmed = outcomes.unconfirmed
+            return .finish(answer)
         case .failure(let error) where error.code == .notRunning && self.isClusterOpen:
             exchange.route.reset()
             await self.refreshCluster(by: exchange.deadline)
@@ -254,10 +262,7 @@ package final class RedisClient: Sendable {
         let master: RedisMaster
         switch self.servers {
         case .one(let connection, let confirming):
-            guard exchange.awaitsReplicas, let confirming else {
-                return Target(connection: connection, confirming: nil)
-            }
-            return Target(connection: confirming.connection, confirming: confirming)
+            return Target(connection, confirming: exchange.awaitsReplicas ? confirming : nil)
         case .cluster(let cluster):
             if let redirect = exchange.route.redirect {
                 master = try cluster.node(at: redirect.address)
@@ -267,8 +272,7 @@ package final class RedisClient: Sendable {
                 master = try await cluster.master(of: exchange.destination.slot)
             }
         }
-        let confirming = exchange.awaitsReplicas ? master.confirming : nil
-        return Target(connection: confirming?.connection ?? master.connection, confirming: confirming)
+        return Target(master.connection, confirming: exchange.awaitsReplicas ? master.confirming : nil)
     }
 
     /// Returns an error for a command that was not sent before its deadline.
@@ -283,11 +287,16 @@ package final class RedisClient: Sendable {
     private struct Outcomes {
         let own: CommandConnection.Outcome
         let confirmations: Int
+        var unconfirmed: ReplicationReceipt?
     }
 
     /// Sends a command, after `ASKING` if a redirection requires it, and before `WAIT` if replicas must confirm it.
     private func exchange(_ exchange: Exchange, with target: Target) async -> Outcomes {
-        let request = exchange.request.encoded(isKnown: exchange.isKnown, keys: exchange.route.encoding)
+        let request = exchange.request.encoded(
+            isKnown: exchange.isKnown,
+            keys: exchange.route.encoding,
+            isAlone: target.confirming != nil
+        )
         let isAsking = exchange.route.redirect != nil
         guard isAsking || target.confirming != nil else {
             return Outcomes(own: await target.connection.send(request, by: exchange.deadline), confirmations: 0)
@@ -297,10 +306,15 @@ package final class RedisClient: Sendable {
             let outcomes = await target.connection.send(all: commands, by: exchange.deadline)
             return Outcomes(own: outcomes[commands.count - 1], confirmations: 0)
         }
-        let outcomes = await confirming.send(all: commands, by: exchange.deadline)
-        var confirmations = 0
-        if case .success(let reply)? = outcomes.last, let count = reply.number { confirmations = Int(clamping: count) }
-        return Outcomes(own: outcomes[commands.count - 1], confirmations: confirmations)
+        let replies = await confirming.send(all: commands, by: exchange.deadline)
+        var outcomes = Outcomes(own: replies.outcomes[commands.count - 1], confirmations: replies.confirmations ?? 0)
+        guard outcomes.confirmations < self.configuration.replicas else { return outcomes }
+        outcomes.unconfirmed =
+            switch self.servers {
+            case .one(let reader, _): ReplicationReceipt(of: replies, on: confirming, reader: reader, cluster: nil)
+            case .cluster(let cluster): ReplicationReceipt(of: replies, on: confirming, reader: nil, cluster: cluster)
+            }
+        return outcomes
     }
 
     /// Decides whether another attempt may succeed after an error reply.

@@ -17,6 +17,7 @@ package final class RedisCluster: Sendable {
         var epoch: Int64 = 0
         /// The number of consecutive refreshes that returned only older maps.
         var olderMaps = 0
+        var rearrangements = 0
         var isRefreshing = false
         /// Whether another attempt to subscribe is scheduled.
         var listensLater = false
@@ -195,8 +196,17 @@ package final class RedisCluster: Sendable {
 
     /// Records a redirection.
     func moved(_ redirect: ClusterRedirect) {
-        self.state.withLock { $0.map?.move(redirect.slot, to: redirect.address) }
+        self.state.withLock { state in
+            state.map?.move(redirect.slot, to: redirect.address)
+            state.rearrangements += 1
+        }
     }
+
+    /// How often slots have got another master.
+    var rearrangements: Int { self.state.withLock { $0.rearrangements } }
+
+    /// The nodes that are in use.
+    package var knownNodes: [RedisMaster] { self.state.withLock { Array($0.nodes.values) } }
 
     // MARK: - Reading the slot map
 
@@ -320,6 +330,7 @@ package final class RedisCluster: Sendable {
             var retired: [RedisMaster] = []
             let isChanged = found.map { $0 != state.map } ?? false
             if let found {
+                if state.map?.hasOwners(of: found) == false { state.rearrangements += 1 }
                 state.map = found
                 let gone = state.nodes.filter { !found.masters.contains($0.key) }
                 for (address, node) in gone {

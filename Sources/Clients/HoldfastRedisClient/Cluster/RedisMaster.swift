@@ -16,6 +16,8 @@ package final class RedisMaster: Sendable {
     package let subscription: Subscription
     /// The connection for commands that replicas must confirm; `nil` if there are none.
     let confirming: ConfirmingConnection?
+    /// The replicas for reads; `nil` if all reads go to the master.
+    package let replicas: RedisReplicas?
 
     init(
         configuration: RedisConfiguration,
@@ -27,6 +29,7 @@ package final class RedisMaster: Sendable {
         self.connection = connection
         self.subscription = subscription
         self.confirming = confirming
+        self.replicas = configuration.readsFromReplicas ? RedisReplicas(of: connection, as: configuration) : nil
     }
 
     /// The configured address.
@@ -51,6 +54,7 @@ package final class RedisMaster: Sendable {
     func close() {
         self.connection.close()
         self.confirming?.close()
+        self.replicas?.close()
         self.subscription.close()
     }
 }

@@ -84,6 +84,9 @@ package struct SlotMap: Sendable, Hashable {
         return self.owners.firstIndex(of: UInt16(index)).flatMap { RedisSlot($0)?.tag }
     }
 
+    /// Returns whether each slot has the same master in another map.
+    func hasOwners(of other: SlotMap) -> Bool { self.masters == other.masters && self.owners == other.owners }
+
     /// The number of slots that have a master.
     package var covered: Int { self.owners.count { $0 != Self.nobody } }
 

@@ -16,17 +16,29 @@ public struct RedisConfiguration: Sendable, Hashable {
     public var sentinels: RedisSentinels?
     /// Nodes of a Redis Cluster, from which the client discovers the others; they replace host and port.
     public var cluster: [RedisAddress]?
-    /// How many replicas must confirm a grant.
+    /// How many replicas must confirm a grant, and a change of a cache.
     ///
     /// With 0, the default, a master that fails right after a grant can lose it, and the new master can grant the lock
     /// again. If fewer replicas confirm a grant within ``replicaTimeout``, the lock is released and the request fails.
     ///
-    /// Confirmations halve the throughput. They reduce the risk but do not remove it, because a failover can promote a
-    /// replica that has not confirmed. They need one more connection, on which acquire requests and upgrades are
-    /// processed one after the other, even if they find the lock busy. Renewals and releases do not wait for them.
+    /// A change of a cache that too few replicas confirm throws. Loads of a cache and their locks do not wait.
+    ///
+    /// Confirmations add a round trip to the replicas. They reduce the risk but do not remove it, because a failover can
+    /// promote a replica that has not confirmed. They need one more connection, on which acquire requests and upgrades
+    /// wait even if they find the lock busy. Renewals and releases do not wait for them.
     public var replicas: Int
-    /// How long to wait for the confirmations of replicas.
+    /// How long to wait for the confirmations of replicas, and for a read from one.
     public var replicaTimeout: Duration
+    /// Whether caches read fresh entries from replicas, where the consistency level of the read allows it.
+    ///
+    /// Locks always use the master.
+    public var readsFromReplicas = false
+    /// How far a replica may be behind its master and still be read, from 10 ms to 60 s.
+    public var maximumReplicaLag: Duration = .seconds(1)
+    /// How long a TCP connection may be idle before the system probes it, from 1 s to 2 h; `nil` for no probes.
+    ///
+    /// The connection ends after three probes without an answer. They are this time apart, at most 10 s.
+    public var keepAlive: Duration? = .seconds(30)
     /// The TLS settings, or `nil` for an unencrypted connection.
     public var tls: RedisTLS?
     /// The user for `AUTH`, or `nil` for the default user.
@@ -68,6 +80,8 @@ public struct RedisConfiguration: Sendable, Hashable {
     public var statistics: RedisCommandStatistics?
     /// Whether the server is a node of a cluster.
     package var isClusterNode = false
+    /// Whether the server is a replica that is read.
+    package var isReplica = false
     /// Whether the server is a Sentinel, which stores no locks.
     package var isSentinel = false
     /// Whether to read the uptime of the server on each new connection.
@@ -139,6 +153,12 @@ public struct RedisConfiguration: Sendable, Hashable {
         guard (0...100).contains(self.replicas) else { throw Self.invalid("replicas must be from 0 to 100") }
         guard self.replicaTimeout >= .milliseconds(1), self.replicaTimeout <= self.timeout else {
             throw Self.invalid("replica-timeout must be from 1ms to the timeout of a call, \(self.timeout.brief)")
+        }
+        guard Self.timeouts.contains(self.maximumReplicaLag) else {
+            throw Self.invalid("replica-lag must be from 10ms to 60s")
+        }
+        if let idle = self.keepAlive, idle < .seconds(1) || idle > .seconds(7200) {
+            throw Self.invalid("keepalive must be from 1s to 2h, or off")
         }
         if let tls = self.tls, tls.keyFile != nil, tls.certificateFile == nil {
             throw Self.invalid("it has a key= without a cert=")

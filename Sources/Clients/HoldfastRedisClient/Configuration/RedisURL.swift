@@ -18,7 +18,8 @@ extension RedisConfiguration {
     ///
     /// Settings of all forms are `prefix`, `timeout` (in seconds, or with a unit as in `500ms` and `2s`), `name`,
     /// `eviction=allow`, `executor` (`pool` or `loop`), `poll` (`auto` or `off`), `db` (the same as the database in the
-    /// path), `replicas` and `replica-timeout`. Others depend on the form:
+    /// path), `keepalive` (a duration or `off`), `replicas`, `replica-timeout`, `reads` (`master` or `replicas`) and
+    /// `replica-lag`. Others depend on the form:
     ///
     /// - Sentinels and clusters: `lone-master=refuse` (``refusesLoneMaster``).
     /// - Sentinels: `sentinel-user` and `sentinel-password`.
@@ -165,6 +166,13 @@ extension RedisConfiguration {
             guard value == "auto" || value == "off" else { throw Self.invalid("poll is either auto or off") }
             self.pollsForReplies = value == "auto"
         case "replica-timeout": self.replicaTimeout = try Self.duration(value)
+        case "reads":
+            guard value == "master" || value == "replicas" else {
+                throw Self.invalid("reads is either master or replicas")
+            }
+            self.readsFromReplicas = value == "replicas"
+        case "replica-lag": self.maximumReplicaLag = try Self.duration(value, of: name)
+        case "keepalive": self.keepAlive = value == "off" ? nil : try Self.duration(value, of: name)
         case "sentinel-user", "sentinel-password":
             guard self.sentinels != nil else { throw Self.invalid("\(name)= is for redis+sentinel://") }
             if name == "sentinel-user" { self.sentinels?.user = value } else { self.sentinels?.password = value }
@@ -175,8 +183,8 @@ extension RedisConfiguration {
         default:
             throw Self.invalid(
                 "it has an unknown setting; known are prefix, timeout, name, eviction, executor, poll, db, replicas, "
-                    + "replica-timeout, with rediss:// ca, cert, key, sni and verify, with redis+sentinel:// "
-                    + "sentinel-user and sentinel-password, and with that or redis+cluster:// lone-master"
+                    + "replica-timeout, reads, replica-lag, keepalive, with rediss:// ca, cert, key, sni and verify, "
+                    + "with redis+sentinel:// sentinel-user and sentinel-password, and with that or redis+cluster:// lone-master"
             )
         }
     }
@@ -198,8 +206,8 @@ extension RedisConfiguration {
         return tls
     }
 
-    private static func duration(_ text: String) throws(LockError) -> Duration {
-        guard let duration = URLText.duration(text) else { throw Self.invalid("the timeout must be like 500ms or 2s") }
+    private static func duration(_ text: String, of name: String = "the timeout") throws(LockError) -> Duration {
+        guard let duration = URLText.duration(text) else { throw Self.invalid("\(name) must be like 500ms or 2s") }
         return duration
     }
 }

@@ -78,6 +78,9 @@ package final class CommandConnection: RedisConnectionDelegate {
     /// Whether commands can be sent now.
     package var isReady: Bool { self.connection.channel != nil }
 
+    /// A number that differs for each time that the connection is opened; `nil` if it is not ready.
+    var session: Int? { self.connection.session }
+
     /// The event loop of the connection.
     package var loop: any EventLoop { self.connection.loop }
 

@@ -90,22 +90,26 @@ package struct Connector: Sendable {
     ) -> EventLoopFuture<any Channel> {
         var bootstrap = self.bootstrap(to: address, handler: handler)
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-            // Detect a dead server while no command is sent.
-            .channelOption(.socketOption(.so_keepalive), value: 1)
-        for (option, value) in Self.keepAlive { bootstrap = bootstrap.channelOption(.tcpOption(option), value: value) }
+        // Detect a dead server while no command is sent.
+        if let idle = self.configuration.keepAlive {
+            bootstrap = bootstrap.channelOption(.socketOption(.so_keepalive), value: 1)
+            for (option, value) in Self.probes(after: Int((idle.millisecondsRoundedUp + 999) / 1000)) {
+                bootstrap = bootstrap.channelOption(.tcpOption(option), value: value)
+            }
+        }
         return bootstrap.connect(host: address.host, port: address.port).hop(to: self.loop)
     }
 
-    /// Three probes at intervals of 10 s after 30 s of silence.
-    ///
-    /// The default of the kernel is two hours.
-    private static var keepAlive: [(NIOBSDSocket.Option, Int)] {
+    /// Returns the options for three probes after some seconds of silence.
+    private static func probes(after seconds: Int) -> [(NIOBSDSocket.Option, Int)] {
         #if canImport(Darwin)
         let idle = TCP_KEEPALIVE
         #else
         let idle = TCP_KEEPIDLE
         #endif
-        return [(idle, 30), (TCP_KEEPINTVL, 10), (TCP_KEEPCNT, 3)].map { (NIOBSDSocket.Option(rawValue: $0), $1) }
+        return [(idle, seconds), (TCP_KEEPINTVL, min(seconds, 10)), (TCP_KEEPCNT, 3)].map {
+            (NIOBSDSocket.Option(rawValue: $0), $1)
+        }
     }
 
     private func bootstrap(

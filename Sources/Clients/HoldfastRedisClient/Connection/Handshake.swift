@@ -7,7 +7,7 @@ package import HoldfastCore
 /// The type is a pure value without side effects. Most commands are sent at once. Others follow if a reply lacks some
 /// information.
 package struct Handshake: Sendable {
-    private enum Step: Sendable { case authenticate, name, select, role, server, memory, replication, policy }
+    private enum Step: Sendable { case authenticate, name, select, readOnly, role, server, memory, replication, policy }
 
     private var steps: [Step]
     private let configuration: RedisConfiguration
@@ -24,6 +24,7 @@ package struct Handshake: Sendable {
         var steps: [Step] = configuration.password == nil ? [] : [.authenticate]
         steps.append(.name)
         if configuration.database != 0 { steps.append(.select) }
+        if configuration.isReplica, configuration.isClusterNode { steps.append(.readOnly) }
         if configuration.sentinels != nil { steps.append(.role) }
         if !configuration.isSentinel { steps.append(.server) }
         if !configuration.allowsEviction { steps.append(.memory) }
@@ -59,6 +60,7 @@ package struct Handshake: Sendable {
                 encoder.command(command + [self.configuration.password ?? ""])
             case .name: encoder.command(["CLIENT", "SETNAME", self.configuration.clientName])
             case .select: encoder.command(["SELECT", String(self.configuration.database)])
+            case .readOnly: encoder.command(["READONLY"])
             case .role: encoder.command(["ROLE"])
             case .server: encoder.command(["INFO", "server"])
             case .memory: encoder.command(["INFO", "memory"])
@@ -89,7 +91,7 @@ package struct Handshake: Sendable {
             let meaning = RedisErrorLine(line)
             switch step {
             // Errors of explicit settings must not be ignored.
-            case .authenticate, .select: throw meaning.error
+            case .authenticate, .select, .readOnly: throw meaning.error
             case .replication where self.configuration.refusesLoneMaster: throw meaning.error
             // These commands are optional.
             case .name, .role, .server, .memory, .replication, .policy:
@@ -99,7 +101,7 @@ package struct Handshake: Sendable {
             }
         }
         switch step {
-        case .authenticate, .name, .select: break
+        case .authenticate, .name, .select, .readOnly: break
         case .role: try self.checkRole(reply)
         case .server:
             let info = reply.text ?? ""

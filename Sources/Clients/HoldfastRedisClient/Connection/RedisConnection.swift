@@ -105,6 +105,13 @@ final class RedisConnection: Sendable {
     /// Whether the last connected server reported that it is neither a node of a cluster nor a proxy.
     var isStandalone: Bool { self.state.withLock { $0.isStandalone } }
 
+    /// A number that differs for each time that the connection is opened; `nil` if it is not ready.
+    var session: Int? {
+        self.state.withLock { state in
+            if case .ready = state.phase { state.attempt } else { nil }
+        }
+    }
+
     /// The channel of the connection; `nil` if it is not ready.
     var channel: (any Channel)? {
         self.state.withLock { state in

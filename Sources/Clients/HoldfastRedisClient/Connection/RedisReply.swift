@@ -34,6 +34,14 @@ package enum RedisReply: Sendable, Hashable {
         }
     }
 
+    /// The server's clock in µs, if this is a reply to `TIME`.
+    package var microseconds: UInt64? {
+        guard let parts = self.elements, parts.count == 2, let seconds = parts[0].text.flatMap({ UInt64($0) }),
+            let rest = parts[1].text.flatMap({ UInt64($0) }), seconds < 1 << 40, rest < 1_000_000
+        else { return nil }
+        return seconds * 1_000_000 + rest
+    }
+
     /// The elements of an array; otherwise `nil`.
     package var elements: [RedisReply]? {
         if case .array(let elements) = self { elements } else { nil }

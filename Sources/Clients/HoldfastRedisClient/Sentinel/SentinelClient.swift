@@ -47,6 +47,7 @@ final class SentinelClient: Sendable {
             own.password = sentinels.password
             own.tls = configuration.tls
             own.timeout = configuration.timeout
+            own.keepAlive = configuration.keepAlive
             own.clientName = configuration.clientName
             // A Sentinel stores no keys.
             own.allowsEviction = true

@@ -180,12 +180,13 @@ public final class RedisLockStore: LockStore {
         let minimum = self.isAlone ? nil : self.seen.withLock { $0.minimum(for: request.id) }
         let attempt = LockCommands.Attempt(queues: queues, channel: channel, minimum: minimum)
         let command = self.commands.acquire(request, as: attempt)
+        let awaitsReplicas = self.configuration.replicas > 0 && !Self.isForLoad(request)
         let answer: RedisClient.Answer
         do throws(LockError) {
             answer = try await self.client.send(
                 to: command.destination,
                 isRepeatable: true,
-                awaitsReplicas: self.configuration.replicas > 0,
+                awaitsReplicas: awaitsReplicas,
                 command.request
             )
         } catch {
@@ -199,7 +200,7 @@ public final class RedisLockStore: LockStore {
         self.note(reply, to: request)
         if case .granted = reply {
             self.foreignLocks.forget(request.key)
-            try await self.confirm(request, by: answer)
+            if awaitsReplicas { try await self.confirm(request, by: answer) }
         }
         return reply
     }
@@ -243,6 +244,13 @@ public final class RedisLockStore: LockStore {
 
     /// Records a token, so that later tokens exceed it.
     func observe(_ token: FencingToken) { if !self.isAlone { self.seen.withLock { $0.observe(token) } } }
+
+    /// Returns whether a request is that of a cache for a load, which does not wait for replicas.
+    ///
+    /// The loss of such a lock costs one more load. Without it, all processes would load while a replica is missing.
+    private static func isForLoad(_ request: LockRequest) -> Bool {
+        request.owner.label == "cache fill" && request.resource.name.hasPrefix("cache/")
+    }
 
     /// Checks that enough replicas have confirmed a grant, and releases the lock otherwise.
     private func confirm(_ request: LockRequest, by answer: RedisClient.Answer) async throws {

@@ -1,0 +1,208 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCache
+import HoldfastRedis
+import HoldfastRedisCache
+import HoldfastTestSupport
+import HoldfastTesting
+import RedisTestSupport
+import Synchronization
+import Testing
+
+/// Each test has a master and a replica of its own, because it holds back the replication.
+@Suite("A cache on a master with a replica", .timeLimit(.minutes(5)))
+struct ReplicaTests {
+    private struct Pair {
+        let master: RedisServer
+        let replica: RedisServer
+        /// The way from the replica to the master.
+        let link: FaultProxy
+
+        init() async throws {
+            self.master = try await RedisServer(arguments: ["--repl-diskless-sync-delay", "0"])
+            self.link = try FaultProxy(to: self.master.port, isFramed: false)
+            self.replica = try await RedisServer(arguments: ["--replicaof", "127.0.0.1", "\(self.link.port)"])
+            try await self.replica.awaitMaster()
+        }
+
+        func url(_ settings: String) -> String { "\(self.master.url)?timeout=20s&\(settings)" }
+    }
+
+    private static func withCache(
+        _ url: String,
+        _ body: @escaping @Sendable (SharedCache<String, String>, CacheService, RedisCacheTier) async throws -> Void
+    ) async throws {
+        let tier = try CacheEntry.tier(url)
+        let service = try CacheService(tier: tier)
+        let cache = try service.sharedCache("n", of: String.self, keyedBy: String.self)
+        try await withCacheService(service) { _ in try await body(cache, service, tier) }
+    }
+
+    // MARK: - Waiting
+
+    @Test
+    func `a change returns when the replica has it, and a thousand removals share a few waits`() async throws {
+        let pair = try await Pair()
+        try await Self.withCache(pair.url("replicas=1&replica-timeout=10s")) { cache, _, _ in
+            try await cache.set("1", for: "k")
+            #expect(try pair.replica.execute("GETRANGE", "hfc:n:k", "0", "4") == "HFC2V")
+            try await cache.remove("k")
+            #expect(try pair.replica.execute("GETRANGE", "hfc:n:k", "0", "4") == "HFC2T")
+            try await cache.invalidate(tag: "t")
+            #expect(try pair.replica.execute("EXISTS", "hfc:{n}:t:t") == "1")
+            let waits = try pair.master.calls(of: "wait")
+            #expect(waits >= 3)
+            pair.link.slow(by: .milliseconds(20) ... .milliseconds(20))
+            try await cache.remove((0..<1000).map { "many/\($0)" })
+            #expect(try pair.replica.execute("KEYS", "hfc:n:many/*").split(separator: "\n").count == 1000)
+            #expect(try pair.master.calls(of: "wait") - waits < 500)
+        }
+    }
+
+    @Test
+    func `an unconfirmed change throws and is reported until the replica has it, and spares later loads`() async throws
+    {
+        let pair = try await Pair()
+        try await Self.withCache(pair.url("replicas=1")) { cache, service, _ in
+            #expect(try await cache.value(for: "k") { "old" } == "old")
+            pair.link.hold()
+            let changes: [@Sendable () async throws -> Void] = [
+                { try await cache.remove("k") }, { try await cache.invalidateAll() },
+                { try await cache.set("1", for: "s") },
+            ]
+            for change in changes {
+                let error = await #expect(throws: CacheError.self) { try await change() }
+                #expect(error?.code == .tierUnavailable && error?.message.contains("0 of 1 replicas") == true)
+            }
+            // The changes are repeated once. From then on, the service only asks for the replica.
+            var waits = try pair.master.calls(of: "wait")
+            try await eventually { try pair.master.calls(of: "wait") >= waits + 8 }
+            #expect(try await cache.value(for: "k") { "new" } == "new")
+            waits = try pair.master.calls(of: "wait")
+            try await eventually { try pair.master.calls(of: "wait") >= waits + 2 }
+            #expect(try await cache.reread("k") == "new")
+            #expect(service.failures.keys.contains { $0.description == "invalidation" })
+            pair.link.pass()
+            try await eventually { !service.failures.keys.contains { $0.description == "invalidation" } }
+            #expect(try await cache.reread("k") == "new")
+            #expect(try pair.replica.execute("GETRANGE", "hfc:n:s", "0", "4") == "HFC2T")
+        }
+    }
+
+    @Test
+    func `without the replica, processes load a key once, also while a change waits`() async throws {
+        let pair = try await Pair()
+        let loads = Mutex(0)
+        try await withSharedCaches(3, url: pair.url("replicas=1&replica-timeout=19s"), fillLease: .seconds(60)) {
+            caches in
+            pair.link.hold()
+            async let removal: Void = caches[0].remove("other")
+            try await eventually { try pair.master.execute("INFO", "clients").contains("blocked_clients:1\r") }
+            try await withThrowingDiscardingTaskGroup { group in
+                for cache in caches {
+                    group.addTask {
+                        let value = try await cache.value(for: "k") {
+                            loads.withLock { $0 += 1 }
+                            return "1"
+                        }
+                        #expect(value == "1")
+                    }
+                }
+            }
+            #expect(loads.withLock { $0 } == 1)
+            // The removal would have thrown if the reads had waited behind it.
+            pair.link.pass()
+            try await removal
+        }
+    }
+
+    // MARK: - Reading
+
+    @Test(arguments: ["remove", "set", "prefix", "tag", "all"])
+    func `a lagging replica returns nothing older than a change that a process made or heard of`(change: String)
+        async throws
+    {
+        let pair = try await Pair()
+        let url = pair.url("reads=replicas&replica-lag=20s&replica-timeout=10s")
+        try await withSharedCaches(2, url: url) { caches in
+            for key in ["key", "spared"] {
+                try await caches[0].set("old", for: key, options: caches[0].options.with { $0.tags = [key] })
+            }
+            for cache in caches { try await cache.reread("key", untilOn: pair.replica) }
+            try await eventually { try await caches[1].get("key") == "old" && caches[1].contains("key") }
+            pair.link.hold()
+            switch change {
+            case "remove": try await caches[0].remove("key")
+            case "set": try await caches[0].set("new", for: "key")
+            case "prefix": try await caches[0].invalidate(prefix: "k")
+            case "tag": try await caches[0].invalidate(tag: "key")
+            default: try await caches[0].invalidateAll()
+            }
+            try await eventually("no message") { !caches[1].contains("key") }
+            for cache in caches {
+                #expect(try await cache.reread("key") == (change == "set" ? "new" : nil))
+                cache.memory.remove("key")
+                #expect(try await cache.value(for: "key") { "new" } == "new")
+            }
+            pair.link.pass()
+        }
+    }
+
+    @Test
+    func `hits leave the master alone, and misses and confirmed reads go there`() async throws {
+        let pair = try await Pair()
+        try await Self.withCache(pair.url("reads=replicas&replica-lag=20s&replica-timeout=10s")) { cache, _, tier in
+            try await cache.set("1", for: "k")
+            try await cache.reread("k", untilOn: pair.replica)
+            let before = try pair.master.calls(of: "getrange")
+            for _ in 0..<10 {
+                #expect(try await cache.reread("k") == "1")
+                cache.memory.remove("k")
+                #expect(try await cache.value(for: "k") { "loaded" } == "1")
+            }
+            #expect(try pair.master.calls(of: "getrange") == before)
+            #expect(tier.replicas.map(\.server) == ["127.0.0.1:\(pair.replica.port)"] && tier.replicas[0].reads > 20)
+            // A process that sends no messages makes changes which the replica lacks.
+            pair.link.hold()
+            try await Self.withCache(pair.master.calm) { other, _, _ in
+                for key in ["k", "missing"] { try await other.set("2", for: key) }
+            }
+            #expect(try await cache.get("missing") == "2")
+            #expect(try await cache.get("k", consistency: .confirmed) == "2")
+        }
+    }
+
+    @Test(arguments: ["lagging", "cut off", "promoted", "paused", "killed"])
+    func `a replica that is out of order is left, and its state says why`(fault: String) async throws {
+        let pair = try await Pair()
+        try await Self.withCache(pair.url("reads=replicas&replica-timeout=1s")) { cache, _, tier in
+            try await cache.set("1", for: "k")
+            try await cache.reread("k", untilOn: pair.replica)
+            switch fault {
+            case "lagging": pair.link.hold()
+            case "cut off": try pair.replica.cutOff()
+            case "promoted": try pair.replica.execute("REPLICAOF", "NO", "ONE")
+            case "paused": pair.replica.pause()
+            default: pair.replica.kill()
+            }
+            try await Self.withCache(pair.master.calm) { other, _, _ in try await other.set("2", for: "k") }
+            // Only a replica that seems in order is read for as long as the allowed lag.
+            if fault == "lagging" { try await Task.sleep(for: .seconds(1)) }
+            #expect(try await cache.reread("k") == "2")
+            try await eventually("no reason") {
+                #expect(try await cache.reread("k") == "2")
+                return tier.replicas.contains { $0.problem != nil }
+            }
+            switch fault {
+            case "lagging": pair.link.pass()
+            case "cut off": try pair.replica.rejoin()
+            case "promoted": try pair.replica.execute("REPLICAOF", "127.0.0.1", "\(pair.master.port)")
+            case "paused": pair.replica.resume()
+            default: try await pair.replica.start()
+            }
+            try await pair.replica.awaitMaster()
+            try await cache.reread("k", untilOn: pair.replica)
+            #expect(try await cache.reread("k") == "2")
+        }
+    }
+}
