@@ -309,7 +309,9 @@ public final class RedisCacheTier: CacheTier {
             }
         let keys = [names.generations, names.index] + tagKeys
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
-            let answer = try await self.change(names.generations, awaitsReplicas: true) { encoder, isKnown in
+            let answer = try await self.change(tagKeys.first ?? names.generations, awaitsReplicas: true) {
+                encoder,
+                isKnown in
                 CacheScripts.invalidate.begin(&encoder, keys: keys.count, arguments: 3, isKnown: isKnown)
                 for part in keys + [word, String(ttl), prefix] { encoder.part(part) }
             }

@@ -9,6 +9,8 @@ package protocol ReplicaReadingTier: CacheTier {
 
     /// Prepares a read from replicas that have all changes up to a time, and all that were made through this tier.
     ///
+    /// The replicas may lack invalidations of tags, which ``CacheTier/marks(of:in:)`` reports.
+    ///
     /// - Returns: The read, or `nil` if there is no such replica. The read returns `nil` if it fails, and reports the
     ///   keys that it could not read as absent. It writes nothing.
     func replicaRead(of keys: [String], in namespace: String, withChangesUpTo time: ContinuousClock.Instant)
@@ -47,6 +49,8 @@ package final class RecentChanges: Sendable {
     func note(_ change: BusMessage.Change) {
         switch change {
         case .changed(let key, _), .expired(let key, _), .refreshed(let key, _): self.note(key)
+        // The generations of tags are read on the master.
+        case .invalidated(.tag, _): break
         case .invalidated, .unknown: self.noteAll()
         }
     }
@@ -79,7 +83,9 @@ extension TierClient {
         else { return nil }
         var lookups = try await self.lookups(of: names, in: reading, besides: pending, budget: budget, isFinal: false)
         let misses = lookups.indices.filter { index in
-            if case .found(let value) = lookups[index] { value.freshness != .fresh } else { true }
+            guard case .found(let value) = lookups[index] else { return true }
+            // An entry that depends on any tag needs the current generation of the master.
+            return value.freshness != .fresh || value.metadata.tags.contains(CacheLimits.anyTag)
         }
         guard !misses.isEmpty else { return lookups }
         for (index, lookup) in zip(misses, await self.lookUp(misses.map { names[$0] }, by: budget)) {

@@ -52,8 +52,7 @@ final class ConfirmingConnection: Sendable {
         guard configuration.replicas > 0 else { return nil }
         self.configuration = configuration
         self.connection = CommandConnection(connector, failsFast: failsFast)
-        let longest = TimeAmount.nanoseconds(configuration.replicaTimeout.nanoseconds / 10 * 11) + Self.timerDelay
-        self.reserve = min(longest, .nanoseconds(configuration.timeout.nanoseconds / 2))
+        self.reserve = min(Self.timerDelay + .milliseconds(40), .nanoseconds(configuration.timeout.nanoseconds / 2))
     }
 
     /// The error of a command that timed out in the queue.
@@ -115,11 +114,12 @@ final class ConfirmingConnection: Sendable {
             return batch
         }
         guard let deadline = batch.map(\.deadline).min() else { return }
-        // A late reply would close the connection, so `WAIT` must end in time even if no replica answers.
+        // A late reply would close the connection, so `WAIT` must end in time even if no replica answers. It
+        // also leaves the time to send a script again that the server does not know.
         let left = (deadline - .now()).nanoseconds
         let wait = min(
             self.configuration.replicaTimeout.nanoseconds,
-            max(left / 2, left - 2 * Self.timerDelay.nanoseconds)
+            max(left / 4, left - 3 * Self.timerDelay.nanoseconds)
         )
         let command = ["WAIT", String(self.configuration.replicas), String(max(1, wait / 1_000_000))]
         self.connection.submit(all: batch.flatMap(\.commands) + [.strings(command)], by: deadline) { outcomes in

@@ -51,12 +51,15 @@ struct ReplicaFailoverTests {
             try await eventually { try self.replicas.allSatisfy { try offset($0) >= wanted } }
         }
 
+        /// Returns the role of a server; `nil` if it is down, or Sentinel has just closed its connections.
+        static func role(of server: RedisServer) -> Substring? { try? server.execute("ROLE").prefix { $0 != "\n" } }
+
         /// Kills the master, and waits until a replica has taken over.
         func failOver() async throws {
             self.master.kill()
             for replica in self.replicas { try replica.rejoin() }
             try await eventually("no failover") {
-                try self.replicas.contains { try $0.execute("ROLE").hasPrefix("master") }
+                self.replicas.contains { Self.role(of: $0) == "master" }
             }
         }
 
@@ -64,7 +67,7 @@ struct ReplicaFailoverTests {
         func recover() async throws {
             if self.replicas.count == 1 { try await self.master.start() }
             try await eventually("no replica") {
-                try self.replicas.contains { try $0.execute("INFO", "replication").contains("state=online") }
+                self.replicas.contains { (try? $0.execute("INFO", "replication"))?.contains("state=online") == true }
             }
         }
 
@@ -139,7 +142,7 @@ struct ReplicaFailoverTests {
             try await servers.recover()
             try await eventually { (try? await cache.set("3", for: "k")) != nil }
             let replica = try #require(
-                try (servers.replicas + [servers.master]).first { try $0.execute("ROLE").hasPrefix("slave") }
+                (servers.replicas + [servers.master]).first { Deployment.role(of: $0) == "slave" }
             )
             try await cache.reread("k", untilOn: replica)
             #expect(try await cache.reread("k") == "3")
@@ -185,7 +188,6 @@ struct ReplicaFailoverTests {
                 }
             }
             try await Task.sleep(for: .seconds(6))
-            #expect(tiers.flatMap(\.replicas).contains { $0.reads > 0 })
             for replica in servers.replicas { try replica.cutOff() }
             try await Task.sleep(for: .seconds(2))
             let start = order.now
@@ -193,6 +195,9 @@ struct ReplicaFailoverTests {
             try await servers.recover()
             order.record(CacheHistoryEvent(.fault(.tierDown), process: nil, time: start...order.now))
         }
+        let replicaReads = tiers.flatMap(\.replicas).map(\.reads).reduce(0, +)
+        print("cache checker | \(kind), replicas=\(replicas) | \(replicaReads) reads of replicas that are still in use")
+        #expect(replicaReads > 0)
         let events = try order.history()
         // A failover takes only a part of a cluster down, so not each process has an outage to report.
         let violations = CacheHistoryChecker(delay: .seconds(3)).check(events).filter { $0.rule != .told }

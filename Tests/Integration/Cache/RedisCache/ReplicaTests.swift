@@ -6,7 +6,6 @@ import HoldfastRedisCache
 import HoldfastTestSupport
 import HoldfastTesting
 import RedisTestSupport
-import Synchronization
 import Testing
 
 /// Each test has a master and a replica of its own, because it holds back the replication.
@@ -85,48 +84,55 @@ struct ReplicaTests {
             pair.link.pass()
             try await eventually { !service.failures.keys.contains { $0.description == "invalidation" } }
             #expect(try await cache.reread("k") == "new")
-            #expect(try pair.replica.execute("GETRANGE", "hfc:n:s", "0", "4") == "HFC2T")
+            #expect(try await cache.reread("s") == nil)
         }
     }
 
     @Test
     func `without the replica, processes load a key once, also while a change waits`() async throws {
         let pair = try await Pair()
-        let loads = Mutex(0)
         try await withSharedCaches(3, url: pair.url("replicas=1&replica-timeout=19s"), fillLease: .seconds(60)) {
             caches in
             pair.link.hold()
             async let removal: Void = caches[0].remove("other")
-            try await eventually { try pair.master.execute("INFO", "clients").contains("blocked_clients:1\r") }
-            try await withThrowingDiscardingTaskGroup { group in
-                for cache in caches {
-                    group.addTask {
-                        let value = try await cache.value(for: "k") {
-                            loads.withLock { $0 += 1 }
-                            return "1"
-                        }
-                        #expect(value == "1")
-                    }
+            try await eventually { try pair.master.execute("INFO", "clients").contains("blocked_clients:1") }
+            let values = try await withThrowingTaskGroup(of: String.self) { group in
+                for (number, cache) in caches.enumerated() {
+                    group.addTask { try await cache.value(for: "k") { "loaded by \(number)" } }
                 }
+                return try await group.reduce(into: Set<String>()) { $0.insert($1) }
             }
-            #expect(loads.withLock { $0 } == 1)
+            #expect(values.count == 1)
             // The removal would have thrown if the reads had waited behind it.
             pair.link.pass()
             try await removal
         }
     }
 
+    @Test
+    func `a change reaches a master that lacks its script, also if the wait for replicas is as long as the call`()
+        async throws
+    {
+        let master = try await RedisServer()
+        let tier = try CacheEntry.tier(master.url + "?replicas=1&timeout=1s&replica-timeout=1s")
+        try await eventually {
+            await #expect(throws: CacheError.self) { try await tier.remove(["k"], in: "n", keepFor: .seconds(600)) }
+            return try master.execute("EXISTS", "hfc:n:k") == "1"
+        }
+    }
+
     // MARK: - Reading
 
-    @Test(arguments: ["remove", "set", "prefix", "tag", "all"])
+    @Test(arguments: ["remove", "set", "prefix", "tag", "any tag", "all"])
     func `a lagging replica returns nothing older than a change that a process made or heard of`(change: String)
         async throws
     {
         let pair = try await Pair()
         let url = pair.url("reads=replicas&replica-lag=20s&replica-timeout=10s")
         try await withSharedCaches(2, url: url) { caches in
-            for key in ["key", "spared"] {
-                try await caches[0].set("old", for: key, options: caches[0].options.with { $0.tags = [key] })
+            _ = try await caches[0].value(for: "key") { context in
+                context.tags = [change == "any tag" ? CacheLimits.anyTag : "key"]
+                return "old"
             }
             for cache in caches { try await cache.reread("key", untilOn: pair.replica) }
             try await eventually { try await caches[1].get("key") == "old" && caches[1].contains("key") }
@@ -135,12 +141,12 @@ struct ReplicaTests {
             case "remove": try await caches[0].remove("key")
             case "set": try await caches[0].set("new", for: "key")
             case "prefix": try await caches[0].invalidate(prefix: "k")
-            case "tag": try await caches[0].invalidate(tag: "key")
+            case "tag", "any tag": try await caches[0].invalidate(tag: "key")
             default: try await caches[0].invalidateAll()
             }
             try await eventually("no message") { !caches[1].contains("key") }
+            for cache in caches { #expect(try await cache.reread("key") == (change == "set" ? "new" : nil)) }
             for cache in caches {
-                #expect(try await cache.reread("key") == (change == "set" ? "new" : nil))
                 cache.memory.remove("key")
                 #expect(try await cache.value(for: "key") { "new" } == "new")
             }
@@ -190,7 +196,8 @@ struct ReplicaTests {
             if fault == "lagging" { try await Task.sleep(for: .seconds(1)) }
             #expect(try await cache.reread("k") == "2")
             try await eventually("no reason") {
-                #expect(try await cache.reread("k") == "2")
+                let value = try await cache.reread("k")
+                #expect(value == "2")
                 return tier.replicas.contains { $0.problem != nil }
             }
             switch fault {
