@@ -136,7 +136,8 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 if let name = item.name, let watch = item.watch { tierClient.watches.end(watch, of: name) }
             }
         }
-        let missing = await self.readTier(for: named, in: tierClient)
+        let mayUseReplica = self.level == .memory && !requests.contains(where: \.isBackground)
+        let missing = await self.readTier(for: named, in: tierClient, mayUseReplica: mayUseReplica)
         let (locked, unlocked, heldElsewhere) = await self.lock(missing, in: tierClient)
         own += unlocked
         own += await self.readTier(for: locked, in: tierClient)
@@ -174,10 +175,10 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Reads keys from the tier, and ends the loads of those that have a value.
     ///
     /// - Returns: The other keys.
-    private func readTier(for items: [Item], in tierClient: Client) async -> [Item] {
+    private func readTier(for items: [Item], in tierClient: Client, mayUseReplica: Bool = false) async -> [Item] {
         guard !items.isEmpty else { return [] }
         let lookups = await TierReadPurpose.$current.withValue(.load(timeout: self.options.hardTimeout)) {
-            await tierClient.lookUp(items.compactMap(\.name), by: self.budget)
+            await tierClient.lookUp(items.compactMap(\.name), by: self.budget, mayUseReplica: mayUseReplica)
         }
         return zip(items, lookups).compactMap { item, found in
             let lookup = self.limitingAge(found, of: item, in: tierClient)

@@ -252,7 +252,7 @@ extension SharedCache {
         defer { self.tierClient.watches.end(watch, of: name) }
         let generation = self.memory.generations.current
         let outer = RunningLoader.reading(self.memory.dependents)
-        let lookup = await self.tierClient.lookUp(name)
+        let lookup = await self.tierClient.lookUp(name, mayUseReplica: true)
         self.memory.count(lookup)
         self.memory.dropUnconfirmed(key, by: lookup, since: generation)
         switch lookup {

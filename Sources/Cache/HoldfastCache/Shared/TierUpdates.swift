@@ -83,6 +83,7 @@ extension Cache {
     func requireRevalidation() {
         if self.peers != nil { return self.dropUnconfirmable() }
         guard let tierClient = self.tierClient else { return }
+        tierClient.heard.noteAll()
         self.generations.requireRevalidation()
         tierClient.watches.wakeAll()
     }
@@ -110,6 +111,7 @@ extension Cache {
     }
 
     private func receive(_ change: BusMessage.Change, tierClient: TierClient<Key, Value>) {
+        tierClient.heard.note(change)
         switch change {
         case .changed(let text, let version):
             // In this order, an operation that is about to store an older value learns of the change, or has its value
