@@ -7,9 +7,7 @@ extension Cache {
     ///
     /// Keys have the same groups as in a ``MemoryProfile``.
     func begin(_ step: TimeProfile.Step, of keys: @autoclosure () -> [Key]) -> TimeProfiler.Span? {
-        self.service.timers.profiler.begin(step, of: self.name) {
-            keys().map { self.sizer.group?($0) ?? KeyGroup.name(of: ($0 as? any CacheKey)?.name ?? "") }
-        }
+        self.service.timers.profiler.begin(step, of: self.name) { keys().map(self.group) }
     }
 
     /// Measures the wait for another process that loads a key, of which the reads of the tier during it are a part.

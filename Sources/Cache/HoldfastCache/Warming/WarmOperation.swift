@@ -116,13 +116,14 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
         options: CacheOptions?,
         loader: @escaping @Sendable (Key, LoadContext<Value>) async throws -> Value
     ) async throws -> WarmingProgress {
-        let cache = self.cache
+        // A value that is there needs no warming, whatever the level of later reads.
+        let (cache, options) = (self.cache, (options ?? self.cache.options).with { $0.consistency = .memory })
         return try await withThrowingTaskGroup(of: WarmingProgress.self) { group in
             var results: [WarmingProgress] = []
             for (index, key) in keys.enumerated() {
                 if index >= Self.concurrentLoads, let result = try await group.next() { results.append(result) }
                 group.addTask {
-                    try await WarmOperation.read(key, of: cache, options: options ?? cache.options, loader: loader)
+                    try await WarmOperation.read(key, of: cache, options: options, loader: loader)
                 }
             }
             for try await result in group { results.append(result) }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastConnection
 package import HoldfastCore
 
 /// The address of a Redis server and the options of its connections.
@@ -38,7 +39,7 @@ public struct RedisConfiguration: Sendable, Hashable {
     /// How long a TCP connection may be idle before the system probes it, from 1 s to 2 h; `nil` for no probes.
     ///
     /// The connection ends after three probes without an answer. They are this time apart, at most 10 s.
-    public var keepAlive: Duration? = .seconds(30)
+    public var keepAlive: Duration? = KeepAlive.standard
     /// The TLS settings, or `nil` for an unencrypted connection.
     public var tls: RedisTLS?
     /// The user for `AUTH`, or `nil` for the default user.
@@ -157,7 +158,7 @@ public struct RedisConfiguration: Sendable, Hashable {
         guard Self.timeouts.contains(self.maximumReplicaLag) else {
             throw Self.invalid("replica-lag must be from 10ms to 60s")
         }
-        if let idle = self.keepAlive, idle < .seconds(1) || idle > .seconds(7200) {
+        if let idle = self.keepAlive, !KeepAlive.range.contains(idle) {
             throw Self.invalid("keepalive must be from 1s to 2h, or off")
         }
         if let tls = self.tls, tls.keyFile != nil, tls.certificateFile == nil {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastConnection
 package import HoldfastCore
 import HoldfastSystem
 package import NIOCore
@@ -88,28 +89,10 @@ package struct Connector: Sendable {
         to address: RedisAddress,
         handler: @escaping @Sendable () throws -> ReplyHandler
     ) -> EventLoopFuture<any Channel> {
-        var bootstrap = self.bootstrap(to: address, handler: handler)
+        self.bootstrap(to: address, handler: handler)
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-        // Detect a dead server while no command is sent.
-        if let idle = self.configuration.keepAlive {
-            bootstrap = bootstrap.channelOption(.socketOption(.so_keepalive), value: 1)
-            for (option, value) in Self.probes(after: Int((idle.millisecondsRoundedUp + 999) / 1000)) {
-                bootstrap = bootstrap.channelOption(.tcpOption(option), value: value)
-            }
-        }
-        return bootstrap.connect(host: address.host, port: address.port).hop(to: self.loop)
-    }
-
-    /// Returns the options for three probes after some seconds of silence.
-    private static func probes(after seconds: Int) -> [(NIOBSDSocket.Option, Int)] {
-        #if canImport(Darwin)
-        let idle = TCP_KEEPALIVE
-        #else
-        let idle = TCP_KEEPIDLE
-        #endif
-        return [(idle, seconds), (TCP_KEEPINTVL, min(seconds, 10)), (TCP_KEEPCNT, 3)].map {
-            (NIOBSDSocket.Option(rawValue: $0), $1)
-        }
+            .keepingAlive(after: self.configuration.keepAlive)
+            .connect(host: address.host, port: address.port).hop(to: self.loop)
     }
 
     private func bootstrap(

@@ -109,7 +109,8 @@ extension Cache {
         )
     }
 
-    private func group(of key: Key) -> String {
+    /// The group of a key in profiles.
+    func group(of key: Key) -> String {
         if let group = self.sizer.group { return group(key).cut(to: KeyGroup.longestName) }
         return (key as? any CacheKey).map { KeyGroup.name(of: $0.name) } ?? CacheLimits.otherGroup
     }
