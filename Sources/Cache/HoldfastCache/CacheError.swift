@@ -38,6 +38,10 @@ public struct CacheError: Error, Sendable {
         public static let writerFull = Code(description: "writerFull")
         /// A journal or another file cannot be used.
         public static let storage = Code(description: "storage")
+        /// An operator has named a cache that has no entries in the tier, and that no process reports.
+        ///
+        /// Nothing was done.
+        public static let unknownCache = Code(description: "unknownCache")
     }
 
     /// The kind of error.

@@ -51,6 +51,8 @@ public final class CacheService: Sendable {
     let name: String
     let tier: GuardedTier?
     let bus: BusPort?
+    /// Answers operators; `nil` without a tier, or if that is turned off.
+    let responder: OperatorResponder?
     let clock: CacheClock
     let timers: CacheTimers
     let graph = LoadGraph()
@@ -113,6 +115,8 @@ public final class CacheService: Sendable {
             }
         }
         self.bus = bus.map { BusPort($0, origin: origin, about: tier, host: host) }
+        self.responder =
+            configuration.answersOperators ? tier.flatMap { OperatorResponder(tier: $0, origin: origin, clock: time) } : nil
         tier?.fallback?.watch { [weak self] in self?.tierSwitched($0, named: tier?.name ?? "") }
     }
 
@@ -328,6 +332,10 @@ protocol ServedCache: AnyObject, Sendable {
     func sweep()
     /// The statistics since the cache was created.
     func statistics() -> CacheStatistics
+    /// The state for a report to operators; hot keys are counted from the first call on.
+    func stateForOperators() -> ProcessReport.CacheState
+    /// Stops counting hot keys.
+    func endHotKeys()
     /// Explains the key with a string form; `nil` if there is none.
     func explain(keyNamed text: String) async -> CacheExplanation?
     /// Writes queued changes to the source without waiting for more, and accepts no new ones.
@@ -338,6 +346,11 @@ protocol ServedCache: AnyObject, Sendable {
     func invalidationFailed(_ error: any Error, count: Int)
     /// Ends all loads, because the service stops.
     func stop()
+}
+
+extension ServedCache {
+    /// Whether the cache keeps its entries in the tier too.
+    var isShared: Bool { self.recovery != nil }
 }
 
 extension CacheService {
@@ -393,6 +406,7 @@ extension CacheService {
                 }
                 if let locks = self.tierLocks { group.addTask { try await locks.runUntilStopped() } }
                 if let bus = self.bus { group.addTask { await self.listen(bus) } }
+                if let responder = self.responder { group.addTask { await responder.run(for: self) } }
                 defer {
                     self.stop()
                     group.cancelAll()
@@ -432,9 +446,10 @@ extension CacheService {
                 if revalidates { cache.requireRevalidation() }
             }
             self.reportHealth()
-            guard let observer = self.observer, now >= nextReport else { continue }
+            guard now >= nextReport else { continue }
             nextReport = now.after(self.configuration.reportInterval)
-            observer.report(self.report())
+            self.observer?.report(self.report())
+            if !self.isListening { self.responder?.poll() }
         }
     }
 
@@ -448,6 +463,7 @@ extension CacheService {
         await bus.run { update in
             switch update {
             case .messagesLost: self.messagesWereLost()
+            case .changes(_, ReportExchange.namespace): self.responder?.requestWasAnnounced()
             case .changes(let changes, let namespace):
                 self.state.withLock { $0.caches[namespace] }?.receive(changes)
             }

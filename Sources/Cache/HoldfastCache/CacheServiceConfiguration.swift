@@ -51,6 +51,14 @@ public struct CacheServiceConfiguration: Sendable {
     ///
     /// 10 s by default.
     public var reportInterval: Duration = .seconds(10)
+    /// Whether the service tells operators its statistics, hot keys, dead letters and profiles through the tier.
+    ///
+    /// `true` by default.
+    ///
+    /// It writes to the tier only while `holdfast top`, `holdfast profile` or a ``CacheOperator`` asks. The bus announces
+    /// their requests; without one, the service reads one key of the tier every ``reportInterval``, unless the tier is a
+    /// type of your own. Errors are reported as ``CachePart/reports``.
+    public var answersOperators = true
 
     /// The former name of ``startupTimeout``.
     @available(*, deprecated, renamed: "startupTimeout")

@@ -2,6 +2,7 @@
 
 import Holdfast
 package import HoldfastCore
+package import HoldfastSupport
 
 /// Changes entries of a cache in its tier for operators, without knowing the type of its values, and notifies the
 /// services.
@@ -207,6 +208,41 @@ package actor TierEditor {
         return versions
     }
 
+    /// The result of removing a key.
+    package struct Removal: Sendable {
+        /// The key.
+        package let key: String
+        /// The version of the tombstone.
+        package var version: UInt64 = 0
+        /// Whether there was an entry just before the removal.
+        package var wasThere = false
+
+        /// The result for scripts.
+        package var json: JSONValue {
+            .object(["key": .string(self.key), "version": .integer(Int64(clamping: self.version)), "found": .bool(self.wasThere)])
+        }
+    }
+
+    /// Removes keys that a person has typed, in their own Unicode normalisation and in the one that caches use.
+    ///
+    /// - Parameter keys: The keys, each once.
+    /// - Returns: The result for each key, in order.
+    /// - Throws: ``CacheError``; any of the keys may have been removed then.
+    package func remove(typed keys: [String]) async throws -> [Removal] {
+        // Swift compares strings by canonical equivalence, so both spellings share one result.
+        var removals: [String: Removal] = [:]
+        for names in keys.flatMap(UnicodeNormalization.forms).batches {
+            let found = try await self.inspector.inspect(names)
+            for ((name, found), version) in zip(zip(names, found), try await self.remove(names)) {
+                var removal = removals[name] ?? Removal(key: name)
+                removal.version = max(removal.version, version)
+                removal.wasThere = removal.wasThere || found.isThere
+                removals[name] = removal
+            }
+        }
+        return keys.compactMap { removals[$0] }
+    }
+
     /// The result of expiring an entry.
     package enum Expiry: Sendable, Hashable {
         /// The key had no entry.
@@ -290,7 +326,7 @@ package actor TierEditor {
     private static func made(_ failure: CacheError) -> CacheError {
         CacheError(
             failure.code,
-            "the change was made, but running services were not notified: \(failure.message)",
+            "\(CacheError.afterChange) running services were not notified: \(failure.message)",
             underlying: failure
         )
     }
@@ -309,4 +345,11 @@ package actor TierEditor {
         }
         return failure
     }
+}
+
+extension CacheError {
+    fileprivate static let afterChange = "the change was made, but"
+
+    /// Whether a ``TierEditor`` has made its change, and only failed to notify services.
+    package var isAfterChange: Bool { self.message.hasPrefix(Self.afterChange) }
 }

@@ -110,6 +110,24 @@ package struct TierInspector: Sendable {
         package var isGiven: Bool { self.standing == .fresh || self.standing == .revalidating }
     }
 
+    /// The number of entries that are read at once: fewer if they are large.
+    package struct Batch: Sendable {
+        /// The approximate number of bytes to read at once.
+        private static let bytes = 4 << 20
+
+        /// The number of entries.
+        package private(set) var size = 32
+
+        /// Creates the first batch.
+        package init() {}
+
+        /// Adapts the number of entries to the size of the last batch.
+        package mutating func adapt(to bytes: Int) {
+            if bytes > Self.bytes { self.size = max(1, self.size / 2) }
+            if bytes < Self.bytes / 4 { self.size = min(CacheLimits.maximumBatch, self.size * 2) }
+        }
+    }
+
     /// Reads keys.
     ///
     /// Needs one round trip, and one more where entries have tags.
@@ -155,6 +173,20 @@ package struct TierInspector: Sendable {
     }
 
     private static let sampleSize = 16
+
+    /// How long the server keeps a key; `nil` if it does not tell, or does not have the key.
+    package func remainder(of key: String) async throws -> KeyRemainder? {
+        try await (self.tier as? any MeasuredTier)?.lifetime(of: key, in: self.namespace)
+    }
+
+    /// The lock under which services load a key; `nil` if they may keep it in a lock service.
+    package func lockInTier(of key: String) async throws -> ResourceStatus? {
+        guard self.tier.keepsLoadLocks || self.tier is any LateLoadLockTier else { return nil }
+        let status = try await TierReadPurpose.$current.withValue(.inspection) {
+            try await TierLockStore(self.tier).status(of: Self.resource(key, in: self.namespace))
+        }
+        return self.tier.keepsLoadLocks || !status.holders.isEmpty ? status : nil
+    }
 
     private func inspectOnce(_ keys: [String]) async throws -> [Inspection] {
         let reading = try await self.tier.read(keys, in: self.namespace)

@@ -18,9 +18,11 @@ public struct CachePart: Sendable, Hashable, CustomStringConvertible {
     public static let journal = CachePart(description: "journal")
     /// Write-behind: the source fails, or dead letters wait for a decision.
     public static let writer = CachePart(description: "writer")
+    /// Reports to operators: their requests cannot be read from the tier, or the answers cannot be written.
+    public static let reports = CachePart(description: "reports")
 
     /// All parts.
-    public static let all: [CachePart] = [.tier, .bus, .invalidation, .journal, .writer]
+    public static let all: [CachePart] = [.tier, .bus, .invalidation, .journal, .writer, .reports]
 }
 
 /// The event that a part of a cache service has stopped working, or works again.
@@ -38,6 +40,7 @@ extension CacheService {
         for cache in self.caches { failures.merge(cache.failures) { first, _ in first } }
         failures[.tier] = self.tier?.error
         failures[.bus] = self.bus?.error
+        failures[.reports] = self.responder?.error
         return failures
     }
 

@@ -20,6 +20,9 @@ struct FrequentKeys<Key: Hashable & Sendable>: Sendable {
         }
     }
 
+    /// Halves all counts, so that recent keys weigh more.
+    mutating func halve() { self.counts = self.counts.compactMapValues { $0 > 1 ? $0 / 2 : nil } }
+
     /// Returns the counts, and resets them.
     mutating func take() -> [Key: Int] {
         defer { self.counts = [:] }

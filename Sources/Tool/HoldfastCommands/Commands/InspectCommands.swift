@@ -2,6 +2,7 @@
 
 package import ArgumentParser
 import Holdfast
+import HoldfastAudit
 import HoldfastConsole
 import HoldfastCore
 import HoldfastSupport
@@ -207,6 +208,7 @@ package struct RevokeCommand: AsyncParsableCommand {
     @Flag(name: .long, help: "Take the lock away from its holders.")
     var force = false
     @OptionGroup var storage: StoreOptions
+    @OptionGroup var audit: AuditOptions
 
     /// Creates the command for the argument parser.
     package init() {}
@@ -214,6 +216,26 @@ package struct RevokeCommand: AsyncParsableCommand {
     /// Revokes the lock.
     package func run() async throws {
         let (resource, force) = (try Resource(shown: self.name), self.force)
+        let change = AuditedChange(force ? .forceRelease : .revoke, of: resource.name, details: [[:]])
+        let holders = try await self.audit.recording(change) {
+            try await self.revoke(resource)
+        } results: { holders in
+            ["holders": holders.map(\.name).joined(separator: ", ")]
+        }
+        for holder in holders {
+            try Output.line("\(force ? "took" : "asked") \(TerminalText.escaped(holder.name))")
+            guard !force, let owner = holder.owner, LocalProcess.hasEnded(owner.process) else { continue }
+            let end = holder.remaining.map { " in \(DurationText.short($0))" } ?? " with its lease"
+            Output.note(
+                WhyView.purpose(of: holder, on: resource, hasEnded: true)
+                    ?? "this process has ended; the lock is free\(end) unless a script renews it, or with --force"
+            )
+        }
+    }
+
+    /// Revokes a lock, and returns its holders.
+    private func revoke(_ resource: Resource) async throws -> [Holder] {
+        let force = self.force
         let shown = TerminalText.escaped(self.name)
         let (holders, reached) = try await self.storage.asking { service, _ in
             guard !force else {
@@ -239,14 +261,6 @@ package struct RevokeCommand: AsyncParsableCommand {
                     + "holdfast revoke \(ShellText.quoted(resource.name)) --force"
             )
         }
-        for holder in holders {
-            try Output.line("\(force ? "took" : "asked") \(TerminalText.escaped(holder.name))")
-            guard !force, let owner = holder.owner, LocalProcess.hasEnded(owner.process) else { continue }
-            let end = holder.remaining.map { " in \(DurationText.short($0))" } ?? " with its lease"
-            Output.note(
-                WhyView.purpose(of: holder, on: resource, hasEnded: true)
-                    ?? "this process has ended; the lock is free\(end) unless a script renews it, or with --force"
-            )
-        }
+        return holders
     }
 }

@@ -2,34 +2,39 @@
 
 package import ArgumentParser
 import Holdfast
+import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
 import HoldfastSupport
 import HoldfastSystem
-package import HoldfastViews
-
-extension LockList: ExpressibleByArgument {}
+import HoldfastViews
 
 /// `holdfast top`.
 package struct TopCommand: AsyncParsableCommand {
     /// The name and the help text.
     package static let configuration = CommandConfiguration(
         commandName: "top",
-        abstract: "Show holders, waiters and who blocks most others, live.",
+        abstract: "Show holders, waiters, blockers and caches, live.",
         discussion: """
             Examples:
               holdfast top
               holdfast top 'invoices/*' --list blockers
+              holdfast top --list caches
               holdfast top --count 1 | head
 
             Press ? for the keys. Without a terminal, each read prints a line with totals and a table.
             """
     )
 
-    @Argument(help: "The names of the locks; * matches any text, ? one character.")
+    /// The lists of the page.
+    enum List: String, CaseIterable, ExpressibleByArgument {
+        case holders, waiters, blockers, caches
+    }
+
+    @Argument(help: "The names of the locks and caches; * matches any text, ? one character.")
     var pattern = "*"
-    @Option(name: .long, help: "The list to begin with.")
-    var list: LockList = .holders
+    @Option(name: .long, help: "The list to begin with (default: holders, or caches if the store keeps no locks).")
+    var list: List?
     @Option(
         name: .long,
         help: ArgumentHelp("The time between two reads, at least 100ms (default: 1s).", valueName: "duration"),
@@ -39,6 +44,7 @@ package struct TopCommand: AsyncParsableCommand {
     @Option(name: .long, help: ArgumentHelp("End after this many reads.", valueName: "number"))
     var count: Int?
     @OptionGroup var storage: StoreOptions
+    @OptionGroup var bus: BusOptions
 
     /// Creates the command for the argument parser.
     package init() {}
@@ -49,19 +55,53 @@ package struct TopCommand: AsyncParsableCommand {
         guard self.count ?? 1 > 0 else { throw ValidationError("--count must be at least 1") }
     }
 
-    /// Shows the locks until the user quits.
+    /// Shows the page until the user quits.
     package func run() async throws {
         let inbox = SignalInbox()
         let (pattern, storage) = (ResourcePattern(shown: self.pattern), self.storage)
-        let loop = TopLoop(list: self.list, interval: self.interval, count: self.count, store: try storage.name())
+        let url = try storage.url()
+        let contents: TopState.Contents = url.keepsLocks ? url.keepsCaches ? .both : .locks : .caches
+        let list = self.list.flatMap { LockList(rawValue: $0.rawValue) }
+        let showsCaches = self.list == .caches
+        guard list == nil || url.keepsLocks, !showsCaches || url.keepsCaches else {
+            let message = "\(try storage.name()) keeps no \(showsCaches ? "caches" : "locks")"
+            throw CommandFailure(ExitStatus.configuration, message: message)
+        }
+        // The caches are opened when they are first shown: a store may be used for locks only.
+        let (opened, bus) = (OpenedCaches(), self.bus.url)
+        let loop = TopLoop(
+            start: TopState(list: list ?? .holders, contents: contents, showsCaches: showsCaches),
+            interval: self.interval,
+            count: self.count,
+            store: try storage.name(),
+            caches: {
+                var overview = try await opened.caches(of: storage, bus: bus).overview()
+                overview.caches.removeAll { !pattern.matches(text: $0.name) }
+                return overview
+            }
+        )
         do {
             try await inbox.cancelling {
+                guard url.keepsLocks else { return try await loop.run() }
                 try await storage.withService { service, _ in
-                    try await loop.run { try await service.survey(pattern).reduce(into: []) { $0.append($1) } }
+                    var loop = loop
+                    loop.locks = { try await service.survey(pattern).reduce(into: []) { $0.append($1) } }
+                    try await loop.run()
                 }
             }
         } catch is CancellationError {
             throw CommandFailure(signal: inbox.received ?? SIGINT)
         }
+    }
+}
+
+/// The caches of a store, from their first use on.
+private actor OpenedCaches {
+    private var opened: CacheOperator?
+
+    func caches(of storage: StoreOptions, bus: String?) throws -> CacheOperator {
+        self.opened = try self.opened ?? storage.cacheOperator(bus: bus)
+        guard let opened = self.opened else { throw CommandFailure(ExitStatus.configuration, message: "the store keeps no caches") }
+        return opened
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
+package import Holdfast
 package import HoldfastCache
 import HoldfastConsole
 import HoldfastKit
@@ -12,15 +13,8 @@ package struct CacheTarget: ParsableArguments {
     package var namespace: String
     /// The store.
     @OptionGroup package var storage: StoreOptions
-    /// The URL of the bus.
-    @Option(
-        name: .long,
-        help: ArgumentHelp(
-            "The NATS or Redis server on which services learn of changes, if that is not the store (default: $HOLDFAST_BUS).",
-            valueName: "url"
-        )
-    )
-    package var bus: String?
+    /// The bus.
+    @OptionGroup package var bus: BusOptions
 
     /// Creates the options for the argument parser.
     package init() {}
@@ -38,11 +32,28 @@ package struct CacheTarget: ParsableArguments {
             mayCreate: writing
         )
         let inspector = try TierInspector(parts.tier, namespace: self.namespace)
-        return (inspector, TierEditor(inspector, bus: try self.otherBus() ?? parts.bus), parts)
+        return (inspector, TierEditor(inspector, bus: try BusOptions.open(self.bus.url) ?? parts.bus), parts)
     }
+}
 
-    private func otherBus() throws -> (any CacheBus)? {
-        guard let text = self.bus ?? Environment.process["HOLDFAST_BUS"] else { return nil }
+/// The option `--bus`.
+package struct BusOptions: ParsableArguments {
+    /// The URL of the bus.
+    @Option(
+        name: .customLong("bus"),
+        help: ArgumentHelp(
+            "The NATS or Redis server on which services learn of changes, if that is not the store (default: $HOLDFAST_BUS).",
+            valueName: "url"
+        )
+    )
+    package var url: String?
+
+    /// Creates the options for the argument parser.
+    package init() {}
+
+    /// Opens the bus at a URL, or that of the environment; `nil` if there is neither.
+    fileprivate static func open(_ url: String?) throws -> (any CacheBus)? {
+        guard let text = url ?? Environment.process["HOLDFAST_BUS"] else { return nil }
         do {
             let url = try StoreURL(text)
             if ["nats", "redis", "file"].contains(url.scheme) {
@@ -54,6 +65,36 @@ package struct CacheTarget: ParsableArguments {
             )
         } catch let problem as StoreURL.Problem {
             throw CommandFailure(ExitStatus.configuration, message: "the bus cannot be used: \(problem)")
+        }
+    }
+}
+
+extension StoreOptions {
+    /// Opens all caches of the store for an operator.
+    ///
+    /// - Parameters:
+    ///   - bus: The URL of the bus; `nil` for that of the environment or the store.
+    ///   - locks: The lock service that shows who loads a key.
+    /// - Returns: The operator; `nil` if the store keeps no caches. Nothing is sent yet.
+    /// - Throws: ``CommandFailure`` if the store or the bus cannot be used.
+    package func cacheOperator(bus: String?, locks: LockService? = nil) throws -> CacheOperator? {
+        let url = try self.url()
+        guard url.keepsCaches else { return nil }
+        // A directory that also keeps the locks is created with them.
+        let parts = try CacheParts.make(url, timeout: CacheParts.operatorTimeout, mayCreate: locks != nil && url.keepsLocks)
+        return CacheOperator(tier: parts.tier, bus: try BusOptions.open(bus) ?? parts.bus, locks: locks, formats: .all)
+    }
+}
+
+extension StoreURL {
+    /// Whether the store keeps locks.
+    package var keepsLocks: Bool { if case .cacheServer = self { false } else { true } }
+
+    /// Whether the store keeps caches that other processes can reach.
+    package var keepsCaches: Bool {
+        switch self {
+        case .redis, .directory, .cacheServer: true
+        case .memory, .sqlite, .zookeeper: false
         }
     }
 }

@@ -98,7 +98,7 @@ struct EntryOptions: ParsableArguments {
             try differs("are not encrypted", isAsked: true, advice: "")
         }
         if let other = entries.first(where: { $0.codec != format.codec })?.codec {
-            let name = StoredValueReader.name(ofCodec: other)
+            let name = ValueCodec.name(of: other)
             let advice =
                 ValueCodec.writable.contains { $0.rawValue == other }
                 ? "use --codec \(name)" : "this program cannot write it; `holdfast cache rm` makes services load a key"
@@ -131,42 +131,11 @@ struct EntryOptions: ParsableArguments {
         CommandFailure(ExitStatus.configuration, message: message)
     }
 
-    /// Why services reject an entry.
-    ///
-    /// - Parameters:
-    ///   - found: The entry.
-    ///   - others: Other valid entries. What they all have in common stands in for options that are not given.
-    ///   - reader: Has the keys of the options.
-    /// - Returns: The reason; `nil` if none is known.
-    func rejection(of found: TierInspector.Inspection, among others: [Envelope], reader: StoredValueReader)
-        -> EntryRejection?
-    {
-        guard let envelope = found.valid else { return nil }
-        func common<Value: Hashable>(_ path: KeyPath<Envelope, Value>) -> Value? {
-            let values = Set(others.map { $0[keyPath: path] })
-            return values.count == 1 ? values.first : nil
-        }
-        if envelope.codec != self.codec?.rawValue ?? common(\.codec) ?? envelope.codec {
-            return EntryRejection(codec: StoredValueReader.name(ofCodec: envelope.codec))
-        }
-        if envelope.schema != self.schemaVersion ?? common(\.schema) ?? envelope.schema {
-            return EntryRejection(.schema, of: envelope)
-        }
-        let isEncrypted = envelope.form?.keyID != nil
-        if self.unencrypted, isEncrypted { return EntryRejection(.unknownKey, of: envelope) }
-        let needsKeys = self.keys.keyFile != nil || others.contains { $0.form?.keyID != nil }
-        if !self.unencrypted, isEncrypted || needsKeys {
-            let problem = reader.hasKeys ? reader.keyProblem(of: found) : envelope.needsKeys ? nil : .notEncrypted
-            if let problem { return EntryRejection(problem, of: envelope) }
-        }
-        guard envelope.codec == ValueCodec.json.rawValue,
-            case .success(let bytes)? = CacheEntryView(found, reader: reader).bytes, JSONText(bytes) == nil
-        else { return nil }
-        return EntryRejection(.undecodable, of: envelope)
+    /// What the options say about the services.
+    var expected: EntrySettings {
+        var settings = EntrySettings()
+        (settings.codec, settings.schemaVersion) = (self.codec, self.schemaVersion)
+        (settings.isUnencrypted, settings.isEncrypted) = (self.unencrypted, self.keys.keyFile != nil)
+        return settings
     }
-}
-
-extension Envelope {
-    /// The schema version.
-    var schema: UInt32 { self.form?.schema ?? 0 }
 }

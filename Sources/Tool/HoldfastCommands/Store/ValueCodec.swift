@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ArgumentParser
-import HoldfastCache
+package import ArgumentParser
+package import HoldfastCache
 import HoldfastCodec
 
 #if canImport(FoundationEssentials)
@@ -10,17 +10,7 @@ import FoundationEssentials
 import Foundation
 #endif
 
-/// The codecs of this library, with their ids.
-enum ValueCodec: UInt8, CaseIterable, ExpressibleByArgument {
-    case json = 1
-    case http = 2
-    case messagepack = 3
-    case protobuf = 4
-    case pickle = 5
-    case plist = 6
-    case yaml = 7
-    case python = 8
-
+extension ValueCodec: ExpressibleByArgument {
     /// The codecs whose values can be made of JSON, without knowing their types.
     static var writable: [ValueCodec] {
         #if YAML
@@ -30,9 +20,11 @@ enum ValueCodec: UInt8, CaseIterable, ExpressibleByArgument {
         #endif
     }
 
-    static var allValueStrings: [String] { Self.allCases.map { "\($0)" } }
+    /// The names of all codecs.
+    package static var allValueStrings: [String] { Self.allCases.map { "\($0)" } }
 
-    init?(argument: String) {
+    /// Finds a codec by its name.
+    package init?(argument: String) {
         guard let codec = Self.allCases.first(where: { "\($0)" == argument }) else { return nil }
         self = codec
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
 import HoldfastSupport
@@ -11,22 +12,25 @@ struct TopLoop: Sendable {
     /// The time between two looks at the keyboard and the size of the terminal.
     private static let keyboardInterval: Duration = .milliseconds(30)
 
-    let list: LockList
+    /// The state before the first read.
+    let start: TopState
     let interval: Duration
     /// The number of reads after which it ends.
     let count: Int?
     /// The name of the store, safe for a terminal.
     let store: String
+    /// Reads the locks.
+    var locks: @Sendable () async throws -> [ResourceStatus] = { [] }
+    /// Reads the caches.
+    let caches: @Sendable () async throws -> CacheOverview
 
-    /// Shows the locks until the user quits, or all reads are done.
+    /// Shows the page until the user quits, or all reads are done.
     ///
-    /// - Parameter read: Reads the locks.
     /// - Throws: ``CommandFailure``, `CancellationError`, and errors of a first read, which no later one may repair.
-    func run(read: @escaping @Sendable () async throws -> [ResourceStatus]) async throws {
-        let notice = WaitNotice(store: self.store)
-        guard TerminalScreen.isAvailable() else { return try await self.print { try await notice.awaitingStore(read) } }
+    func run() async throws {
         // An unusable store is reported as by other commands, and not on the page.
-        let first = try await notice.awaitingStore(read)
+        let first = try await WaitNotice(store: self.store).awaitingStore { try await self.read(caches: self.start.showsCaches) }
+        guard TerminalScreen.isAvailable() else { return try await self.print(first) }
         let screen = try TerminalScreen()
         defer { screen.close() }
         try await withThrowingTaskGroup(of: Void.self) { group in
@@ -39,17 +43,17 @@ struct TopLoop: Sendable {
                     inbox.yield(.event(.tick))
                 }
             }
-            var (state, reads) = (TopState(list: self.list), 1)
-            _ = state.handle(Self.event(first))
+            var (state, reads) = (self.start, 1)
+            _ = state.handle(first)
             let page = self.page
             try screen.draw(page.lines(of: state, size: screen.size))
             for await input in events {
                 if case .event(let event) = input {
-                    if case .read = event { reads += 1 }
+                    if case .read = event { reads += 1 } else if case .caches = event { reads += 1 }
                     for effect in state.handle(event) {
                         switch effect {
                         case .quit: return
-                        case .read: group.addTask { inbox.yield(.event(await Self.result(of: read))) }
+                        case .read, .readCaches: group.addTask { inbox.yield(.event(await self.result(ofCaches: effect == .readCaches))) }
                         }
                     }
                 }
@@ -79,18 +83,19 @@ struct TopLoop: Sendable {
         }
     }
 
-    private static func result(of read: @Sendable () async throws -> [ResourceStatus]) async -> TopState.Event {
-        do {
-            return Self.event(try await read())
-        } catch let error as LockError {
-            return .failed(TerminalText.escaped(error.message))
-        } catch {
-            return .failed("the read was cancelled")
-        }
+    /// Reads the caches or the locks.
+    private func read(caches isCaches: Bool) async throws -> TopState.Event {
+        guard isCaches else { return .read(try await self.locks(), at: BootTime.now, clock: WallClock.timeOfDay) }
+        return .caches(try await self.caches(), clock: WallClock.timeOfDay)
     }
 
-    private static func event(_ resources: [ResourceStatus]) -> TopState.Event {
-        .read(resources, at: BootTime.now, clock: WallClock.timeOfDay)
+    private func result(ofCaches isCaches: Bool) async -> TopState.Event {
+        do {
+            return try await self.read(caches: isCaches)
+        } catch {
+            let message = (error as? LockError)?.message ?? (error as? CacheError)?.message ?? (error as? CommandFailure)?.message
+            return .failed(TerminalText.escaped(message ?? "the read was cancelled"))
+        }
     }
 
     private var page: TopPage {
@@ -101,21 +106,25 @@ struct TopLoop: Sendable {
     }
 
     /// Prints the list at each read, for a file or a pipe.
-    private func print(read: @Sendable () async throws -> [ResourceStatus]) async throws {
-        var (state, reads) = (TopState(list: self.list), 0)
+    private func print(_ first: TopState.Event) async throws {
+        var (state, reads) = (self.start, 0)
         while true {
-            let event = reads == 0 ? Self.event(try await read()) : await Self.result(of: read)
+            let event =
+                reads == 0
+                ? first : try await WaitNotice(store: self.store).awaitingStore { await self.result(ofCaches: self.start.showsCaches) }
             _ = state.handle(event)
             reads += 1
             if let problem = state.problem {
                 Output.note(problem)
             } else {
                 try Output.line("\(state.clock)  \(TopPage.totals(of: state))")
-                if !state.rows.isEmpty {
-                    var table = TextTable(self.list.columns)
-                    for row in state.rows { table.append(row.cells) }
-                    for line in table.lines(style: .plain) { try Output.line(line) }
+                var table = TextTable(state.showsCaches ? CacheTables.columns : state.list.columns)
+                for row in state.rows { table.append(row.cells) }
+                if let overview = state.caches {
+                    for cache in state.cacheRows { table.append(CacheTables.row(for: cache, in: overview)) }
+                    for problem in overview.problems { Output.note(TerminalText.escaped(problem)) }
                 }
+                if !table.isEmpty { for line in table.lines(style: .plain) { try Output.line(line) } }
                 try Output.line("")
             }
             if let count = self.count, reads >= count { return }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Holdfast
+import HoldfastCache
 package import HoldfastConsole
 import HoldfastCore
 package import HoldfastSupport
@@ -10,6 +11,7 @@ import HoldfastViews
 package struct TopPage: Sendable {
     private static let help = [
         "1 2 3       holders, waiters, blockers (who keeps others waiting and does not wait)",
+        "4           caches, if the store keeps them; Enter shows the processes, hot keys and dead letters of one",
         "Enter       one lock: its holders, waiters, changes, and why it is not free",
         "arrows j k  select a lock; also Page Up, Page Down, Home and End",
         "/           show only locks, processes and labels that contain a string; * and ? are wildcards",
@@ -42,6 +44,7 @@ package struct TopPage: Sendable {
 
     /// One line with the number of holders and waiters.
     package static func totals(of state: TopState) -> String {
+        if state.showsCaches { return state.caches.map(CacheTables.totals) ?? "reading the store" }
         guard let overview = state.overview else { return "reading the store" }
         func count(_ number: Int, of name: String) -> String { "\(number) \(name)\(number == 1 ? "" : "s")" }
         var parts = [count(overview.holders, of: "holder"), count(overview.waiters, of: "waiter")]
@@ -58,7 +61,7 @@ package struct TopPage: Sendable {
 
     /// The lines of the page, which fit into the terminal.
     package func lines(of state: TopState, size: TerminalSize) -> [String] {
-        let hasDeadlock = state.overview?.deadlocks.isEmpty == false
+        let hasDeadlock = !state.showsCaches && state.overview?.deadlocks.isEmpty == false
         let totals = self.fitted(Self.totals(of: state), to: size)
         var lines = [
             self.fitted(self.title(of: state, columns: size.columns), to: size),
@@ -72,6 +75,9 @@ package struct TopPage: Sendable {
             lines += self.lock(resource, of: state, columns: size.columns).map { self.fitted($0, to: size) }.prefix(
                 room
             )
+        case .cache(let name):
+            lines += self.cache(name, of: state, columns: size.columns).map { self.fitted($0, to: size) }.prefix(room)
+        case nil where state.showsCaches: lines += self.caches(of: state, room: room, size: size)
         case nil: lines += self.list(of: state, room: room, size: size)
         }
         let blank = max(0, size.lines - 1 - lines.count)
@@ -87,18 +93,23 @@ package struct TopPage: Sendable {
     }
 
     private func menu(of state: TopState) -> String {
-        let lists = LockList.allCases.enumerated().map { number, list in
+        var lists = (state.contents == .caches ? [] : LockList.allCases).enumerated().map { number, list in
             let title = "\(number + 1) \(list.rawValue)"
-            return list == state.list ? "[\(title)]" : " \(title) "
+            return list == state.list && !state.showsCaches ? "[\(title)]" : " \(title) "
         }
+        if state.contents != .locks { lists.append(state.showsCaches ? "[4 caches]" : " 4 caches ") }
         let filter = state.filter.isEmpty ? "" : "   with '\(TerminalText.escaped(state.filter))'"
-        return "\(lists.joined(separator: " "))   by \(state.order.rawValue)\(filter)"
+        return "\(lists.joined(separator: " "))   by \(state.showsCaches ? "name" : state.order.rawValue)\(filter)"
     }
 
     private func footer(of state: TopState, size: TerminalSize) -> String {
         if state.isTyping { return self.fitted("show: \(TerminalText.escaped(state.filter))_", to: size) }
         if let problem = state.problem { return self.style.red(self.fitted(problem, to: size)) }
-        let keys = state.cover == nil ? "Enter one lock  / filter  s order  Space pause  ? help  q quit" : "Esc back"
+        if state.showsCaches, let problem = state.caches?.problems.first {
+            return self.style.red(self.fitted(TerminalText.escaped(problem), to: size))
+        }
+        let own = state.showsCaches ? "Enter one cache  / filter" : "Enter one lock  / filter  s order"
+        let keys = state.cover == nil ? "\(own)  Space pause  ? help  q quit" : "Esc back"
         return self.style.dim(self.fitted(keys, to: size))
     }
 
@@ -151,6 +162,37 @@ package struct TopPage: Sendable {
             return "\(seen.clock)  \(seen.change.kind.rawValue)\(who)"
         }
         return lines
+    }
+
+    // MARK: - Caches
+
+    private func caches(of state: TopState, room: Int, size: TerminalSize) -> [String] {
+        guard let overview = state.caches else { return [] }
+        guard !state.cacheRows.isEmpty else { return ["", state.filter.isEmpty ? "no caches" : "no caches match the filter"] }
+        let count = max(1, room - 1)
+        let first = state.selected / count * count
+        let rows = state.cacheRows.dropFirst(first).prefix(count).map { CacheTables.row(for: $0, in: overview) }
+        let table = self.table(CacheTables.columns, rows: rows, optional: CacheTables.optional)
+        var lines = table.lines(width: size.columns - 2).map { self.fitted("  \($0)", to: size) }
+        let selected = state.selected - first + 1
+        (lines[0], lines[selected]) = (self.style.bold(lines[0]), self.style.reversed(">\(lines[selected].dropFirst())"))
+        return lines
+    }
+
+    /// A cache: its hot keys, dead letters and processes.
+    private func cache(_ name: String, of state: TopState, columns: Int) -> [String] {
+        let title = "'\(TerminalText.escaped(name))'"
+        guard let cache = state.caches?.cache(named: name), !cache.users.isEmpty else {
+            return ["", "no process reports \(title)"]
+        }
+        var lines = ["", title]
+        let hot = cache.hotKeys.map { "\($0.key) (\(Self.decimal($0.share * 100))%)" }
+        let letters = cache.deadLetters.prefix(5).map { "\($0.key) (\($0.error ?? "from an earlier run"), \($0.process))" }
+        for (label, items) in [("hot keys", hot), ("dead letters", letters)] where !items.isEmpty {
+            lines += Self.wrapped(TerminalText.escaped("\(label): \(items.joined(separator: ", "))"), columns: columns)
+        }
+        let rows = cache.users.map { [$0.process.name] + CacheTables.cells(for: $0.figures) }
+        return lines + [""] + self.table(CacheTables.processColumns, rows: rows, optional: CacheTables.optional).lines(width: columns)
     }
 
     // MARK: - Text

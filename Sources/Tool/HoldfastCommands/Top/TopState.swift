@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Holdfast
+package import HoldfastCache
 package import HoldfastConsole
 package import HoldfastCore
 package import HoldfastViews
@@ -20,21 +21,31 @@ package struct TopState: Sendable {
         /// - `at`: The time since boot in nanoseconds.
         /// - `clock`: The time of day.
         case read([ResourceStatus], at: Int64, clock: String)
+        /// The caches were read at a time of day.
+        case caches(CacheOverview, clock: String)
         /// The store could not be read.
         case failed(String)
     }
 
     /// Something that the caller must do.
     package enum Effect: Sendable, Hashable {
-        /// Read the store.
+        /// Read the locks.
         case read
+        /// Read the caches.
+        case readCaches
         /// End the program.
         case quit
+    }
+
+    /// What a store keeps.
+    package enum Contents: Sendable {
+        case locks, caches, both
     }
 
     /// What covers the list.
     enum Cover: Sendable, Hashable {
         case lock(Resource)
+        case cache(String)
         case help
     }
 
@@ -64,10 +75,21 @@ package struct TopState: Sendable {
     private(set) var cover: Cover?
     private(set) var history = LockHistory()
 
+    /// What the store keeps.
+    let contents: Contents
+    /// Whether caches are shown instead of ``list``; only then are processes asked to report.
+    package private(set) var showsCaches: Bool
+    /// The caches at the last read; `nil` before the first one.
+    private(set) var caches: CacheOverview?
+    /// The caches that the filter admits.
+    package private(set) var cacheRows: [CacheSummary] = []
+
     private var isReading = false
 
     /// Creates the state before the first read.
-    package init(list: LockList) {
+    package init(list: LockList, contents: Contents = .locks, showsCaches: Bool = false) {
+        self.contents = contents
+        self.showsCaches = showsCaches || contents == .caches
         self.list = list
         self.order = list.usualOrder
     }
@@ -80,11 +102,18 @@ package struct TopState: Sendable {
             // A read that takes longer than the interval delays the next one.
             guard !self.isReading, !self.isPaused else { return [] }
             self.isReading = true
-            return [.read]
+            return [self.showsCaches ? .readCaches : .read]
         case .read(let resources, let time, let clock):
             self.isReading = false
             self.problem = nil
             if !self.isPaused { self.update(resources, at: time, clock: clock) }
+            return []
+        case .caches(let caches, let clock):
+            self.isReading = false
+            self.problem = nil
+            guard !self.isPaused else { return [] }
+            (self.caches, self.clock) = (caches, clock)
+            self.list(keepingSelection: true)
             return []
         case .failed(let problem):
             self.isReading = false
@@ -105,6 +134,7 @@ package struct TopState: Sendable {
 
     /// Computes the rows anew.
     private mutating func list(keepingSelection keepsSelection: Bool) {
+        guard !self.showsCaches else { return self.listCaches(keepingSelection: keepsSelection) }
         let key = keepsSelection && self.rows.indices.contains(self.selected) ? self.rows[self.selected].key : nil
         self.rows = self.overview.map { self.list.rows(of: $0, by: self.order, matching: self.filter) } ?? []
         if let index = key.flatMap({ key in self.rows.firstIndex { $0.key == key } }) {
@@ -114,7 +144,16 @@ package struct TopState: Sendable {
         }
     }
 
-    private mutating func select(_ index: Int) { self.selected = max(0, min(index, self.rows.count - 1)) }
+    private mutating func listCaches(keepingSelection keepsSelection: Bool) {
+        let name = keepsSelection ? self.cacheRows.dropFirst(self.selected).first?.name : nil
+        let pattern = ResourcePattern("*\(self.filter)*")
+        self.cacheRows = self.caches?.caches.filter { pattern.matches(text: $0.name) } ?? []
+        self.select(self.cacheRows.firstIndex { $0.name == name } ?? (keepsSelection ? self.selected : 0))
+    }
+
+    private var rowCount: Int { self.showsCaches ? self.cacheRows.count : self.rows.count }
+
+    private mutating func select(_ index: Int) { self.selected = max(0, min(index, self.rowCount - 1)) }
 
     // MARK: - Keys
 
@@ -128,6 +167,11 @@ package struct TopState: Sendable {
         case .character("1"), .function(1): self.show(.holders)
         case .character("2"), .function(2): self.show(.waiters)
         case .character("3"), .function(3): self.show(.blockers)
+        case .character("4"), .function(4):
+            guard self.contents != .locks else { break }
+            (self.showsCaches, self.cover) = (true, nil)
+            self.list(keepingSelection: false)
+            return self.handle(.tick)
         case .character("?"), .character("h"): self.cover = .help
         case .character("/"): (self.isTyping, self.cover) = (true, nil)
         case .character(" "): self.isPaused.toggle()
@@ -136,6 +180,8 @@ package struct TopState: Sendable {
             let index = orders.firstIndex(of: self.order) ?? 0
             self.order = orders[(index + 1) % orders.count]
             self.list(keepingSelection: true)
+        case .enter where self.showsCaches:
+            self.cover = self.cacheRows.dropFirst(self.selected).first.map { .cache($0.name) }
         case .enter:
             if self.rows.indices.contains(self.selected) {
                 self.cover = .lock(self.rows[self.selected].status.resource)
@@ -153,13 +199,14 @@ package struct TopState: Sendable {
         case .pageUp: self.select(self.selected - Self.page)
         case .pageDown: self.select(self.selected + Self.page)
         case .home, .character("g"): self.select(0)
-        case .end, .character("G"): self.select(self.rows.count - 1)
+        case .end, .character("G"): self.select(self.rowCount - 1)
         default: break
         }
     }
 
     private mutating func show(_ list: LockList) {
-        (self.list, self.order, self.cover) = (list, list.usualOrder, nil)
+        guard self.contents != .caches else { return }
+        (self.list, self.order, self.cover, self.showsCaches) = (list, list.usualOrder, nil, false)
         self.list(keepingSelection: false)
     }
 

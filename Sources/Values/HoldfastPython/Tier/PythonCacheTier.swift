@@ -320,3 +320,5 @@ extension RedisClient {
         return replies
     }
 }
+
+extension PythonCacheTier: ForeignKeysTier {}

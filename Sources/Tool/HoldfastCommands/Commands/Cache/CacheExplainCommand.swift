@@ -8,6 +8,7 @@ import HoldfastCore
 import HoldfastRedis
 import HoldfastRedisCache
 import HoldfastSupport
+import HoldfastViews
 
 /// `holdfast cache explain`.
 package struct CacheExplainCommand: AsyncParsableCommand {
@@ -40,47 +41,37 @@ package struct CacheExplainCommand: AsyncParsableCommand {
     package func run() async throws {
         let cache = try self.target.open()
         guard let found = try await cache.inspector.find(self.key) else { return }
-        let remainder = try await cache.parts.redis?.remainder(of: found.key, in: self.target.namespace)
-        let resource = TierInspector.resource(found.key, in: self.target.namespace)
-        let lock = try await self.lock(of: resource, beside: cache.parts.tier)
+        let remainder = try await cache.inspector.remainder(of: found.key)
+        let lock = try await self.lock(of: found.key, in: cache.inspector)
         let rejection = try await self.rejection(of: found, in: cache.inspector)
-        let explanation = CacheExplanation(
-            CacheEntryView(found),
+        let explanation = EntryExplanation(
+            CacheEntryView(found, formats: .all),
             remainder: remainder,
             lock: lock,
             rejection: rejection
         )
-        guard self.output.format == .table else { return try Output.line(explanation.json.text) }
+        guard self.output.format == .table else { return try Output.line(explanation.json { StatusView.json($0) }.text) }
         for line in explanation.lines { try Output.line(line) }
     }
 
     private func rejection(of found: TierInspector.Inspection, in inspector: TierInspector) async throws
-        -> CacheExplanation.Rejection?
+        -> EntryExplanation.Rejection?
     {
         guard found.valid != nil else { return nil }
         let keys = self.settings.keys
         // The entry is explained even if the file of $HOLDFAST_CACHE_KEYS cannot be read.
         let encryption = keys.keyFile == nil ? try? keys.encryption() : try keys.encryption()
         let reader = StoredValueReader(namespace: inspector.namespace, encryption: encryption)
-        if let cause = self.settings.rejection(of: found, among: [], reader: reader) { return (cause, false) }
-        let others = try? await inspector.sample(besides: found.key, until: .now + EntryOptions.searchTime)
-        return self.settings.rejection(of: found, among: others?.compactMap(\.valid) ?? [], reader: reader).map {
-            ($0, true)
-        }
+        let deadline = ContinuousClock.now + EntryOptions.searchTime
+        return await self.settings.expected.rejection(of: found, in: inspector, reader: reader, until: deadline)
     }
 
     /// The state of the lock, or the reason why it cannot be read: the entry is explained in both cases.
-    private func lock(of resource: Resource, beside tier: any CacheTier) async throws -> CacheExplanation.Lock {
-        if tier.keepsLoadLocks { return .seen(try await TierLockStore(tier).status(of: resource)) }
+    private func lock(of key: String, in inspector: TierInspector) async throws -> EntryExplanation.Lock {
+        if let status = try await inspector.lockInTier(of: key) { return .seen(status) }
+        let resource = TierInspector.resource(key, in: inspector.namespace)
         guard case .redis(let url) = try self.target.storage.url() else {
             return .unknown("the locks are in another store")
-        }
-        // Services without a lock service can keep their locks in the tier.
-        if tier is any LateLoadLockTier {
-            let status = try await TierReadPurpose.$current.withValue(.inspection) {
-                try await TierLockStore(tier).status(of: resource)
-            }
-            if !status.holders.isEmpty { return .seen(status) }
         }
         // Several servers keep locks by majority.
         var configuration =

@@ -50,7 +50,7 @@ package struct CacheGetCommand: AsyncParsableCommand {
         let cache = try self.target.open()
         guard let found = try await cache.inspector.find(self.key) else { return }
         let reader = try await self.keys.reader(of: self.target.namespace, in: cache.parts.tier)
-        let view = CacheEntryView(found, reader: reader)
+        let view = CacheEntryView(found, formats: .all, reader: reader)
         if self.output.format != .table {
             try Output.line(view.json(includesValue: true).text)
             if view.absence != nil { throw CommandFailure(ExitStatus.failure) }

@@ -59,7 +59,7 @@ package struct CacheListCommand: AsyncParsableCommand {
         let limit = self.limit ?? (self.output.format == .table ? Self.tableLimit : 0)
         var list = CacheList(format: self.output.format, limit: limit == 0 ? .max : limit)
         var cursor: String?
-        var batch = CacheList.Batch()
+        var batch = TierInspector.Batch()
         repeat {
             let page = try await cache.parts.tier.keys(in: self.target.namespace, prefix: self.prefix, after: cursor)
             var rest = page.keys[...]
@@ -79,20 +79,6 @@ package struct CacheListCommand: AsyncParsableCommand {
 
 /// Prints entries as they arrive, so that a list of any length needs little memory.
 struct CacheList {
-    /// The number of entries that are read at once: fewer if they are large.
-    struct Batch {
-        /// The approximate number of bytes to read at once.
-        private static let bytes = 4 << 20
-
-        private(set) var size = 32
-
-        /// Adapts the number of entries to the size of the last batch.
-        mutating func adapt(to bytes: Int) {
-            if bytes > Self.bytes { self.size = max(1, self.size / 2) }
-            if bytes < Self.bytes / 4 { self.size = min(CacheLimits.maximumBatch, self.size * 2) }
-        }
-    }
-
     private let format: OutputFormat
     private let limit: Int
     private let style = TerminalStyle.forOutput()
@@ -113,7 +99,7 @@ struct CacheList {
     mutating func show(_ found: [TierInspector.Inspection]) throws {
         // Some entries were removed after their keys were listed.
         let there = found.filter { if case .nothing = $0.content { false } else { true } }
-        let views = there.prefix(self.limit - self.count).map { CacheEntryView($0) }
+        let views = there.prefix(self.limit - self.count).map { CacheEntryView($0, formats: .all) }
         if views.count < there.count { self.hasMore = true }
         switch self.format {
         case .table:

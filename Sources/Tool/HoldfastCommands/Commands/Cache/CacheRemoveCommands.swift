@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
+import HoldfastAudit
 import HoldfastCache
 import HoldfastConsole
 import HoldfastSupport
@@ -24,6 +25,7 @@ package struct CacheRemoveCommand: AsyncParsableCommand {
 
     @OptionGroup var target: CacheTarget
     @Argument(help: "The keys.") var keys: [String]
+    @OptionGroup var audit: AuditOptions
     @OptionGroup var output: FormatOptions
 
     /// Creates the command for the argument parser.
@@ -34,56 +36,20 @@ package struct CacheRemoveCommand: AsyncParsableCommand {
         let cache = try self.target.open()
         var seen = Set<String>()
         let keys = self.keys.filter { seen.insert($0).inserted }
-        var removals: [Removal] = []
-        for some in keys.batches {
-            removals += try await Removal.remove(some, inspector: cache.inspector, editor: cache.editor)
-        }
+        let change = AuditedChange(.cacheRemove, of: self.target.namespace, details: keys.map { ["key": $0] })
+        let removals = try await self.audit.recording(change) { try await cache.editor.remove(typed: keys) }
         switch self.output.format {
         case .table: try Output.line(Removal.summary(removals))
-        case .json, .jsonl:
-            try self.output.writeJSON(
-                removals.map { removal in
-                    .object([
-                        "key": .string(removal.key),
-                        "version": .integer(Int64(clamping: removal.version)),
-                        "found": .bool(removal.wasThere),
-                    ])
-                }
-            )
+        case .json, .jsonl: try self.output.writeJSON(removals.map(\.json))
         }
     }
 }
 
-/// The result for one key.
-private struct Removal: Sendable {
-    let key: String
-    /// The version of the tombstone.
-    var version: UInt64 = 0
-    /// Whether there was an entry just before the removal.
-    var wasThere = false
+private typealias Removal = TierEditor.Removal
 
-    /// Removes keys in their own Unicode normalisation and in the one that caches use.
-    ///
-    /// - Returns: The result for each key, in order.
-    static func remove(_ keys: [String], inspector: TierInspector, editor: TierEditor)
-        async throws -> [Removal]
-    {
-        // Swift compares strings by canonical equivalence, so both spellings share one result.
-        var removals: [String: Removal] = [:]
-        for names in keys.flatMap(UnicodeNormalization.forms).batches {
-            let found = try await inspector.inspect(names)
-            for ((name, found), version) in zip(zip(names, found), try await editor.remove(names)) {
-                var removal = removals[name] ?? Removal(key: name)
-                removal.version = max(removal.version, version)
-                removal.wasThere = removal.wasThere || found.isThere
-                removals[name] = removal
-            }
-        }
-        return keys.compactMap { removals[$0] }
-    }
-
+extension TierEditor.Removal {
     /// The number of keys that were removed, in words.
-    static func summary(_ removals: [Removal]) -> String {
+    fileprivate static func summary(_ removals: [TierEditor.Removal]) -> String {
         let count = removals.count(where: \.wasThere)
         if count == removals.count { return "removed \(count) \(count == 1 ? "key" : "keys")" }
         if count > 0 { return "removed \(count) of \(removals.count) keys; the others were not in the cache" }
@@ -129,6 +95,7 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
     var expire = false
     @Flag(name: .long, help: "With --all: do not ask for confirmation.")
     var yes = false
+    @OptionGroup var audit: AuditOptions
     @OptionGroup var output: FormatOptions
 
     /// Creates the command for the argument parser.
@@ -146,16 +113,22 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
     /// Invalidates the entries.
     package func run() async throws {
         let cache = try self.target.open()
+        func recording<Result>(_ details: [String: String], change: () async throws -> Result) async throws -> Result {
+            try await self.audit.recording(AuditedChange(.invalidate, of: self.target.namespace, details: [details]), change: change)
+        }
         if let key = self.key {
             let shown = TerminalText.escaped(key)
             if !self.expire {
-                let removals = try await Removal.remove([key], inspector: cache.inspector, editor: cache.editor)
+                let removals = try await recording(["key": key]) { try await cache.editor.remove(typed: [key]) }
                 guard removals.contains(where: \.wasThere) else {
                     return try self.tell(Removal.summary(removals), number: removals.first?.version, as: "absent")
                 }
                 return try self.tell("removed '\(shown)'", number: removals.first?.version, as: "removed")
             }
-            switch try await cache.editor.expire(try await cache.inspector.find(key)?.key ?? key) {
+            let expiry = try await recording(["key": key, "expire": "true"]) {
+                try await cache.editor.expire(try await cache.inspector.find(key)?.key ?? key)
+            }
+            switch expiry {
             case .absent:
                 throw CommandFailure(
                     ExitStatus.failure,
@@ -174,15 +147,16 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
             }
         }
         let scope: InvalidationScope
+        let details: [String: String]
         if let tag = self.tag {
-            scope = .tag(tag)
+            (scope, details) = (.tag(tag), ["tag": tag])
         } else if let prefix = self.prefix {
-            scope = .prefix(prefix)
+            (scope, details) = (.prefix(prefix), ["prefix": prefix])
         } else {
-            scope = .all
+            (scope, details) = (.all, ["all": "true"])
             try await self.confirm()
         }
-        let generation = try await cache.editor.invalidate(scope)
+        let generation = try await recording(details) { try await cache.editor.invalidate(scope) }
         try self.tell("invalidated \(CacheEntryView.words(scope))", number: generation, as: "invalidated")
     }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
+import HoldfastAudit
 import HoldfastCache
 import HoldfastConsole
 import HoldfastSupport
@@ -49,6 +50,7 @@ package struct CacheSetCommand: AsyncParsableCommand {
     @Flag(name: .long, help: "Store the value as a JSON string; it is a string that is not JSON.")
     var raw = false
     @OptionGroup var settings: EntryOptions
+    @OptionGroup var audit: AuditOptions
     @OptionGroup var output: FormatOptions
 
     /// Creates the command for the argument parser.
@@ -79,8 +81,12 @@ package struct CacheSetCommand: AsyncParsableCommand {
                 "the value has more than \(CacheLimits.defaultMaximumValue) bytes: only services with a larger maximumSharedValue read it"
             )
         }
-        guard let version = try await cache.editor.write([draft], as: format).first ?? nil else {
-            throw CommandFailure(ExitStatus.unavailable, message: "the store did not store the value")
+        let change = AuditedChange(.cacheSet, of: self.target.namespace, details: [["key": draft.key]])
+        let version = try await self.audit.recording(change) {
+            guard let version = try await cache.editor.write([draft], as: format).first ?? nil else {
+                throw CommandFailure(ExitStatus.unavailable, message: "the store did not store the value")
+            }
+            return version
         }
         switch self.output.format {
         case .table: try Output.line("version \(version)")

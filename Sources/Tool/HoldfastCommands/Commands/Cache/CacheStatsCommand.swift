@@ -44,10 +44,16 @@ package struct CacheStatsCommand: AsyncParsableCommand {
         let url = try self.storage.url()
         let tier = try CacheParts.make(url, timeout: CacheParts.operatorTimeout, mayCreate: false).tier
         if let namespace = self.namespace { _ = try TierInspector(tier, namespace: namespace) }
-        let shards = (tier as? ShardedTier)?.shards.map(\.tier) ?? [tier]
-        let redis = shards.compactMap { $0 as? RedisCacheTier }
+        let redis = tier.servers.compactMap { $0 as? RedisCacheTier }
         for server in redis { try await server.refuseNode() }
-        let counts = try await self.count(shards.compactMap { $0 as? any CountingTier })
+        var (census, progress) = (TierCensus(of: self.namespace, in: tier), Progress())
+        while !census.isComplete {
+            try await census.countPage()
+            progress.show("\(census.counts.values.reduce(0) { $0 + $1.entries }) entries so far …")
+        }
+        progress.clear()
+        let counts = census.counts.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+            .map { (name: String(decoding: $0.key, as: UTF8.self), keyCounts: $0.value) }
         var servers: [RedisCacheTier.ServerFigures] = []
         for server in redis { servers += try await server.figures() }
         guard self.output.format == .table else {
@@ -58,27 +64,6 @@ package struct CacheStatsCommand: AsyncParsableCommand {
         guard !servers.isEmpty else { return }
         try Output.line("")
         for line in Self.table(servers).lines(style: style) { try Output.line(line) }
-    }
-
-    private func count(_ tiers: [any CountingTier]) async throws -> [(name: String, keyCounts: KeyCounts)] {
-        // The keys are bytes, because the tier compares names by their bytes.
-        var counts: [[UInt8]: KeyCounts] = [:]
-        // A cache that was named has a row even if it is empty.
-        if let namespace = self.namespace { counts[Array(namespace.utf8)] = KeyCounts() }
-        var progress = Progress()
-        for tier in tiers {
-            var cursor: String?
-            repeat {
-                let page = try await tier.countKeys(of: self.namespace, after: cursor)
-                for (name, keyCounts) in page.counts { counts[name, default: KeyCounts()].add(keyCounts) }
-                progress.show("\(counts.values.reduce(0) { $0 + $1.entries }) entries so far …")
-                cursor = page.next
-            } while cursor != nil
-        }
-        counts[Array(TierLockStore.namespace.utf8)] = nil
-        progress.clear()
-        return counts.sorted { $0.key.lexicographicallyPrecedes($1.key) }
-            .map { (String(decoding: $0.key, as: UTF8.self), $0.value) }
     }
 
     private static func table(_ counts: [(name: String, keyCounts: KeyCounts)]) -> TextTable {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
+import HoldfastAudit
 import HoldfastCache
 import HoldfastCompression
 import HoldfastConsole
@@ -24,6 +25,7 @@ package struct CacheTrainCommand: AsyncParsableCommand {
     @OptionGroup var target: CacheTarget
     @Option(help: "The most bytes of the dictionary.") var size = 32_768
     @Option(help: "The most values to read.") var samples = 5_000
+    @OptionGroup var audit: AuditOptions
 
     /// Creates the command for the argument parser.
     package init() {}
@@ -39,7 +41,10 @@ package struct CacheTrainCommand: AsyncParsableCommand {
         #if Zstd
         let compression = SharedZstdCompression(for: self.target.namespace, in: try self.target.open().parts.tier)
         do {
-            let dictionary = try await compression.train(size: self.size, samples: self.samples)
+            let change = AuditedChange(.cacheSet, of: self.target.namespace, details: [["command": "train"]])
+            let dictionary = try await self.audit.recording(change) {
+                try await compression.train(size: self.size, samples: self.samples)
+            }
             try Output.line("dictionary \(dictionary.id) with \(dictionary.bytes.count) bytes")
         } catch let error as CompressionError {
             throw CommandFailure(ExitStatus.dataError, message: TerminalText.escaped(error.message))

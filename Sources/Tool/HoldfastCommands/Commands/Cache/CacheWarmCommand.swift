@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
+import HoldfastAudit
 import HoldfastCache
 import HoldfastConsole
 import HoldfastSupport
@@ -38,6 +39,7 @@ package struct CacheWarmCommand: AsyncParsableCommand {
     @Flag(name: .customLong("skip-bad"), help: "Skip lines that are wrong, and store the others.")
     var skipsBad = false
     @OptionGroup var settings: EntryOptions
+    @OptionGroup var audit: AuditOptions
     @OptionGroup var output: FormatOptions
 
     /// Creates the command for the argument parser.
@@ -55,7 +57,12 @@ package struct CacheWarmCommand: AsyncParsableCommand {
         let inbox = SignalInbox()
         do {
             let (file, skipsBad) = (self.file, self.skipsBad)
-            try await inbox.cancelling { try await work.load(file, skipsBad: skipsBad) }
+            let change = AuditedChange(.cacheSet, of: self.target.namespace, details: [["command": "warm", "file": file]])
+            try await self.audit.recording(change) {
+                try await inbox.cancelling { try await work.load(file, skipsBad: skipsBad) }
+            } results: { _ in
+                ["loaded": "\(work.counts.loaded)"]
+            }
         } catch is CancellationError {
             try self.tell(work.counts)
             throw CommandFailure(signal: inbox.received ?? SIGINT, work.counts.stop)

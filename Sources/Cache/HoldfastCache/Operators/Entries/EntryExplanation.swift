@@ -1,20 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastCache
 package import HoldfastCore
-package import HoldfastRedisCache
 package import HoldfastSupport
-import HoldfastViews
 
 /// Explains whether services can use a cache entry.
-package struct CacheExplanation: Sendable {
+package struct EntryExplanation: Sendable {
     private let view: CacheEntryView
-    private let remainder: RedisCacheTier.Remainder?
+    private let remainder: KeyRemainder?
     private let lock: Lock
     private let rejection: Rejection?
 
-    /// Why services reject a valid entry, and whether their settings were only inferred from other entries.
-    package typealias Rejection = (cause: EntryRejection, isInferred: Bool)
+    /// Why services reject a valid entry.
+    package struct Rejection: Sendable {
+        let cause: EntryRejection
+        /// Whether their settings were only inferred from other entries.
+        let isInferred: Bool
+    }
 
     /// The state of the lock under which services load a key.
     package enum Lock: Sendable {
@@ -28,10 +29,10 @@ package struct CacheExplanation: Sendable {
     ///
     /// - Parameters:
     ///   - view: The entry.
-    ///   - remainder: How long the server keeps the key; `nil` if unknown.
+    ///   - remainder: How long the server keeps the key; `nil` if that is unknown, or if it does not have the key.
     ///   - lock: The lock under which services load the key.
     ///   - rejection: Why services reject the entry although it is valid.
-    package init(_ view: CacheEntryView, remainder: RedisCacheTier.Remainder?, lock: Lock, rejection: Rejection?) {
+    package init(_ view: CacheEntryView, remainder: KeyRemainder?, lock: Lock, rejection: Rejection?) {
         self.rejection = rejection
         self.view = view
         self.remainder = remainder
@@ -50,7 +51,7 @@ package struct CacheExplanation: Sendable {
             lines.append(
                 "Written \(DurationText.short(self.view.inspection.age)) ago\(writer), "
                     + "version \(self.view.inspection.version), "
-                    + "\(envelope.payload.count) bytes, \(self.view.codec ?? "-"), \(Self.form(of: envelope))"
+                    + "\(envelope.payload.count) bytes, \(self.view.codec ?? "-"), \(self.form(of: envelope))"
                     + "\(TerminalText.escaped(tags))."
             )
         }
@@ -60,10 +61,10 @@ package struct CacheExplanation: Sendable {
     }
 
     /// How the value is packed, as parts of a list.
-    private static func form(of envelope: Envelope) -> String {
+    private func form(of envelope: Envelope) -> String {
         var parts = envelope.schema == 0 ? [] : ["schema version \(envelope.schema)"]
         if let id = envelope.form?.compression, id != 0 {
-            parts.append("compressed with \(StoredValueReader.name(ofCompression: id))")
+            parts.append("compressed with \(self.view.formats.name(ofCompression: id))")
         }
         if envelope.needsKeys {
             let key = envelope.form?.keyID.map { "encrypted with the key \(SealedValue.text(ofKeyID: $0))" }
@@ -74,7 +75,7 @@ package struct CacheExplanation: Sendable {
 
     private var situation: String {
         switch self.view.inspection.content {
-        case .nothing where self.remainder != .nothing && self.remainder != nil:
+        case .nothing where self.remainder != nil:
             "holds data that is not a cache entry, until a service writes the key"
         case .tombstone: "\(self.view.absence ?? "")\(self.tombstoneEnd)"
         case .entry(_, .some(let invalidation)) where invalidation.isDamage: self.view.absence ?? ""
@@ -159,7 +160,10 @@ package struct CacheExplanation: Sendable {
     private var lockError: String? { if case .unknown(let reason) = self.lock { reason } else { nil } }
 
     /// The explanation for scripts.
-    package var json: JSONValue {
+    ///
+    /// - Parameter lock: Converts the state of the lock.
+    /// - Returns: An object without the value.
+    package func json(lock: (ResourceStatus) -> JSONValue) -> JSONValue {
         let invalidation: JSONValue
         if case .entry(_, let cause?) = self.view.inspection.content {
             let (kind, text): (String, String?) =
@@ -185,7 +189,7 @@ package struct CacheExplanation: Sendable {
             "reason": .string(self.situation),
             "invalidated_by": invalidation,
             "stays_s": stays,
-            "lock": self.status.map { StatusView.json($0) } ?? .null,
+            "lock": self.status.map(lock) ?? .null,
             "lock_error": .optional(self.lockError),
             "rejection": self.rejection.map {
                 .object([
@@ -193,6 +197,7 @@ package struct CacheExplanation: Sendable {
                     "inferred": .bool($0.isInferred),
                 ])
             } ?? .null,
+            "sentences": .array(self.lines.map(JSONValue.string)),
         ])
     }
 }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastCache
 import HoldfastCore
 package import HoldfastSupport
 
@@ -9,15 +8,19 @@ package struct CacheEntryView: Sendable {
     /// The inspected entry.
     package let inspection: TierInspector.Inspection
 
+    /// Names its compression.
+    let formats: ValueFormats
     private let reader: StoredValueReader?
 
     /// Creates a view.
     ///
     /// - Parameters:
     ///   - inspection: The entry.
+    ///   - formats: The formats that this program knows.
     ///   - reader: Reads its value; `nil` if the value is not shown.
-    package init(_ inspection: TierInspector.Inspection, reader: StoredValueReader? = nil) {
+    package init(_ inspection: TierInspector.Inspection, formats: ValueFormats, reader: StoredValueReader? = nil) {
         self.inspection = inspection
+        self.formats = formats
         self.reader = reader
     }
 
@@ -39,7 +42,7 @@ package struct CacheEntryView: Sendable {
 
     /// The name of the codec that encoded the value.
     package var codec: String? {
-        self.envelope.map { StoredValueReader.name(ofCodec: $0.codec) }
+        self.envelope.map { ValueCodec.name(of: $0.codec) }
     }
 
     /// The bytes that the codec made, or why they cannot be read; `nil` if there is no value or no reader.
@@ -51,7 +54,7 @@ package struct CacheEntryView: Sendable {
     /// The value as JSON, if its codec has such a form.
     package var value: JSONText? {
         guard let envelope = self.envelope, case .success(let bytes)? = self.bytes else { return nil }
-        return StoredValueReader.json(of: bytes, codec: envelope.codec)
+        return self.formats.json(bytes, envelope.codec)
     }
 
     /// How long the entry is still fresh, negative if it is stale; `nil` if it has no limit or there is no entry.
@@ -107,7 +110,7 @@ package struct CacheEntryView: Sendable {
             "codec": .optional(self.codec),
             "compression": .optional(
                 envelope?.form.flatMap {
-                    $0.compression == 0 ? nil : StoredValueReader.name(ofCompression: $0.compression)
+                    $0.compression == 0 ? nil : self.formats.name(ofCompression: $0.compression)
                 }
             ),
             "decoded_size": envelope.map { .integer(Int64($0.form?.decodedSize ?? $0.payload.count)) } ?? .null,

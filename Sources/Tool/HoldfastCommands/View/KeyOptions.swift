@@ -42,14 +42,8 @@ package struct KeyOptions: ParsableArguments {
     /// - Throws: ``CommandFailure`` if the keys cannot be read.
     package func reader(of namespace: String, in tier: any CacheTier) async throws -> StoredValueReader {
         let encryption = try self.encryption()
-        #if Zstd
-        let trained = SharedZstdCompression(for: namespace, in: tier)
-        // The value itself can be readable without them.
-        try? await trained.refresh()
-        return StoredValueReader(namespace: namespace, encryption: encryption, trained: trained)
-        #else
-        return StoredValueReader(namespace: namespace, encryption: encryption)
-        #endif
+        let trained = await ValueFormats.all.trained(namespace, tier)
+        return StoredValueReader(namespace: namespace, formats: .all, encryption: encryption, trained: trained)
     }
 
     /// The keys; `nil` if none are named.
@@ -73,8 +67,25 @@ package struct KeyOptions: ParsableArguments {
     }
 }
 
-/// Decrypts, decompresses and decodes the values of a cache for people, without knowing their types.
-package struct StoredValueReader: Sendable {
+extension ValueFormats {
+    /// The codecs and compressions of this program.
+    static var all: ValueFormats {
+        var formats = ValueFormats()
+        formats.compressions = StoredValueReader.compressions
+        formats.json = { StoredValueReader.json(of: $0, codec: $1) }
+        #if Zstd
+        formats.trained = { namespace, tier in
+            let trained = SharedZstdCompression(for: namespace, in: tier)
+            // The value itself can be readable without the dictionaries.
+            try? await trained.refresh()
+            return trained
+        }
+        #endif
+        return formats
+    }
+}
+
+extension StoredValueReader {
     /// The compressions of this program, without dictionaries.
     package static let compressions: [any CacheCompression] = {
         var all: [any CacheCompression] = [.gzip(), .zlib()]
@@ -90,57 +101,9 @@ package struct StoredValueReader: Sendable {
         return all
     }()
 
-    private let namespace: String
-    private let encryption: (any CacheEncryption)?
-    private let packing: ValuePacking
-
-    /// Creates a reader.
-    ///
-    /// - Parameters:
-    ///   - namespace: The name of the cache.
-    ///   - encryption: Opens encrypted values.
-    ///   - trained: Decompresses values that need a dictionary.
-    package init(
-        namespace: String,
-        encryption: (any CacheEncryption)?,
-        trained: (any CacheCompression)? = nil
-    ) {
-        self.namespace = namespace
-        self.encryption = encryption
-        self.packing = ValuePacking(
-            compressions: Self.compressions + (trained.map { [$0] } ?? []),
-            encryption: encryption
-        )
-    }
-
-    /// The name of a codec.
-    package static func name(ofCodec id: UInt8) -> String { ValueCodec(rawValue: id).map { "\($0)" } ?? "codec \(id)" }
-
-    /// The name of a compression.
-    package static func name(ofCompression id: UInt8) -> String {
-        Self.compressions.first { $0.id == id }?.name ?? "compression \(id)"
-    }
-
-    /// What the codec made.
-    package func bytes(of envelope: Envelope, for key: String) throws(ValueRejection) -> ArraySlice<UInt8> {
-        try self.packing.unpack(envelope.payload, form: envelope.form, limit: CacheLimits.largestValue) {
-            envelope.context(for: key, in: self.namespace, form: $0)
-        }
-    }
-
-    /// Whether the reader has keys.
-    var hasKeys: Bool { self.encryption != nil }
-
-    /// Why a service with the same keys does not trust an entry; `nil` if it does.
-    func keyProblem(of found: TierInspector.Inspection) -> ValueRejection? {
-        guard let envelope = found.envelope, let encryption else { return nil }
-        guard envelope.form?.keyID != nil else {
-            return envelope.isSigned(for: found.key, in: self.namespace, with: encryption) ? nil : .notEncrypted
-        }
-        do { _ = try self.bytes(of: envelope, for: found.key) } catch {
-            if error == .unknownKey || error == .notAuthentic { return error }
-        }
-        return nil
+    /// Creates a reader with the formats of this program.
+    package init(namespace: String, encryption: (any CacheEncryption)?) {
+        self.init(namespace: namespace, formats: .all, encryption: encryption, trained: nil)
     }
 
     /// A value as JSON; `nil` if its codec has no form that is known without its type.

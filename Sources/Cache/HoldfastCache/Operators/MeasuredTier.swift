@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// A tier whose servers tell how much memory they use, and how long they keep a key.
+package protocol MeasuredTier: CacheTier {
+    /// Returns the memory of each server.
+    func memory() async throws -> [TierMemory]
+    /// Returns how long the server keeps a key, whatever it holds; `nil` if it does not have the key.
+    func lifetime(of key: String, in namespace: String) async throws -> KeyRemainder?
+}
+
+/// The memory of the servers of a tier, with the data of all their clients.
+package struct TierMemory: Sendable, Hashable {
+    /// The bytes in use.
+    package var used: Int64
+    /// The limit in bytes; `nil` if a server has none.
+    package var maximum: Int64?
+
+    /// Creates the figures.
+    package init(used: Int64, maximum: Int64?) { (self.used, self.maximum) = (used, maximum) }
+}
+
+/// The remaining lifetime of a key on a server.
+package enum KeyRemainder: Sendable, Hashable {
+    /// The key never expires, so it belongs to another program.
+    case forever
+    /// The key expires after this time.
+    case ends(Duration)
+}

@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastSupport
+
+/// What a process tells operators about its caches.
+///
+/// It has no values, and no keys of caches that are only local.
+package struct ProcessReport: Codable, Sendable {
+    /// One cache of the process.
+    package struct CacheState: Codable, Sendable {
+        let name: String
+        let shared: Bool
+        var figures: CacheFigures
+        /// The number of reads among which the hot keys were counted.
+        var sampled: UInt32 = 0
+        var hot: [HotKey] = []
+        /// The most recent dead letters.
+        var letters: [Letter] = []
+    }
+
+    struct HotKey: Codable, Sendable {
+        let key: String
+        let reads: UInt32
+    }
+
+    struct Letter: Codable, Sendable {
+        let key: String
+        /// The type of the error; its message may contain a value.
+        let error: String?
+    }
+
+    private enum CodingKeys: CodingKey {
+        case id, name, listening, failing, caches, omitted
+    }
+
+    /// The most hot keys of a cache.
+    static let maximumHotKeys = 10
+    /// The most dead letters of a cache that are named.
+    static let maximumLetters = 20
+
+    /// A random string for each start of a cache service.
+    package let id: String
+    /// The process, as `program[pid]@host`.
+    package let name: String
+    /// Whether the process receives messages of a bus.
+    let listening: Bool
+    /// The parts of the service that do not work.
+    package let failing: [String]
+    var caches: [CacheState]
+    /// The number of caches that did not fit into the report.
+    var omitted: UInt32 = 0
+    /// How long ago the report was stored, by the clock of the tier.
+    var age = Duration.zero
+
+    /// Leaves out the keys, or else a quarter of the caches.
+    ///
+    /// - Returns: Whether there was anything to leave out.
+    mutating func shorten() -> Bool {
+        guard !self.caches.isEmpty else { return false }
+        if self.caches.contains(where: { !$0.hot.isEmpty || !$0.letters.isEmpty }) {
+            for index in self.caches.indices { (self.caches[index].hot, self.caches[index].letters) = ([], []) }
+        } else {
+            let count = (self.caches.count + 3) / 4
+            self.caches.removeLast(count)
+            self.omitted += UInt32(count)
+        }
+        return true
+    }
+
+    /// The members that identify the process.
+    var identity: JSONObject { ["id": .string(self.id), "name": .string(self.name)] }
+}
+
+/// The numbers of a cache in one process, or their sums over several.
+package struct CacheFigures: Codable, Sendable {
+    /// A number, by its name in JSON.
+    package enum Name: String, CaseIterable, Sendable {
+        case entries, bytes, hits, misses, stale, reads, loads, evictions
+        case readsPerSecond = "reads_per_s"
+        case loadFailures = "load_failures"
+        case tierHits = "tier_hits"
+        case tierMisses = "tier_misses"
+        case tierFailures = "tier_failures"
+        case pendingWrites = "pending_writes"
+        case deadLetters = "dead_letters"
+    }
+
+    /// The highest number, which JavaScript still reads exactly, and which keeps sums from overflowing.
+    private static let limit: Int64 = 1 << 53
+
+    private var numbers: [String: Int64] = [:]
+
+    init(_ statistics: CacheStatistics) {
+        let hits = statistics.hits &+ statistics.negativeHits
+        let counters: [Name: UInt64] = [
+            .hits: hits, .misses: statistics.misses, .stale: statistics.staleServes,
+            .reads: hits &+ statistics.misses &+ statistics.staleServes, .loads: statistics.loads,
+            .evictions: statistics.evictions, .loadFailures: statistics.loadFailures, .tierHits: statistics.tierHits,
+            .tierMisses: statistics.tierMisses, .tierFailures: statistics.tierFailures,
+        ]
+        for (name, number) in counters { self[name] = Int64(clamping: number) }
+        (self[.entries], self[.bytes]) = (Int64(statistics.count), Int64(statistics.bytes))
+        (self[.pendingWrites], self[.deadLetters]) = (Int64(statistics.pendingWrites), Int64(statistics.deadLetters))
+    }
+
+    init(adding all: [CacheFigures]) {
+        for figures in all { for name in Name.allCases { self[name] += figures[name] } }
+    }
+
+    /// Reads an object of numbers; those of later versions are ignored.
+    package init(from decoder: any Decoder) throws { self.numbers = try [String: Int64](from: decoder) }
+
+    /// Writes an object of numbers.
+    package func encode(to encoder: any Encoder) throws { try self.numbers.encode(to: encoder) }
+
+    /// A number; 0 if the process has not reported it.
+    package subscript(name: Name) -> Int64 {
+        get { min(max(0, self.numbers[name.rawValue] ?? 0), Self.limit) }
+        set { self.numbers[name.rawValue] = newValue }
+    }
+
+    /// The fraction of reads that memory answered with a fresh value; `nil` without reads.
+    package var hitRatio: Double? { self[.reads] == 0 ? nil : min(1, Double(self[.hits]) / Double(self[.reads])) }
+
+    var members: JSONObject {
+        var members: JSONObject = [:]
+        for name in Name.allCases { members[name.rawValue] = .integer(self[name]) }
+        members["hit_ratio"] = self.hitRatio.map { .decimal($0, places: 4) } ?? .null
+        return members
+    }
+}
+
+extension Cache {
+    /// Returns the state for a report, and samples some of the next reads of a shared cache for its hot keys.
+    func stateForOperators() -> ProcessReport.CacheState {
+        let figures = CacheFigures(self.statistics())
+        var state = ProcessReport.CacheState(name: self.name, shared: self.tierClient != nil, figures: figures)
+        guard let keyName = self.tierClient?.keyName else { return state }
+        let sample = self.access.continueHotKeys()
+        state.sampled = UInt32(clamping: sample.reads)
+        state.hot = sample.keys.counts.filter { $0.value > 1 && $0.value * 100 >= sample.reads }
+            .sorted { $0.value > $1.value }.prefix(ProcessReport.maximumHotKeys)
+            .map { ProcessReport.HotKey(key: keyName($0.key), reads: UInt32(clamping: $0.value)) }
+        state.letters = self.deadLetters().suffix(ProcessReport.maximumLetters).reversed().map {
+            ProcessReport.Letter(key: keyName($0.change.key), error: $0.error.map(ErrorLabel.of))
+        }
+        return state
+    }
+
+    func endHotKeys() { self.access.endHotKeys() }
+}
