@@ -4,9 +4,9 @@
 public enum AuditKind: String, Sendable, Hashable, CaseIterable {
     /// The use of locks: acquire, release, convert, and elections.
     case operation
-    /// Log-ins that succeeded or were refused.
+    /// Log-ins that succeeded or were refused, and cached values that were shown.
     case access
-    /// Changes that affect others: revoke, forced release, invalidation, and configuration.
+    /// Changes that affect others: revoke, forced release, changes of caches, tokens, and configuration.
     case change
     /// Entries about the log itself, which are always recorded.
     case log
@@ -50,6 +50,8 @@ extension AuditAction {
     public static let accessGranted = AuditAction("access.granted", kind: .access)
     /// A client was refused.
     public static let accessDenied = AuditAction("access.denied", kind: .access)
+    /// A cached value was shown to somebody.
+    public static let cacheRead = AuditAction("cache.read", kind: .access)
 
     /// The holders of a lock were asked to release it.
     public static let revoke = AuditAction("lock.revoke", kind: .change)
@@ -57,6 +59,14 @@ extension AuditAction {
     public static let forceRelease = AuditAction("lock.force-release", kind: .change)
     /// Values of a cache were invalidated.
     public static let invalidate = AuditAction("cache.invalidate", kind: .change)
+    /// An operator wrote a value into a cache.
+    public static let cacheSet = AuditAction("cache.set", kind: .change)
+    /// An operator removed a key from a cache.
+    public static let cacheRemove = AuditAction("cache.remove", kind: .change)
+    /// A client with a token was added.
+    public static let tokenCreate = AuditAction("token.create", kind: .change)
+    /// A client was removed with its tokens.
+    public static let tokenRevoke = AuditAction("token.revoke", kind: .change)
     /// The configuration of the server was changed.
     public static let configure = AuditAction("server.configure", kind: .change)
 }
