@@ -39,6 +39,8 @@ public final class CacheService: Sendable {
         var failure: (any Error)?
         /// The parts whose failure was reported to the observer.
         var failing: Set<CachePart> = []
+        /// A lock service beside that of the loads, which profiles for operators include.
+        var otherLocks: LockService?
     }
 
     typealias Job = @Sendable () async -> Void
@@ -116,7 +118,8 @@ public final class CacheService: Sendable {
         }
         self.bus = bus.map { BusPort($0, origin: origin, about: tier, host: host) }
         self.responder =
-            configuration.answersOperators ? tier.flatMap { OperatorResponder(tier: $0, origin: origin, clock: time) } : nil
+            configuration.answersOperators
+            ? tier.flatMap { OperatorResponder(tier: $0, origin: origin, clock: time) } : nil
         tier?.fallback?.watch { [weak self] in self?.tierSwitched($0, named: tier?.name ?? "") }
     }
 

@@ -16,7 +16,8 @@ extension CacheOperator {
     private static let measuringTime: Duration = .seconds(2)
 
     /// Lists entries in no particular order; those that change meanwhile can be missing or appear twice.
-    package func entries(of cache: String, prefix: String, after cursor: String?, limit: Int) async throws -> EntryPage {
+    package func entries(of cache: String, prefix: String, after cursor: String?, limit: Int) async throws -> EntryPage
+    {
         guard (1...Self.largestPage).contains(limit) else {
             throw CacheError(.invalidArgument, "the limit must be from 1 to \(Self.largestPage)")
         }
@@ -58,7 +59,12 @@ extension CacheOperator {
             CacheEntryView(found, formats: self.formats),
             remainder: try await inspector.remainder(of: found.key),
             lock: lock,
-            rejection: await EntrySettings().rejection(of: found, in: inspector, reader: reader, until: .now + Self.searchTime)
+            rejection: await EntrySettings().rejection(
+                of: found,
+                in: inspector,
+                reader: reader,
+                until: .now + Self.searchTime
+            )
         )
     }
 
@@ -84,11 +90,15 @@ extension CacheOperator {
         }
         try CacheLimits.check(scope, in: cache)
         // A new editor is a new sender on the bus, so that processes that have started since the last change notice no gap.
-        return try await TierEditor(try await self.open(cache), bus: self.bus, clock: self.clock.sleeper).invalidate(scope)
+        return try await TierEditor(try await self.open(cache), bus: self.bus, clock: self.clock.sleeper).invalidate(
+            scope
+        )
     }
 
     private static func find(_ key: String, in inspector: TierInspector) async throws -> TierInspector.Inspection {
-        guard let found = try await inspector.find(key) else { throw CacheError(.undecodable, "the tier has sent no entry") }
+        guard let found = try await inspector.find(key) else {
+            throw CacheError(.undecodable, "the tier has sent no entry")
+        }
         return found
     }
 
@@ -182,7 +192,8 @@ package struct TierSizes: Sendable {
     /// The sizes for scripts.
     package var json: JSONValue {
         .object([
-            "cache": .string(self.cache), "entries": .integer(Int64(self.entries)), "bytes": .integer(Int64(self.bytes)),
+            "cache": .string(self.cache), "entries": .integer(Int64(self.entries)),
+            "bytes": .integer(Int64(self.bytes)),
             "complete": .bool(self.isComplete), "groups": .array(self.groups.map(\.json)),
             "largest": .array(self.largest.map(\.json)),
         ])

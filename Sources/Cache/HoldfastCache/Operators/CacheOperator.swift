@@ -96,11 +96,15 @@ public final class CacheOperator: Sendable {
             self.state.withLock { [census] in $0.census = census }
             if let start = self.state.withLock({ $0.watch?.lowerBound }) {
                 let answered = start.after(Self.answerTime)
-                if self.clock.now < answered { try await self.clock.sleeper.sleep(until: self.clock.instant(of: answered), tolerance: nil) }
+                if self.clock.now < answered {
+                    try await self.clock.sleeper.sleep(until: self.clock.instant(of: answered), tolerance: nil)
+                }
                 overview.isCollecting = self.clock.now < start.after(ReportExchange.discoveryTime)
             }
             try await attempt("reports cannot be read") { processes = try await self.exchange?.reports() ?? [] }
-            (overview.memory, overview.processes, overview.count) = (memory, processes, census.count(at: self.clock.now))
+            (overview.memory, overview.processes, overview.count) = (
+                memory, processes, census.count(at: self.clock.now)
+            )
             overview.problems += [busProblem, census.problem].compactMap(\.self)
             overview.listCaches(counts: census.counts)
             self.state.withLock { [overview] in $0.overview = overview }
@@ -185,7 +189,8 @@ public final class CacheOperator: Sendable {
             cursor = page.next
         } while cursor != nil && self.clock.now < end
         let reason =
-            summary == nil ? "no process reports it, and no entry of it was found" : "it is only in the memory of its processes"
+            summary == nil
+            ? "no process reports it, and no entry of it was found" : "it is only in the memory of its processes"
         throw CacheError(.unknownCache, "there is no shared cache '\(cache)': \(reason)")
     }
 }
@@ -224,7 +229,9 @@ private struct RollingCensus: Sendable {
         var pass = self.current ?? Pass(census: TierCensus(of: nil, in: tier), start: start)
         guard start >= self.notBefore, !pass.census.isComplete else { return }
         do {
-            repeat { try await pass.census.countPage() } while !pass.census.isComplete && clock.now < start.after(Self.step)
+            repeat {
+                try await pass.census.countPage()
+            } while !pass.census.isComplete && clock.now < start.after(Self.step)
             self.problem = nil
         } catch {
             guard !Task.isCancelled else { return }

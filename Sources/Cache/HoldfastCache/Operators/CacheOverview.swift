@@ -151,7 +151,9 @@ package struct CacheSummary: Sendable {
     package var deadLetters: [Letter] {
         let all = (0..<ProcessReport.maximumLetters).flatMap { index in
             self.users.compactMap { user in
-                user.state.letters.dropFirst(index).first.map { Letter(key: $0.key, error: $0.error, process: user.process.name) }
+                user.state.letters.dropFirst(index).first.map {
+                    Letter(key: $0.key, error: $0.error, process: user.process.name)
+                }
             }
         }
         return Array(all.prefix(ProcessReport.maximumLetters))
@@ -161,7 +163,8 @@ package struct CacheSummary: Sendable {
         let members: JSONObject = [
             "name": .string(self.name),
             "shared": .bool(self.isShared),
-            "tier": self.stored.map { .object(["entries": .integer($0.entries), "bytes": .integer($0.bytes)]) } ?? .null,
+            "tier": self.stored.map { .object(["entries": .integer($0.entries), "bytes": .integer($0.bytes)]) }
+                ?? .null,
             "process_count": .integer(Int64(self.users.count)),
         ]
         return members + self.figures.members
@@ -178,7 +181,9 @@ package struct CacheSummary: Sendable {
             self.hotKeys.map { .object(["key": .string($0.key), "share": .decimal($0.share, places: 4)]) }
         )
         members["recent_dead_letters"] = .array(
-            self.deadLetters.map { .object(["key": .string($0.key), "error": .optional($0.error), "process": .string($0.process)]) }
+            self.deadLetters.map {
+                .object(["key": .string($0.key), "error": .optional($0.error), "process": .string($0.process)])
+            }
         )
         return .object(members)
     }

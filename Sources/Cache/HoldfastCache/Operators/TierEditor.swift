@@ -219,7 +219,10 @@ package actor TierEditor {
 
         /// The result for scripts.
         package var json: JSONValue {
-            .object(["key": .string(self.key), "version": .integer(Int64(clamping: self.version)), "found": .bool(self.wasThere)])
+            .object([
+                "key": .string(self.key), "version": .integer(Int64(clamping: self.version)),
+                "found": .bool(self.wasThere),
+            ])
         }
     }
 

@@ -33,7 +33,8 @@ package struct HoldfastCommand: AsyncParsableCommand {
         subcommands: [
             RunCommand.self, ElectCommand.self, AcquireCommand.self, RenewCommand.self, ReleaseCommand.self,
             ListCommand.self, ShowCommand.self, WhyCommand.self, GraphCommand.self, WatchCommand.self,
-            TopCommand.self, SlowCommand.self, ProfileCommand.self, ServeCommand.self, RevokeCommand.self, CacheCommand.self,
+            TopCommand.self, SlowCommand.self, ProfileCommand.self, ServeCommand.self, RevokeCommand.self,
+            CacheCommand.self,
             KeysCommand.self, TokensCommand.self, AuditCommand.self, DoctorCommand.self, MonitoringCommand.self,
             BenchCommand.self, BenchWorkerCommand.self,
             StampedeWorkerCommand.self, DemoCommand.self, DemoWorkerCommand.self,

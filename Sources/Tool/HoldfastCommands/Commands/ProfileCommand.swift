@@ -49,7 +49,8 @@ package struct ProfileCommand: AsyncParsableCommand {
     /// Asks the processes, and prints their profiles.
     package func run() async throws {
         guard let caches = try self.storage.cacheOperator(bus: self.bus.url) else {
-            let message = "processes answer through the tier of their caches, and \(try self.storage.name()) is none; use --store"
+            let message =
+                "processes answer through the tier of their caches, and \(try self.storage.name()) is none; use --store"
             throw CommandFailure(ExitStatus.configuration, message: message)
         }
         var progress = Progress()
@@ -66,7 +67,9 @@ package struct ProfileCommand: AsyncParsableCommand {
             }
         }
         progress.clear()
-        if shared.count > Self.maximumCaches { notes.append("only the \(Self.maximumCaches) largest caches in the tier are shown") }
+        if shared.count > Self.maximumCaches {
+            notes.append("only the \(Self.maximumCaches) largest caches in the tier are shown")
+        }
         notes += profiles.answers.compactMap { answer in answer.error.map { "\(answer.process.name): \($0)" } }
         for note in notes { Output.note(TerminalText.escaped(note)) }
 
@@ -85,7 +88,8 @@ package struct ProfileCommand: AsyncParsableCommand {
     /// The message if no process has sent a profile.
     private func silence(among processes: [ProcessReport]) -> String {
         guard let process = self.process, !processes.isEmpty else {
-            return "no process has sent a profile; services answer if they share caches through this store, with the same "
+            return
+                "no process has sent a profile; services answer if they share caches through this store, with the same "
                 + "prefix and bus (--bus), and a version of Holdfast that has answersOperators"
         }
         let names = processes.prefix(5).map(\.name).joined(separator: ", ") + (processes.count > 5 ? ", …" : "")
@@ -98,7 +102,9 @@ package struct ProfileCommand: AsyncParsableCommand {
         var groups = TextTable([("CACHE", .left), ("GROUP", .left), ("ENTRIES", .right), ("BYTES", .right)])
         var largest = TextTable([("CACHE", .left), ("LARGEST KEYS", .left), ("BYTES", .right)])
         for cache in sizes {
-            for group in cache.groups { groups.append([cache.cache, group.name, "\(group.entries)", ByteText.text(group.bytes)]) }
+            for group in cache.groups {
+                groups.append([cache.cache, group.name, "\(group.entries)", ByteText.text(group.bytes)])
+            }
             for entry in cache.largest { largest.append([cache.cache, entry.key, ByteText.text(entry.bytes)]) }
             guard !cache.isComplete else { continue }
             let name = TerminalText.escaped(cache.cache)

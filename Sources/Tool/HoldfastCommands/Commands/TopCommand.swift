@@ -101,7 +101,9 @@ private actor OpenedCaches {
 
     func caches(of storage: StoreOptions, bus: String?) throws -> CacheOperator {
         self.opened = try self.opened ?? storage.cacheOperator(bus: bus)
-        guard let opened = self.opened else { throw CommandFailure(ExitStatus.configuration, message: "the store keeps no caches") }
+        guard let opened = self.opened else {
+            throw CommandFailure(ExitStatus.configuration, message: "the store keeps no caches")
+        }
         return opened
     }
 }

@@ -39,7 +39,10 @@ struct AuditOptions: ParsableArguments {
     var auditFile: String?
     @Option(
         name: .long,
-        help: ArgumentHelp("A file with the key that signs the log (default: $HOLDFAST_AUDIT_KEY_FILE).", valueName: "file"),
+        help: ArgumentHelp(
+            "A file with the key that signs the log (default: $HOLDFAST_AUDIT_KEY_FILE).",
+            valueName: "file"
+        ),
         completion: .file()
     )
     var auditKeyFile: String?
@@ -78,13 +81,20 @@ struct AuditOptions: ParsableArguments {
             return await Self.append(entries, to: path, configuration: configuration).map(TerminalText.escaped)
         }
         if let problem = await record(Self.begin, outcome: .ok, adding: ["action": subject.action.name]) {
-            throw CommandFailure(ExitStatus.inputOutput, message: "nothing was changed, because it cannot be recorded: \(problem)")
+            throw CommandFailure(
+                ExitStatus.inputOutput,
+                message: "nothing was changed, because it cannot be recorded: \(problem)"
+            )
         }
         let result: Result
         do { result = try await change() } catch {
             let isMade = (error as? CacheError)?.isAfterChange == true
             let outcome = isMade ? AuditOutcome.ok : .failed(code: Self.code(of: error))
-            if let problem = await record(subject.action, outcome: outcome, adding: isMade ? ["notified": "false"] : [:]) {
+            if let problem = await record(
+                subject.action,
+                outcome: outcome,
+                adding: isMade ? ["notified": "false"] : [:]
+            ) {
                 Output.note("the outcome is not in the audit log: \(problem)")
             }
             throw error
@@ -101,7 +111,10 @@ struct AuditOptions: ParsableArguments {
         let path = self.auditFile ?? Environment.process["HOLDFAST_AUDIT_FILE"]
         // A variable that was not filled in must not turn the log off.
         guard path != "" else {
-            throw CommandFailure(ExitStatus.configuration, message: "the name of the audit file is empty; set it, or unset it")
+            throw CommandFailure(
+                ExitStatus.configuration,
+                message: "the name of the audit file is empty; set it, or unset it"
+            )
         }
         guard path != nil || self.reason == nil && self.auditKeyFile == nil else {
             let message = "--reason and --audit-key-file have no effect without --audit-file or $HOLDFAST_AUDIT_FILE"
@@ -127,7 +140,8 @@ struct AuditOptions: ParsableArguments {
                 return log.status.problem ?? (log.status.dropped > 0 ? "entries were dropped" : nil)
             } catch {
                 guard error.description.hasPrefix("another process") else { return error.description }
-                guard ContinuousClock.now < end, (try? await Task.sleep(for: .milliseconds(.random(in: 2...20)))) != nil else {
+                guard ContinuousClock.now < end, (try? await Task.sleep(for: .milliseconds(.random(in: 2...20)))) != nil
+                else {
                     return "another process, such as a server, keeps \(path) locked; give commands a file of their own"
                 }
             }

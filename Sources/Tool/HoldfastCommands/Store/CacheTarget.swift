@@ -81,7 +81,11 @@ extension StoreOptions {
         let url = try self.url()
         guard url.keepsCaches else { return nil }
         // A directory that also keeps the locks is created with them.
-        let parts = try CacheParts.make(url, timeout: CacheParts.operatorTimeout, mayCreate: locks != nil && url.keepsLocks)
+        let parts = try CacheParts.make(
+            url,
+            timeout: CacheParts.operatorTimeout,
+            mayCreate: locks != nil && url.keepsLocks
+        )
         return CacheOperator(tier: parts.tier, bus: try BusOptions.open(bus) ?? parts.bus, locks: locks, formats: .all)
     }
 }

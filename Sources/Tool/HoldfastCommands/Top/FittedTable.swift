@@ -7,7 +7,9 @@ import HoldfastSupport
 /// Optional columns are left out first. Then names are shortened, so that different ones still look different.
 struct FittedTable {
     /// The columns whose cells can be shortened, with their shares of the room.
-    private static let shares = ["RESOURCE": 5, "HOLDER": 2, "WAITER": 2, "HOST": 2, "LABEL": 2, "CACHE": 3, "PROCESS": 4]
+    private static let shares = [
+        "RESOURCE": 5, "HOLDER": 2, "WAITER": 2, "HOST": 2, "LABEL": 2, "CACHE": 3, "PROCESS": 4,
+    ]
     /// The width of a share below which an optional column is left out instead.
     private static let comfortableShare = 6
 

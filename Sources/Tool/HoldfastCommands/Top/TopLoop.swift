@@ -29,7 +29,9 @@ struct TopLoop: Sendable {
     /// - Throws: ``CommandFailure``, `CancellationError`, and errors of a first read, which no later one may repair.
     func run() async throws {
         // An unusable store is reported as by other commands, and not on the page.
-        let first = try await WaitNotice(store: self.store).awaitingStore { try await self.read(caches: self.start.showsCaches) }
+        let first = try await WaitNotice(store: self.store).awaitingStore {
+            try await self.read(caches: self.start.showsCaches)
+        }
         guard TerminalScreen.isAvailable() else { return try await self.print(first) }
         let screen = try TerminalScreen()
         defer { screen.close() }
@@ -53,7 +55,8 @@ struct TopLoop: Sendable {
                     for effect in state.handle(event) {
                         switch effect {
                         case .quit: return
-                        case .read, .readCaches: group.addTask { inbox.yield(.event(await self.result(ofCaches: effect == .readCaches))) }
+                        case .read, .readCaches:
+                            group.addTask { inbox.yield(.event(await self.result(ofCaches: effect == .readCaches))) }
                         }
                     }
                 }
@@ -93,7 +96,8 @@ struct TopLoop: Sendable {
         do {
             return try await self.read(caches: isCaches)
         } catch {
-            let message = (error as? LockError)?.message ?? (error as? CacheError)?.message ?? (error as? CommandFailure)?.message
+            let message =
+                (error as? LockError)?.message ?? (error as? CacheError)?.message ?? (error as? CommandFailure)?.message
             return .failed(TerminalText.escaped(message ?? "the read was cancelled"))
         }
     }
@@ -111,7 +115,10 @@ struct TopLoop: Sendable {
         while true {
             let event =
                 reads == 0
-                ? first : try await WaitNotice(store: self.store).awaitingStore { await self.result(ofCaches: self.start.showsCaches) }
+                ? first
+                : await WaitNotice(store: self.store).awaitingStore {
+                    await self.result(ofCaches: self.start.showsCaches)
+                }
             _ = state.handle(event)
             reads += 1
             if let problem = state.problem {

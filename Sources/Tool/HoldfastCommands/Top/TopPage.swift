@@ -168,14 +168,18 @@ package struct TopPage: Sendable {
 
     private func caches(of state: TopState, room: Int, size: TerminalSize) -> [String] {
         guard let overview = state.caches else { return [] }
-        guard !state.cacheRows.isEmpty else { return ["", state.filter.isEmpty ? "no caches" : "no caches match the filter"] }
+        guard !state.cacheRows.isEmpty else {
+            return ["", state.filter.isEmpty ? "no caches" : "no caches match the filter"]
+        }
         let count = max(1, room - 1)
         let first = state.selected / count * count
         let rows = state.cacheRows.dropFirst(first).prefix(count).map { CacheTables.row(for: $0, in: overview) }
         let table = self.table(CacheTables.columns, rows: rows, optional: CacheTables.optional)
         var lines = table.lines(width: size.columns - 2).map { self.fitted("  \($0)", to: size) }
         let selected = state.selected - first + 1
-        (lines[0], lines[selected]) = (self.style.bold(lines[0]), self.style.reversed(">\(lines[selected].dropFirst())"))
+        (lines[0], lines[selected]) = (
+            self.style.bold(lines[0]), self.style.reversed(">\(lines[selected].dropFirst())")
+        )
         return lines
     }
 
@@ -187,12 +191,15 @@ package struct TopPage: Sendable {
         }
         var lines = ["", title]
         let hot = cache.hotKeys.map { "\($0.key) (\(Self.decimal($0.share * 100))%)" }
-        let letters = cache.deadLetters.prefix(5).map { "\($0.key) (\($0.error ?? "from an earlier run"), \($0.process))" }
+        let letters = cache.deadLetters.prefix(5).map {
+            "\($0.key) (\($0.error ?? "from an earlier run"), \($0.process))"
+        }
         for (label, items) in [("hot keys", hot), ("dead letters", letters)] where !items.isEmpty {
             lines += Self.wrapped(TerminalText.escaped("\(label): \(items.joined(separator: ", "))"), columns: columns)
         }
         let rows = cache.users.map { [$0.process.name] + CacheTables.cells(for: $0.figures) }
-        return lines + [""] + self.table(CacheTables.processColumns, rows: rows, optional: CacheTables.optional).lines(width: columns)
+        return lines + [""]
+            + self.table(CacheTables.processColumns, rows: rows, optional: CacheTables.optional).lines(width: columns)
     }
 
     // MARK: - Text

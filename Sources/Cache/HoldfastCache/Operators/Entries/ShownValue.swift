@@ -26,12 +26,17 @@ package struct ShownValue: Sendable {
 
     private static func read(_ view: CacheEntryView) -> (Form, String) {
         if case .unreadable = view.inspection.content { return (.undecodable, "The entry \(view.absence ?? "").") }
-        guard view.absence == nil, let envelope = view.envelope else { return (.absent, "The key \(view.absence ?? "").") }
+        guard view.absence == nil, let envelope = view.envelope else {
+            return (.absent, "The key \(view.absence ?? "").")
+        }
         guard envelope.form?.keyID == nil else {
             return (.encrypted, "The value is encrypted; `holdfast cache get --key-file` prints it.")
         }
         func tooLarge(_ size: Int) -> (Form, String) {
-            (.tooLarge, "The value has \(size) bytes, and at most \(Self.limit) are shown; `holdfast cache get` prints it.")
+            (
+                .tooLarge,
+                "The value has \(size) bytes, and at most \(Self.limit) are shown; `holdfast cache get` prints it."
+            )
         }
         // Checked before the value is decompressed.
         let size = max(envelope.form?.decodedSize ?? 0, envelope.payload.count)

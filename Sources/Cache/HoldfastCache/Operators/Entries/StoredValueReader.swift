@@ -32,7 +32,9 @@ package struct ValueFormats: Sendable {
     package init() {}
 
     /// The name of a compression.
-    func name(ofCompression id: UInt8) -> String { self.compressions.first { $0.id == id }?.name ?? "compression \(id)" }
+    func name(ofCompression id: UInt8) -> String {
+        self.compressions.first { $0.id == id }?.name ?? "compression \(id)"
+    }
 }
 
 /// Decrypts and decompresses the values of a cache for people, without knowing their types.
@@ -56,7 +58,10 @@ package struct StoredValueReader: Sendable {
     ) {
         self.namespace = namespace
         self.encryption = encryption
-        self.packing = ValuePacking(compressions: formats.compressions + (trained.map { [$0] } ?? []), encryption: encryption)
+        self.packing = ValuePacking(
+            compressions: formats.compressions + (trained.map { [$0] } ?? []),
+            encryption: encryption
+        )
     }
 
     /// What the codec made.

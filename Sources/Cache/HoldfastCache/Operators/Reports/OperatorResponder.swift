@@ -106,7 +106,9 @@ final class OperatorResponder: Sendable {
             guard let before = session.reads.updateValue(reads, forKey: caches[index].name),
                 let since = session.reportedAt
             else { continue }
-            caches[index].figures[.readsPerSecond] = Int64((Double(reads - before) * 1e9 / Double(now - since)).rounded())
+            caches[index].figures[.readsPerSecond] = Int64(
+                (Double(reads - before) * 1e9 / Double(now - since)).rounded()
+            )
         }
         session.reportedAt = now
         let report = ProcessReport(
@@ -121,7 +123,9 @@ final class OperatorResponder: Sendable {
 
     private func profile(_ service: CacheService, for request: ReportExchange.ProfileRequest) async {
         let duration = Duration.milliseconds(request.milliseconds)
-        guard ReportExchange.profileDurations.contains(duration), let whole = try? await service.profile(for: duration)
+        let locks = service.state.withLock { $0.otherLocks }
+        guard ReportExchange.profileDurations.contains(duration),
+            let whole = try? await service.profile(for: duration, including: locks)
         else { return }
         let profile = whole.withKeys(onlyOf: Set(service.caches.filter(\.isShared).map(\.name)))
         for _ in 0..<Self.profileAttempts {

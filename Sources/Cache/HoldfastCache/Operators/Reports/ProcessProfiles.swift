@@ -31,7 +31,11 @@ package struct ProcessProfiles: Sendable {
     /// The profiles for scripts.
     package var members: JSONObject {
         let answers = self.answers.map { answer -> JSONValue in
-            .object(answer.process.identity + ["profile": answer.profile?.jsonValue ?? .null, "error": .optional(answer.error)])
+            .object(
+                answer.process.identity + [
+                    "profile": answer.profile?.jsonValue ?? .null, "error": .optional(answer.error),
+                ]
+            )
         }
         return [
             "duration_s": .decimal(self.duration.inSeconds, places: 3), "processes": .array(answers),
@@ -63,7 +67,11 @@ extension CacheOperator {
             var result = ProcessProfiles(duration: duration)
             guard let exchange = self.exchange else { return result }
             let id = Hex.text(of: UInt64.random(in: 0...UInt64.max))
-            let request = ReportExchange.ProfileRequest(id: id, milliseconds: duration.millisecondsRoundedUp, process: process)
+            let request = ReportExchange.ProfileRequest(
+                id: id,
+                milliseconds: duration.millisecondsRoundedUp,
+                process: process
+            )
             try await exchange.add(request)
             result.problem = await self.announce()
             result.answers = try await self.answers(to: request, from: exchange)
@@ -93,11 +101,13 @@ extension CacheOperator {
                     for case (let id, let bytes?) in zip(asked, try await exchange.profiles(of: asked, for: request)) {
                         let profile = ServiceProfile(json: String(decoding: bytes, as: UTF8.self))
                         answers[id]?.profile = profile
-                        answers[id]?.error = profile == nil ? "its profile has a format that this version cannot read" : nil
+                        answers[id]?.error =
+                            profile == nil ? "its profile has a format that this version cannot read" : nil
                         missing.removeAll { $0 == id }
                     }
                 }
-                let isDiscovered = allListen && !answers.isEmpty || self.clock.now >= start.after(ReportExchange.discoveryTime)
+                let isDiscovered =
+                    allListen && !answers.isEmpty || self.clock.now >= start.after(ReportExchange.discoveryTime)
                 if missing.isEmpty && isDiscovered || self.clock.now >= end { break }
             } catch let error as CacheError where error.isTemporary {
                 guard self.clock.now >= end else { continue }

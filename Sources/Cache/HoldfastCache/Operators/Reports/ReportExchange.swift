@@ -129,7 +129,9 @@ struct ReportExchange: Sendable {
         var report = report
         var payload = try Self.encoded(report)
         while payload.count > Self.largestReport, report.shorten() { payload = try Self.encoded(report) }
-        if let last, let slot = try await self.write(payload, to: last.key, for: Self.reportTTL, if: .version(last.version)) {
+        if let last,
+            let slot = try await self.write(payload, to: last.key, for: Self.reportTTL, if: .version(last.version))
+        {
             return slot
         }
         let keys = Array(Self.reportKeys.shuffled().prefix(Self.probes))
@@ -142,7 +144,12 @@ struct ReportExchange: Sendable {
     /// Stores the profile of a process.
     func store(_ profile: ServiceProfile, of process: String, for request: ProfileRequest) async throws {
         let payload = Array(profile.fitting(bytes: Self.largestProfile).json.utf8)
-        _ = try await self.write(payload, to: Self.key(of: request, process: process), for: Self.profileTTL, if: .always)
+        _ = try await self.write(
+            payload,
+            to: Self.key(of: request, process: process),
+            for: Self.profileTTL,
+            if: .always
+        )
     }
 
     // MARK: - Records
@@ -183,7 +190,8 @@ struct ReportExchange: Sendable {
 
     /// Writes to the first of some slots that is free.
     private func claim(_ keys: [String], with payload: [UInt8], for ttl: Duration) async throws -> Slot? {
-        for (key, entry) in zip(keys, try await self.read(keys, ofAtMost: Self.largestReport)) where entry.payload == nil {
+        for (key, entry) in zip(keys, try await self.read(keys, ofAtMost: Self.largestReport))
+        where entry.payload == nil {
             if let slot = try await self.write(payload, to: key, for: ttl, if: .version(entry.version)) { return slot }
         }
         return nil

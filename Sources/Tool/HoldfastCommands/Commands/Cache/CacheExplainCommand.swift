@@ -50,7 +50,9 @@ package struct CacheExplainCommand: AsyncParsableCommand {
             lock: lock,
             rejection: rejection
         )
-        guard self.output.format == .table else { return try Output.line(explanation.json { StatusView.json($0) }.text) }
+        guard self.output.format == .table else {
+            return try Output.line(explanation.json { StatusView.json($0) }.text)
+        }
         for line in explanation.lines { try Output.line(line) }
     }
 

@@ -114,7 +114,10 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
     package func run() async throws {
         let cache = try self.target.open()
         func recording<Result>(_ details: [String: String], change: () async throws -> Result) async throws -> Result {
-            try await self.audit.recording(AuditedChange(.invalidate, of: self.target.namespace, details: [details]), change: change)
+            try await self.audit.recording(
+                AuditedChange(.invalidate, of: self.target.namespace, details: [details]),
+                change: change
+            )
         }
         if let key = self.key {
             let shown = TerminalText.escaped(key)

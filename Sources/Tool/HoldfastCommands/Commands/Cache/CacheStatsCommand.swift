@@ -46,7 +46,8 @@ package struct CacheStatsCommand: AsyncParsableCommand {
         if let namespace = self.namespace { _ = try TierInspector(tier, namespace: namespace) }
         let redis = tier.servers.compactMap { $0 as? RedisCacheTier }
         for server in redis { try await server.refuseNode() }
-        var (census, progress) = (TierCensus(of: self.namespace, in: tier), Progress())
+        var census = TierCensus(of: self.namespace, in: tier)
+        var progress = Progress()
         while !census.isComplete {
             try await census.countPage()
             progress.show("\(census.counts.values.reduce(0) { $0 + $1.entries }) entries so far …")

@@ -57,7 +57,11 @@ package struct CacheWarmCommand: AsyncParsableCommand {
         let inbox = SignalInbox()
         do {
             let (file, skipsBad) = (self.file, self.skipsBad)
-            let change = AuditedChange(.cacheSet, of: self.target.namespace, details: [["command": "warm", "file": file]])
+            let change = AuditedChange(
+                .cacheSet,
+                of: self.target.namespace,
+                details: [["command": "warm", "file": file]]
+            )
             try await self.audit.recording(change) {
                 try await inbox.cancelling { try await work.load(file, skipsBad: skipsBad) }
             } results: { _ in
