@@ -1,0 +1,366 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+import HoldfastCache
+import HoldfastCore
+import HoldfastSupport
+import HoldfastTestSupport
+import HoldfastTesting
+import Synchronization
+import Testing
+
+/// A tier like those that `holdfast` opens, which can refuse the records of reports, and counts endlessly if asked to.
+private final class OpenTier: CountingTier {
+    let inner: MemoryCacheTier
+    let clock: ManualClock
+    let refusesReports = Atomic(false)
+    let pages = Atomic(0)
+    let lastPage: Int
+    let name = "open"
+
+    init(_ clock: ManualClock, pages: Int = 1) {
+        (self.inner, self.clock, self.lastPage) = (MemoryCacheTier(clock: clock), clock, pages)
+    }
+
+    func run() async throws {}
+
+    func read(_ keys: [String], in namespace: String) async throws -> TierReading {
+        try await self.inner.read(keys, in: namespace)
+    }
+
+    func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
+        if self.refusesReports.load(ordering: .relaxed), writes.contains(where: { $0.key.hasPrefix("process/") }) {
+            throw CacheError(.tierRefused, "no access")
+        }
+        return try await self.inner.write(writes, in: namespace)
+    }
+
+    func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
+        try await self.inner.remove(keys, in: namespace, keepFor: keepFor)
+    }
+
+    func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64 {
+        try await self.inner.invalidate(scope, in: namespace, keepFor: keepFor)
+    }
+
+    func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {
+        try await self.inner.marks(of: tags, in: namespace)
+    }
+
+    func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage {
+        try await self.inner.keys(in: namespace, prefix: prefix, after: cursor)
+    }
+
+    /// Each page takes 10 ms, and has 1,000 entries of a cache and of each namespace that is none.
+    func countKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage {
+        self.pages.add(1, ordering: .relaxed)
+        try await self.clock.sleep(for: .milliseconds(10))
+        var counts = KeyCounts()
+        counts.entries = 1000
+        let names = ["big", "holdfast:reports", "holdfast:locks", "hf-dictionaries", "big#keys"]
+        let page = (cursor.flatMap { Int($0) } ?? 0) + 1
+        return KeyCountPage(
+            counts: Dictionary(uniqueKeysWithValues: names.map { (Array($0.utf8), counts) }),
+            next: page < self.lastPage ? "\(page)" : nil
+        )
+    }
+}
+
+private struct RefusingWriter: CacheWriter {
+    func write(_ changes: [CacheChange<String, String>]) async throws { throw PermanentWriteFailure("secret value") }
+}
+
+/// A running service with the shared cache `products` and the local cache `sessions`.
+private struct Shop: Sendable {
+    let service: CacheService
+    let products: SharedCache<String, String>
+    let sessions: Cache<String, String>
+    let task: Task<Void, any Error>
+
+    init(_ tier: any CacheTier, bus: (any CacheBus)?, clock: ManualClock, answers: Bool = true) async throws {
+        var configuration = CacheServiceConfiguration()
+        configuration.answersOperators = answers
+        let service = try CacheService(configuration: configuration, tier: tier, bus: bus, clock: clock)
+        self.service = service
+        self.products = try service.sharedCache("products", of: String.self, keyedBy: String.self) {
+            $0.options.tags = ["shop"]
+            $0.writing = .behind(RefusingWriter())
+        }
+        self.sessions = try service.cache("sessions", of: String.self, keyedBy: String.self) {
+            $0.writing = .behind(RefusingWriter())
+        }
+        self.task = Task.simulated { try await service.run() }
+        try await clock.settle()
+    }
+
+    func read(_ key: String, times: Int = 1) async throws {
+        for _ in 0..<times { _ = try await self.products.value(for: key) { "secret value" } }
+    }
+
+    func stop() async {
+        self.task.cancel()
+        _ = await self.task.result
+    }
+}
+
+@Suite("Operators of caches")
+struct CacheOperatorTests {
+    private struct Stage: Sendable {
+        let clock: ManualClock
+        let tier: MemoryCacheTier
+        let bus: MemoryCacheBus
+        let shops: [Shop]
+        let caches: CacheOperator
+
+        /// Asks every two seconds for a time, as a page does.
+        @discardableResult
+        func watch(for seconds: Int) async throws -> CacheOverview {
+            for _ in 0..<seconds / 2 {
+                _ = try await self.caches.overview()
+                try await self.clock.sleep(for: .seconds(2))
+            }
+            return try await self.caches.overview()
+        }
+    }
+
+    private func withStage(_ body: @escaping @Sendable (Stage) async throws -> Void) throws {
+        try simulate { clock in
+            let (tier, bus) = (MemoryCacheTier(clock: clock), MemoryCacheBus(clock: clock))
+            let shops = [try await Shop(tier, bus: bus, clock: clock), try await Shop(tier, bus: bus, clock: clock)]
+            let caches = CacheOperator(tier: tier, bus: bus, clock: clock)
+            try await body(Stage(clock: clock, tier: tier, bus: bus, shops: shops, caches: caches))
+            for shop in shops { await shop.stop() }
+        }
+    }
+
+    private static func code(_ call: () async throws -> Void) async -> CacheError.Code? {
+        do { try await call() } catch { return (error as? CacheError)?.code }
+        return nil
+    }
+
+    // MARK: - Reports
+
+    @Test func `processes report their sums, hot keys and dead letters, without values and local keys`() throws {
+        try self.withStage { stage in
+            try await stage.shops[0].read("a", times: 3)
+            try await stage.shops[1].read("a")
+            let first = try await stage.caches.overview()
+            #expect(first.processes.count == 2 && first.caches.map(\.name) == ["products", "sessions"])
+            let figures = first.caches[0].figures
+            #expect([figures[.reads], figures[.hits], figures[.entries], figures[.tierHits]] == [4, 2, 2, 1])
+            #expect(figures[.bytes] > 0 && first.caches.map(\.isShared) == [true, false])
+
+            try await stage.shops[0].read("hot", times: 90)
+            try await stage.shops[1].read("a", times: 10)
+            try await stage.shops[0].products.writeToSource("secret value", for: "lost")
+            try await stage.shops[0].sessions.writeToSource("secret value", for: "secret key")
+            for _ in 0..<50 { _ = stage.shops[0].sessions.cached("secret key") }
+            try await stage.clock.sleep(for: .seconds(2))
+            let products = try await stage.caches.overview(of: "products")
+            #expect(products.hotKeys.map(\.key) == ["hot", "a"] && products.hotKeys[0].share == 0.9)
+            #expect(products.figures[.readsPerSecond] == 50)
+            #expect(products.deadLetters.map { [$0.key, $0.error] } == [["lost", "PermanentWriteFailure"]])
+            #expect(try await stage.caches.overview(of: "sessions").figures[.deadLetters] == 1)
+
+            let profiles = try await stage.caches.profile(for: .seconds(1), process: nil)
+            #expect(profiles.answers.compactMap(\.profile).count == 2 && profiles.json.text.contains(#""key":"hot""#))
+            let keys = try await stage.tier.keys(in: "holdfast:reports", prefix: "", after: nil).keys
+            let records = try await stage.tier.read(keys, in: "holdfast:reports").entries.compactMap(\.payload)
+            #expect(records.count == 6)
+            #expect(!records.contains { String(decoding: $0, as: UTF8.self).contains("secret") })
+        }
+    }
+
+    @Test func `nothing is sent or kept while nobody asks, and asking is no traffic of a cache`() throws {
+        try self.withStage { stage in
+            try await stage.clock.sleep(for: .seconds(120))
+            #expect(stage.tier.counts.reads + stage.tier.counts.writes + stage.bus.published == 0)
+            try await stage.shops[0].read("a")
+            let before = stage.shops[0].products.statistics()
+            try await stage.watch(for: 20)
+            try await stage.shops[0].read("a")
+            let after = stage.shops[0].products.statistics()
+            #expect(after.hits == before.hits + 1 && after.tierReadTimes == before.tierReadTimes)
+
+            try await stage.clock.sleep(for: .seconds(45))
+            let counts = stage.tier.counts
+            try await stage.clock.sleep(for: .seconds(120))
+            #expect(stage.tier.counts == counts)
+            #expect(try await stage.tier.keys(in: "holdfast:reports", prefix: "", after: nil).keys.isEmpty)
+        }
+    }
+
+    @Test func `a version that does not know the announcement notices no gap`() throws {
+        try self.withStage { stage in
+            try await stage.watch(for: 6)
+            let messages = Mutex<[BusMessage?]>([])
+            let subscription = stage.bus.subscribe { event in
+                if case .message(let bytes) = event { messages.withLock { $0.append(BusMessage(bytes)) } }
+            }
+            defer { subscription.cancel() }
+            try await stage.watch(for: 20)
+            var sequences = BusSequences()
+            let verdicts = messages.withLock { $0 }.map {
+                $0.map { sequences.take(origin: $0.origin, sequence: $0.sequence) }
+            }
+            #expect(verdicts.count > 2 && verdicts.allSatisfy { $0 == .next || $0 == .repeated })
+        }
+    }
+
+    @Test func `ended processes disappear, new ones appear, and damaged records are ignored`() throws {
+        try self.withStage { stage in
+            let ids = Set(try await stage.watch(for: 2).processes.map(\.id))
+            await stage.shops[0].stop()
+            let junk = [Array("{".utf8), Array(#"{"v":2,"body":{}}"#.utf8)].enumerated().map {
+                TierWrite(key: "process/\($0)", payload: $1, timeToLive: .seconds(60))
+            }
+            _ = try await stage.tier.write(junk, in: "holdfast:reports")
+            let silent = try await Shop(stage.tier, bus: stage.bus, clock: stage.clock, answers: false)
+            let new = try await Shop(stage.tier, bus: stage.bus, clock: stage.clock)
+            let now = try await stage.watch(for: 12).processes.map(\.id)
+            #expect(now.count == 2 && ids.intersection(now).count == 1)
+            for shop in [silent, new] { await shop.stop() }
+        }
+    }
+
+    @Test func `reports and profiles outlast an outage, which opens no breaker, and a loss of all data`() throws {
+        try self.withStage { stage in
+            async let profiles = stage.caches.profile(for: .seconds(3), process: nil)
+            try await stage.clock.sleep(for: .seconds(2))
+            stage.tier.fault = .fail
+            #expect(await Self.code { _ = try await stage.caches.overview() } == .tierUnavailable)
+            try await stage.clock.sleep(for: .seconds(2))
+            stage.tier.fault = .none
+            #expect(try await profiles.answers.compactMap(\.profile).count == 2)
+
+            stage.tier.fault = .fail
+            try await stage.clock.sleep(for: .seconds(15))
+            #expect(
+                stage.shops[0].service.report().tier == .closed && stage.shops[0].service.report().failing == [.reports]
+            )
+            stage.tier.forget()
+            stage.tier.fault = .none
+            #expect(try await stage.watch(for: 4).processes.count == 2)
+            #expect(stage.shops[0].service.failures.isEmpty)
+        }
+    }
+
+    @Test func `a process without a bus answers within its report interval, and reports a refusal`() throws {
+        try simulate { clock in
+            let tier = OpenTier(clock)
+            let shop = try await Shop(
+                FallbackTier(primary: tier, secondary: MemoryCacheTier(clock: clock), clock: clock),
+                bus: nil,
+                clock: clock
+            )
+            let caches = CacheOperator(tier: tier, clock: clock)
+            #expect(try await caches.overview().isCollecting)
+            #expect(try await caches.profile(for: .seconds(1), process: nil).answers.compactMap(\.profile).count == 1)
+            #expect(try await caches.profile(for: .seconds(1), process: "no such").answers.isEmpty)
+            #expect(
+                await Self.code { _ = try await caches.profile(for: .seconds(61), process: nil) } == .invalidArgument
+            )
+
+            tier.refusesReports.store(true, ordering: .relaxed)
+            try await clock.sleep(for: .seconds(3))
+            #expect(shop.service.report().failing == [.reports] && shop.service.report().hasFallenBack == false)
+            try await shop.read("a")
+            #expect(shop.products.statistics().tierFailures == 0)
+            await shop.stop()
+        }
+    }
+
+    @Test func `a million keys are counted in steps that viewers share`() throws {
+        try simulate { clock in
+            let tier = OpenTier(clock, pages: 1000)
+            let caches = CacheOperator(tier: tier, clock: clock)
+            let viewers = (0..<20).map { _ in Task.simulated { try await caches.overview() } }
+            // Another viewer takes over from one that leaves.
+            try await clock.settle()
+            for viewer in viewers.prefix(10) { viewer.cancel() }
+            for viewer in viewers.suffix(10) { #expect(try await viewer.value.count?.isComplete == false) }
+            #expect(tier.pages.load(ordering: .relaxed) < 70)
+            var overview = try await caches.overview()
+            for _ in 0..<25 where overview.count?.isComplete == false {
+                try await clock.sleep(for: .seconds(2))
+                overview = try await caches.overview()
+            }
+            #expect(overview.caches.map(\.name) == ["big"] && overview.caches[0].stored?.entries == 1_000_000)
+        }
+    }
+
+    // MARK: - Entries
+
+    @Test func `changes reach the memory of processes, and an unknown cache gets none`() throws {
+        try self.withStage { stage in
+            for key in ["a", "b"] { try await stage.shops[0].read(key) }
+            #expect(try await stage.caches.explain("a", in: "products").lines[0].hasPrefix("'a' is fresh"))
+            #expect(try await stage.caches.remove("a", in: "products").wasThere)
+            try await stage.clock.settle()
+            #expect(try await stage.shops[0].products.get("a") == nil)
+            #expect(try await stage.shops[0].products.get("b") != nil)
+            _ = try await stage.caches.invalidate(.tag("shop"), in: "products")
+            try await stage.clock.settle()
+            #expect(try await stage.shops[0].products.get("b") == nil)
+
+            let codes: [String: CacheError.Code] = [
+                "prodcuts": .unknownCache, "sessions": .unknownCache, "holdfast:reports": .invalidArgument,
+            ]
+            for (name, code) in codes {
+                #expect(await Self.code { _ = try await stage.caches.remove("a", in: name) } == code)
+                #expect(await Self.code { _ = try await stage.caches.invalidate(.all, in: name) } == code)
+            }
+            #expect(
+                await Self.code { _ = try await stage.caches.invalidate(.prefix(""), in: "products") }
+                    == .invalidArgument
+            )
+            #expect(stage.tier.counts.removals == 1 && stage.tier.counts.invalidations == 1)
+        }
+    }
+
+    @Test func `pages list each key once, and sizes are by group`() throws {
+        try self.withStage { stage in
+            let drafts = (0..<250).map {
+                TierEditor.Draft(key: "\($0 < 50 ? "eu" : "us")/\($0)", value: [UInt8](repeating: 49, count: $0 + 1))
+            }
+            _ = try await TierEditor(try TierInspector(stage.tier, namespace: "plain"), bus: nil).write(drafts)
+            var (entries, cursor): ([JSONValue], String?) = ([], nil)
+            repeat {
+                let page = try await stage.caches.entries(of: "plain", prefix: "us/", after: cursor, limit: 70)
+                #expect(page.entries.count <= 70)
+                (entries, cursor) = (entries + page.entries, page.next)
+            } while cursor != nil
+            #expect(entries.count == 200 && Set(entries).count == 200)
+            for cursor in ["", "-1", "x:1", "0:x"] {
+                let code = await Self.code {
+                    _ = try await stage.caches.entries(of: "plain", prefix: "", after: cursor, limit: 1)
+                }
+                #expect(code == .invalidArgument)
+            }
+            let sizes = try await stage.caches.sizes(of: "plain")
+            #expect(
+                sizes.isComplete && sizes.groups.map(\.entries) == [200, 50] && sizes.largest.first?.key == "us/249"
+            )
+        }
+    }
+
+    @Test func `a value is shown, or the reason why not`() throws {
+        try self.withStage { stage in
+            let editor = TierEditor(try TierInspector(stage.tier, namespace: "plain"), bus: nil)
+            func form(of value: [UInt8], codec: UInt8) async throws -> ShownValue.Form {
+                var format = EntryFormat()
+                format.codec = codec
+                _ = try await editor.write([TierEditor.Draft(key: "k", value: value)], as: format)
+                return try await stage.caches.value(of: "k", in: "plain").form
+            }
+            #expect(try await form(of: Array("[1]".utf8), codec: 1) == .json)
+            #expect(try await stage.caches.value(of: "k", in: "plain").text == "[1]")
+            #expect(try await form(of: Array("[1".utf8), codec: 1) == .undecodable)
+            #expect(try await form(of: Array("a: 1\n".utf8), codec: 7) == .text)
+            #expect(try await form(of: [0, 255], codec: 4) == .binary)
+            #expect(try await form(of: [UInt8](repeating: 49, count: ShownValue.limit + 1), codec: 1) == .tooLarge)
+            #expect(try await stage.caches.value(of: "k", in: "plain").json.text.utf8.count < 1000)
+            #expect(try await stage.caches.value(of: "other", in: "plain").form == .absent)
+        }
+    }
+}
