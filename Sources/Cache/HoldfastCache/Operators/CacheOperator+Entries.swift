@@ -152,7 +152,9 @@ extension CacheOperator {
 package struct EntryPage: Sendable {
     /// The entries, without their values.
     package let entries: [JSONValue]
-    /// The cursor of the next page; `nil` on the last one. A page can be empty although more follow.
+    /// The cursor of the next page; `nil` on the last one.
+    ///
+    /// A page can be empty although more follow.
     package let next: String?
 
     /// The page for scripts.

@@ -88,9 +88,14 @@ public final class CacheOperator: Sendable {
                     overview.problems.append("\(what): \(error.message)")
                 }
             }
-            var (busProblem, memory, processes): (String?, TierMemory?, [ProcessReport]) = (nil, nil, [])
-            try await attempt("processes cannot be asked") { busProblem = try await self.watch() }
+            var (watchProblem, memory, processes): (String?, TierMemory?, [ProcessReport]) = (nil, nil, [])
             try await attempt("the memory of the tier is unknown") { memory = try await self.tierMemory() }
+            // A server that has just answered can still be unavailable for writes.
+            do { watchProblem = try await self.watch() } catch let error as CacheError
+                where memory != nil || !error.isTierOutage
+            {
+                watchProblem = "processes cannot be asked: \(error.message)"
+            }
             var census = self.state.withLock { $0.census }
             await census.advance(in: self.tier, clock: self.clock)
             self.state.withLock { [census] in $0.census = census }
@@ -105,7 +110,7 @@ public final class CacheOperator: Sendable {
             (overview.memory, overview.processes, overview.count) = (
                 memory, processes, census.count(at: self.clock.now)
             )
-            overview.problems += [busProblem, census.problem].compactMap(\.self)
+            overview.problems += [watchProblem, census.problem].compactMap(\.self)
             overview.listCaches(counts: census.counts)
             self.state.withLock { [overview] in $0.overview = overview }
             return overview

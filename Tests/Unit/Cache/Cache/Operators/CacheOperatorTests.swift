@@ -66,6 +66,13 @@ private final class OpenTier: CountingTier {
     }
 }
 
+private struct ClearSeal: CacheEncryption {
+    func seal(_ bytes: ArraySlice<UInt8>, authenticating context: [UInt8]) -> SealedValue {
+        SealedValue(keyID: 1, bytes: bytes)
+    }
+    func open(_ value: SealedValue, authenticating context: [UInt8]) -> [UInt8] { Array(value.bytes) }
+}
+
 private struct RefusingWriter: CacheWriter {
     func write(_ changes: [CacheChange<String, String>]) async throws { throw PermanentWriteFailure("secret value") }
 }
@@ -270,6 +277,20 @@ struct CacheOperatorTests {
         }
     }
 
+    @Test func `reports of a sharded tier need only its first shard`() throws {
+        try simulate { clock in
+            let (first, second, bus) = (
+                MemoryCacheTier(clock: clock), MemoryCacheTier(clock: clock), MemoryCacheBus(clock: clock)
+            )
+            let shards = [ShardedTier.Shard("b", tier: second), ShardedTier.Shard("a", tier: first)]
+            let shop = try await Shop(try ShardedTier(shards, clock: clock), bus: bus, clock: clock)
+            second.fault = .fail
+            let caches = CacheOperator(tier: try ShardedTier(shards.reversed(), clock: clock), bus: bus, clock: clock)
+            #expect(try await caches.overview().processes.count == 1 && first.counts.invalidations == 0)
+            await shop.stop()
+        }
+    }
+
     @Test func `a million keys are counted in steps that viewers share`() throws {
         try simulate { clock in
             let tier = OpenTier(clock, pages: 1000)
@@ -361,6 +382,10 @@ struct CacheOperatorTests {
             #expect(try await form(of: [UInt8](repeating: 49, count: ShownValue.limit + 1), codec: 1) == .tooLarge)
             #expect(try await stage.caches.value(of: "k", in: "plain").json.text.utf8.count < 1000)
             #expect(try await stage.caches.value(of: "other", in: "plain").form == .absent)
+            var sealed = EntryFormat()
+            sealed.encryption = ClearSeal()
+            _ = try await editor.write([TierEditor.Draft(key: "k", value: [49])], as: sealed)
+            #expect(try await stage.caches.value(of: "k", in: "plain").form == .encrypted)
         }
     }
 }
