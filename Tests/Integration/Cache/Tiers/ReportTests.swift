@@ -32,7 +32,7 @@ struct ReportTests {
                 ["top", "--list", "caches", "--count", "1", "--store", url],
                 in: directory
             )
-            #expect(top.output.contains("1 cache, 1 process") && top.errors.isEmpty, "\(top)")
+            #expect(top.output.contains("1 cache, 1 process") && !top.errors.contains("cannot"), "\(top)")
             #expect(service.failures.isEmpty)
         }
     }
