@@ -59,6 +59,7 @@ public final class HoldfastService: Sendable {
         self.locks = locks
         self.caches = caches
         self.loadLocks = loadLocks
+        caches.state.withLock { $0.otherLocks = locks }
     }
 
     /// The error that has ended the service, such as a journal that cannot be opened; otherwise `nil`.

@@ -174,6 +174,11 @@ final class BusPort: Sendable {
                     continue
                 }
                 guard message.origin != self.origin, message.concerns(self.keyspace) else { continue }
+                // All announcements of operators have the same sender and number.
+                guard message.namespace != ReportExchange.namespace else {
+                    onUpdate(.changes([], namespace: message.namespace))
+                    continue
+                }
                 let verdict = sequences.take(origin: message.origin, sequence: message.sequence)
                 if verdict == .repeated { continue }
                 onUpdate(.changes(message.changes, namespace: message.namespace))
