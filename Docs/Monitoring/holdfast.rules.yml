@@ -192,7 +192,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }}: A part of the cache service does not work ({{ $labels.part }})."
-          description: "The service keeps trying. Meanwhile processes may serve values that were removed, or the source may lack changes. Next step: look for the reason in the log of the program"
+          description: "The service keeps trying. Meanwhile processes may serve values that were removed, or the source may lack changes. If the part is reports, only operators lack figures. Next step: look for the reason in the log of the program"
       - alert: HoldfastDeadLetters
         expr: |-
           holdfast_cache_dead_letters > 0

@@ -162,7 +162,7 @@ extension AlertRule {
         "A part of the cache service does not work ({part}).",
         advice:
             "The service keeps trying. Meanwhile processes may serve values that were removed, or the source may lack "
-            + "changes.",
+            + "changes. If the part is reports, only operators lack figures.",
         nextStep: "look for the reason in the log of the program"
     )
 
