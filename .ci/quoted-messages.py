@@ -55,7 +55,7 @@ C_COMMENT = r"//[^\n]*|/\*.*?\*/"
 OPENINGS = {
     ".swift": rf'{C_COMMENT}|(?P<open>"""|"|##?"""|##?")',
     ".c": rf"""{C_COMMENT}|'\\?.'|(?P<open>")""",
-    ".html": rf"""<!--.*?-->|{C_COMMENT}|(?P<open>["'`])""",  # the script of the dashboard
+    ".js": rf"""{C_COMMENT}|/"[^\n]*/g|(?P<open>["'`])""",  # the scripts of the dashboard
     ".lua": r"""--[^\n]*|(?P<open>["'])""",
 }
 CONCATENATION = re.compile(r"\s*(?:\+|\.\.)?\s*")

@@ -13,6 +13,8 @@ struct DashboardQuery: Sendable, Hashable {
     var list = LockList.holders
     var order = LockList.Order.name
     var filter = ""
+    /// What the names of the locks in the rows and groups begin with.
+    var prefix = ""
     var limit = 100
     var lock: Resource?
 
@@ -24,6 +26,7 @@ struct DashboardQuery: Sendable, Hashable {
         self.order = self.list.usualOrder
         if let text = request.parameter("order") { self.order = try Self.choice(text, of: "order") }
         if let text = request.parameter("filter") { self.filter = text }
+        if let text = request.parameter("prefix") { self.prefix = text }
         if let text = request.parameter("limit") {
             guard let limit = Int(text), (1...Self.maximumRows).contains(limit) else {
                 throw HTTPError(.badRequest, message: "limit must be a number from 1 to \(Self.maximumRows)")

@@ -2,10 +2,17 @@
 
 #if Hummingbird
 import Holdfast
+import HoldfastAlerts
 import HoldfastCache
 import HoldfastCore
 import HoldfastSupport
 import HoldfastViews
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// The JSON of the dashboard, which its page draws.
 struct DashboardView {
@@ -17,7 +24,7 @@ struct DashboardView {
     /// The path of the API, if the viewer may revoke the selected lock.
     var api: String?
     /// The alerts that fire now.
-    var alerts: [String] = []
+    var alerts: [Alert] = []
 
     /// The largest number of holders in the time line of a lock.
     private static let maximumSpans = 50
@@ -26,6 +33,7 @@ struct DashboardView {
     var json: JSONValue {
         let overview = self.state.overview
         let rows = self.query.list.rows(of: overview, by: self.query.order, matching: self.query.filter)
+            .filter { $0.status.resource.name.utf8.starts(with: self.query.prefix.utf8) }
         var members: JSONObject = [
             "read_at": .string(self.state.clock),
             "interval_s": StatusView.seconds(self.interval),
@@ -37,12 +45,14 @@ struct DashboardView {
             "oldest_wait_s": StatusView.seconds(overview.oldestWait),
             "acquired_per_s": self.state.rate.map { .decimal($0, places: 1) } ?? .null,
             "deadlocks": .array(overview.deadlocks.map { .string($0.description) }),
-            "alerts": .array(self.alerts.map(JSONValue.string)),
+            "alerts": .array(self.alerts.map { .string($0.text) }),
+            "alert_details": .array(self.alerts.map(Self.json)),
             "list": .string(self.query.list.rawValue),
             "order": .string(self.query.order.rawValue),
             "matching": .integer(Int64(rows.count)),
             "rows": .array(rows.prefix(self.query.limit).map(\.json)),
         ]
+        members += LockGroups(overview.resources, below: self.query.prefix).json
         if !overview.deadlocks.isEmpty {
             let resources = Set(overview.deadlocks.flatMap { $0.cycle.map(\.from.resource) })
             members["graph"] = WaitGraphView(resources.compactMap { overview.statuses[$0] }).drawing
@@ -85,6 +95,14 @@ struct DashboardView {
         ])
     }
 
+    private static func json(_ alert: Alert) -> JSONValue {
+        .object([
+            "name": .string(alert.name), "severity": .string(alert.severity.rawValue),
+            "summary": .string(alert.summary), "measured": .string(alert.measured), "advice": .string(alert.advice),
+            "next_step": .string(alert.nextStep), "since": .decimal(alert.startsAt.timeIntervalSince1970, places: 0),
+        ])
+    }
+
     private static func json(_ report: CacheReport) -> JSONValue {
         .object([
             "loads": .integer(Int64(report.loads)),
@@ -103,6 +121,7 @@ struct DashboardView {
                         "stale": .integer(Int64(clamping: statistics.staleServes)),
                         "evictions": .integer(Int64(clamping: statistics.evictions)),
                         "entries": .integer(Int64(statistics.count)),
+                        "bytes": .integer(Int64(statistics.bytes)),
                         "weight": .integer(Int64(statistics.weight)),
                         "capacity": .integer(Int64(statistics.capacity)),
                         "tier_failures": .integer(Int64(clamping: statistics.tierFailures)),

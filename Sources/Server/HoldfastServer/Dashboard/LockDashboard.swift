@@ -8,6 +8,7 @@ public import HoldfastCache
 import HoldfastCore
 import HoldfastHTTP
 import HoldfastSupport
+import HoldfastSystem
 public import Hummingbird
 import NIOCore
 import Synchronization
@@ -22,19 +23,41 @@ import Synchronization
 /// | route | answer |
 /// |---|---|
 /// | `GET /locks` | the page; it needs nothing from other servers |
-/// | `GET /locks/state` | the state as JSON; `list`, `order`, `filter`, `limit` and `lock` select what it contains |
+/// | `GET /locks/state` | the state as JSON; `list`, `order`, `filter`, `prefix`, `limit` and `lock` select what it contains |
 /// | `GET /locks/events` | the same as server-sent events, at each read of the store |
+/// | `GET /locks/trends` | the state of the store and the numbers of holders and waiters in the last hour |
+/// | `GET /locks/profile` | a profile of this process, which is recorded for `duration` seconds |
 /// | `GET /locks/explain` | why a read of `key` in `cache` returns a value of this process or not, as text |
 ///
-/// The page shows no values of caches. It does show names of locks, hosts and programs, so protect the routes with
-/// ``AccessControl`` or with the authentication of your application. With the path of a ``LockAPI``, operators can also
+/// The page shows no values of caches. It does show names of locks, keys, hosts and programs, so protect the routes
+/// with ``AccessControl`` or with the authentication of your application. With the path of a ``LockAPI``, operators can also
 /// ask holders to release a lock, or take it away from them.
 ///
 /// The store is read at most once in each interval, regardless of the number of viewers, and not at all without viewers.
 public final class LockDashboard: Sendable {
+    /// What the server around the page offers.
+    package struct Server: Sendable {
+        let store: String
+        let api: String?
+        let hasCaches: Bool
+        let hasTokens: Bool
+
+        /// Describes a server.
+        ///
+        /// - Parameters:
+        ///   - store: The name of the store, without a password.
+        ///   - api: The path of the API below that of the page.
+        ///   - hasCaches: Whether the API has caches and their profiles.
+        ///   - hasTokens: Whether the API has the clients of an access file.
+        package init(store: String, api: String?, hasCaches: Bool, hasTokens: Bool) {
+            (self.store, self.api, self.hasCaches, self.hasTokens) = (store, api, hasCaches, hasTokens)
+        }
+    }
+
     let feed: SurveyFeed
-    private let caches: CacheService?
-    private let api: String?
+    let caches: CacheService?
+    let recordings = ConcurrencyLimiter(capacity: 8)
+    private let server: Server
     private let alerts: CurrentAlerts?
     private let viewers = ConcurrencyLimiter(capacity: 400)
     /// What the last read showed, by what viewers want to see.
@@ -58,14 +81,26 @@ public final class LockDashboard: Sendable {
     ///   - interval: The time between two reads of the store. The default is 1 s.
     ///   - api: The path of a ``LockAPI`` below that of the page, such as `v1`; `nil` for a page that changes nothing.
     ///   - alerts: A sink of an `AlertService`, whose alerts the page shows.
-    public init(
+    public convenience init(
         locks: LockService,
         caches: CacheService? = nil,
         interval: Duration = .seconds(1),
         api: String? = nil,
         alerts: CurrentAlerts? = nil
     ) {
-        self.api = api
+        let server = Server(store: locks.capabilities.name, api: api, hasCaches: false, hasTokens: false)
+        self.init(locks: locks, caches: caches, interval: interval, alerts: alerts, server: server)
+    }
+
+    /// Creates the dashboard of a server that has more than locks.
+    package init(
+        locks: LockService,
+        caches: CacheService? = nil,
+        interval: Duration,
+        alerts: CurrentAlerts?,
+        server: Server
+    ) {
+        self.server = server
         self.alerts = alerts
         self.feed = SurveyFeed(locks: locks, interval: interval)
         self.caches = caches
@@ -77,24 +112,30 @@ public final class LockDashboard: Sendable {
     /// - Returns: The routes, for `router.addRoutes(_:atPath:)`.
     public func routes<Context: RequestContext>(for context: Context.Type = Context.self) -> RouteCollection<Context> {
         let routes = RouteCollection(context: context)
-        routes.get { _, _ in Self.page() }
+        routes.get { _, _ in DashboardPage.response() }
         routes.get("state") { request, _ in
             let query = try DashboardQuery(request)
-            return Response(
-                status: .ok,
-                headers: [.contentType: "application/json", .cacheControl: "no-store"],
-                body: ResponseBody(
-                    byteBuffer: ByteBuffer(
-                        string: self.state(in: try await self.feed.latest(), for: query, caller: .current)
-                    )
-                )
-            )
+            return Self.response(json: self.state(in: try await self.feed.latest(), for: query, caller: .current))
         }
+        routes.get("trends") { _, _ in
+            let trends = self.feed.trends.withLock { $0 }
+            let seesAll = Caller.current.client.allows(.seeNames)
+            return Self.response(json: trends.json(at: BootTime.now, countsLocks: seesAll).text)
+        }
+        routes.get("profile") { request, _ in try await self.profile(for: request) }
         routes.get("events") { request, context in
             try self.events(for: DashboardQuery(request), over: (context as? ServerRequestContext)?.connection)
         }
         routes.get("explain") { request, _ in try await self.explanation(for: request) }
         return routes
+    }
+
+    static func response(json: String) -> Response {
+        Response(
+            status: .ok,
+            headers: [.contentType: "application/json", .cacheControl: "no-store"],
+            body: ResponseBody(byteBuffer: ByteBuffer(string: json))
+        )
     }
 
     /// Explains a key of a cache.
@@ -120,6 +161,38 @@ public final class LockDashboard: Sendable {
     }
 
     private func state(in snapshot: SurveyFeed.Snapshot, for query: DashboardQuery, caller: Caller) -> String {
+        // Two objects are joined as text, because the second one is large and is made once for many viewers.
+        let own = JSONValue.object(self.surroundings(of: snapshot.visible(to: caller), for: caller.client)).text
+        return "\(own.dropLast()),\(self.sharedState(in: snapshot, for: query, caller: caller).dropFirst())"
+    }
+
+    /// The members about the viewer, the server and the last check of the store.
+    private func surroundings(of state: VisibleState, for client: AccessClient) -> JSONObject {
+        let check = self.feed.trends.withLock { $0.check }
+        var store: JSONObject = ["name": .string(self.server.store), "latency_s": .null, "problem": .null]
+        switch check {
+        case .success(let latency): store["latency_s"] = .decimal(latency.inSeconds, places: 6)
+        case .failure(let error): store["problem"] = .string(state.seesAll ? error.message : "its check has failed")
+        case nil: break
+        }
+        let roles = Set(client.rules.map(\.role.rawValue)).sorted()
+        return [
+            "viewer": .object([
+                "name": .string(client.name), "roles": .array(roles.map(JSONValue.string)),
+                "sees_locks": .bool(state.seesSome(\.locks)), "sees_caches": .bool(state.seesSome(\.caches)),
+                "sees_all": .bool(state.seesAll), "administers": .bool(client.allows(.administer)),
+            ]),
+            "server": .object([
+                "api": .optional(self.server.api), "caches": .bool(self.server.hasCaches),
+                "tokens": .bool(self.server.hasTokens), "alerts": .bool(self.alerts != nil),
+                "checks": .bool(check != nil),
+            ]),
+            "store": .object(store),
+            "age_s": .decimal(state.age.inSeconds, places: 3),
+        ]
+    }
+
+    private func sharedState(in snapshot: SurveyFeed.Snapshot, for query: DashboardQuery, caller: Caller) -> String {
         let selection = Selection(query: query, rules: caller.client.rules, problem: snapshot.problem)
         let known = self.shown.withLock { $0.number == snapshot.number ? $0.texts[selection] : nil }
         if let known { return known }
@@ -135,28 +208,9 @@ public final class LockDashboard: Sendable {
         let state = snapshot.visible(to: caller)
         var view = DashboardView(state: state, query: query, interval: self.feed.interval)
         view.caches = self.caches.flatMap(state.report)
-        view.alerts = self.alerts.map(state.lines) ?? []
-        if let lock = query.lock, caller.client.allows(.operate, lock: lock) { view.api = self.api }
+        view.alerts = self.alerts.map(state.firing) ?? []
+        if let lock = query.lock, caller.client.allows(.operate, lock: lock) { view.api = self.server.api }
         return view.json.text
-    }
-
-    /// The page, which may run only its own script and connect only to its own server.
-    private static func page() -> Response {
-        var random = SystemRandomNumberGenerator()
-        let nonce = (0..<4).map { _ in String(random.next() as UInt64, radix: 36) }.joined()
-        let page = String(decoding: PackageResources.dashboard_html, as: UTF8.self).replacing("NONCE", with: nonce)
-        let policy = """
-            default-src 'none'; script-src 'nonce-\(nonce)'; style-src 'nonce-\(nonce)'; connect-src 'self'; \
-            base-uri 'none'; form-action 'none'; frame-ancestors 'self'
-            """
-        return Response(
-            status: .ok,
-            headers: [
-                .contentType: "text/html; charset=utf-8", .cacheControl: "no-store", .contentSecurityPolicy: policy,
-                .xContentTypeOptions: "nosniff",
-            ],
-            body: ResponseBody(byteBuffer: ByteBuffer(string: page))
-        )
     }
 
     /// Sends the state at each read of the store, until the viewer leaves or its access ends.

@@ -7,7 +7,7 @@ import HoldfastSystem
 package import Metrics
 import Synchronization
 
-/// Checks regularly that a store grants locks, and keeps its gauges.
+/// Checks regularly that a store grants locks, and keeps its gauges and trends.
 ///
 /// Only ``run(log:)`` calls the store. A scrape therefore gets its answer in time even if the store is silent, and a read
 /// of a large store is not abandoned with the scrape that asked for it.
@@ -31,6 +31,8 @@ package final class StoreMonitor: Sendable {
     private static let checkLimit: Duration = .seconds(6)
     /// How long a scrape waits for a read.
     private static let readLimit: Duration = .seconds(2)
+    /// How long the trends repeat the last read; without viewers, only the alerts read the store, every 15 s.
+    private static let readValidity: Duration = .seconds(20)
 
     private let feed: SurveyFeed
     private let gauges: StoreGauges
@@ -88,7 +90,14 @@ package final class StoreMonitor: Sendable {
         do { try await self.feed.locks.probe(within: Self.checkLimit) } catch {
             problem = error as? LockError ?? LockError(.storeUnavailable, "\(error)")
         }
-        if !Task.isCancelled { self.note(problem, since: start).map(log) }
+        guard !Task.isCancelled else { return }
+        self.note(problem, since: start).map(log)
+        let (now, last) = (BootTime.now, self.feed.last)
+        let isCurrent = problem == nil && last.problem == nil && last.age < self.feed.interval + Self.readValidity
+        self.feed.trends.withLock { trends in
+            trends.add(check: problem.map { .failure($0) } ?? .success(.nanoseconds(now - start)), at: now)
+            if isCurrent { trends.add(last, at: now) }
+        }
     }
 
     /// Notes the result of a check that began at `start`, and returns a line for the log if the result is news.

@@ -53,6 +53,8 @@ final class SurveyFeed: Sendable {
     private let empty = Snapshot()
     /// The time between two reads.
     let interval: Duration
+    /// What the reads and the checks of the store have shown in the last hour.
+    let trends = Mutex(StoreTrends())
     private let state = Mutex(State())
 
     init(locks: LockService, interval: Duration) {
@@ -120,6 +122,7 @@ final class SurveyFeed: Sendable {
         let pause = isPart ? 0 : max(self.interval.nanoseconds, 4 * usual)
         let next = State(snapshot: snapshot, nextRead: BootTime.now + pause, duration: isPart ? 0 : duration)
         self.state.withLock { $0 = next }
+        self.trends.withLock { $0.add(snapshot, at: BootTime.now) }
         return snapshot
     }
 }

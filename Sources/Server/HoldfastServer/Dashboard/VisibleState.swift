@@ -16,13 +16,22 @@ struct VisibleState: Sendable {
     fileprivate let snapshot: SurveyFeed.Snapshot
     fileprivate let client: AccessClient
 
-    private var seesAll: Bool { self.client.allows(.seeNames) }
+    /// Whether the client may see all locks and caches.
+    var seesAll: Bool { self.client.allows(.seeNames) }
+
+    /// Whether the client may see any locks, or any caches.
+    func seesSome(_ patterns: (AccessRule) -> [ResourcePattern]?) -> Bool {
+        self.seesAll
+            || self.client.rules.contains { $0.role.permissions.contains(.seeNames) && patterns($0)?.isEmpty == false }
+    }
 
     /// Whether the client may see a lock.
     func shows(_ lock: Resource) -> Bool { self.client.allows(.seeNames, lock: lock) }
 
     /// The time of day of the last successful read.
     var clock: String { self.snapshot.clock }
+    /// The time since the last successful read.
+    var age: Duration { self.snapshot.age }
     /// Whether all locks were read.
     var isComplete: Bool { self.snapshot.isComplete }
     /// Why the last read failed; without the message of the store if that could name a hidden lock.
@@ -87,7 +96,7 @@ struct VisibleState: Sendable {
     }
 
     /// The alerts that fire now; none unless the client may see all, because they are about all locks and caches.
-    func lines(of alerts: CurrentAlerts) -> [String] { self.seesAll ? alerts.lines : [] }
+    func firing(of alerts: CurrentAlerts) -> [Alert] { self.seesAll ? alerts.firing : [] }
 }
 
 extension SurveyFeed.Snapshot {

@@ -148,6 +148,41 @@ final class Browser: Sendable {
         }
     }
 
+    /// Waits until the element with an id contains a text.
+    func wait(for text: String, in id: String, sourceLocation: SourceLocation = #_sourceLocation) async throws {
+        let expression = "document.getElementById('\(id)')?.textContent.includes(`\(text)`)"
+        try await self.wait(for: expression, sourceLocation: sourceLocation)
+    }
+
+    /// Clicks the last visible button or link with a title, as soon as there is one.
+    func click(_ title: String, sourceLocation: SourceLocation = #_sourceLocation) async throws {
+        let control = """
+            [...document.querySelectorAll('button:enabled, a')]
+              .findLast(control => control.textContent == `\(title)` && control.checkVisibility())
+            """
+        try await self.wait(
+            for: "(found => (found?.click(), found != null))(\(control))",
+            sourceLocation: sourceLocation
+        )
+    }
+
+    /// Types into the field that has the focus.
+    func type(_ text: String) async throws { try await self.call("Input.insertText", ["text": text]) }
+
+    /// Checks that the page fits a phone, that its controls are large enough for a finger, and that names made no HTML.
+    func checkOnPhone(_ name: String, sourceLocation: SourceLocation = #_sourceLocation) async throws {
+        try await self.show(width: 390, height: 844)
+        let small = """
+            [...document.querySelectorAll('a, button, input, select')].filter(control => control.checkVisibility())
+              .filter(control => Math.min(control.offsetWidth, control.offsetHeight) < 44).map(control => control.outerHTML)
+            """
+        #expect(try await self.value(small) == "", sourceLocation: sourceLocation)
+        let excess = "document.documentElement.scrollWidth - document.documentElement.clientWidth"
+        #expect(try await self.value(excess) == "0", sourceLocation: sourceLocation)
+        #expect(try await self.value("document.images.length") == "0", sourceLocation: sourceLocation)
+        try await self.takeScreenshot(name)
+    }
+
     /// Writes a picture of the page to the directory in `HOLDFAST_SCREENSHOTS`, for people to look at.
     func takeScreenshot(_ name: String) async throws {
         guard let directory = ProcessInfo.processInfo.environment["HOLDFAST_SCREENSHOTS"] else { return }

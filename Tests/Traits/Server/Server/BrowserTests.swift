@@ -22,20 +22,21 @@ struct BrowserTests {
     /// Serves the page of a lock service, and opens it in a browser.
     private static func withPage(
         of store: any LockStore = MemoryStore(),
+        caches: CacheService? = nil,
         test: @escaping @Sendable (Browser, String, LockService) async throws -> Void
     ) async throws {
         var settings = LockServiceConfiguration()
         settings.deadlocks = .report(after: .milliseconds(50))
         try await withLockService(store: store, configuration: settings) { locks in
             let router = Router()
-            let dashboard = LockDashboard(locks: locks, caches: try CacheService(), interval: .milliseconds(100))
+            let dashboard = LockDashboard(locks: locks, caches: caches, interval: .milliseconds(100))
             router.addRoutes(dashboard.routes(), atPath: "/a/prefix/locks")
             try await locks.acquire("start").release()
             try await Application(router: router).test(.live) { client in
                 let address = "http://127.0.0.1:\(try #require(client.port))/a/prefix/locks"
                 let browser = try await Browser()
                 try await browser.show(width: 1200, height: 700)
-                try await browser.visit(address)
+                try await browser.visit("\(address)?view=locks")
                 try await browser.wait(for: "document.getElementById('live')?.textContent.startsWith('live')")
                 try await test(browser, address, locks)
                 #expect(browser.errors == [])
@@ -43,11 +44,59 @@ struct BrowserTests {
         }
     }
 
+    /// The labels of graphs through which an arrow passes.
+    private static let crossedLabels = """
+        [...document.querySelectorAll('.graph .label')].filter(label => {
+          const { x, y, width, height } = label.getBBox();
+          return [...label.parentNode.querySelectorAll('.arrow')].some(arrow =>
+            Array.from({ length: arrow.getTotalLength() }, (_, i) => arrow.getPointAtLength(i))
+              .some(point => point.x > x && point.x < x + width && point.y > y && point.y < y + height));
+        }).map(label => label.textContent)
+        """
+
+    @Test("A pause keeps the rows until it ends")
+    func pause() async throws {
+        try await Self.withPage { browser, _, locks in
+            try await browser.wait(for: "No holders", in: "more")
+            try await browser.click("Pause")
+            try await locks.withLock("nightly") { _ in
+                // The page is drawn for each state that arrives.
+                _ = try await browser.value("window.draws = 0, (old => draw = () => (draws++, old()))(draw)")
+                try await browser.wait(for: "draws > 10")
+                #expect(try await browser.value("document.getElementById('more').textContent") == "No holders")
+                try await browser.click("Resume")
+                try await browser.wait(for: "nightly", in: "rows")
+            }
+        }
+    }
+
+    @Test("In a service of the user: the caches and the profile of that process")
+    func embedded() async throws {
+        let caches = try CacheService()
+        let products = try caches.cache("products", of: String.self, keyedBy: String.self)
+        try products.set("green tea", for: "<img src=x>")
+        try await Self.withPage(caches: caches) { browser, _, _ in
+            try await browser.click("Caches")
+            try await browser.click("products")
+            _ = try await browser.value("document.getElementById('key').focus()")
+            try await browser.type("<img src=x>")
+            try await browser.press("Enter")
+            try await browser.wait(for: ": hit: ", in: "entry")
+            try await browser.checkOnPhone("embedded")
+            try await browser.click("Profile")
+            _ = try await browser.value("document.getElementById('seconds').value = 1")
+            try await browser.click("Take a profile")
+            try await browser.wait(for: "<img src=x>", in: "profile")
+            try await browser.checkOnPhone("profile")
+        }
+        withExtendedLifetime(products) {}
+    }
+
     @Test("An empty store")
     func emptyStore() async throws {
         try await Self.withPage { browser, _, _ in
-            try await browser.wait(for: "document.getElementById('more').textContent == 'no holders'")
-            #expect(try await browser.value("document.getElementById('totals').textContent").hasPrefix("0 holders"))
+            try await browser.wait(for: "document.getElementById('more').textContent == 'No holders'")
+            #expect(try await browser.value("document.getElementById('totals').textContent").hasPrefix("Holders0"))
             #expect(try await browser.value("document.querySelectorAll('#problems p').length") == "0")
             try await browser.takeScreenshot("empty")
         }
@@ -59,18 +108,21 @@ struct BrowserTests {
             let names = try (0..<10_000).map { try Resource("orders/\($0)") }
             var held: [any Sendable] = []
             for name in names { held.append(try await locks.acquire(name)) }
-            try await browser.wait(for: "document.getElementById('totals').textContent.startsWith('10000 holders')")
+            try await browser.wait(for: "document.getElementById('totals').textContent.startsWith('Holders10,000')")
             #expect(
-                try await browser.value("document.getElementById('more').textContent").hasSuffix("of 10000 are shown")
+                try await browser.value("document.getElementById('more').textContent").hasSuffix("of 10,000 are shown")
             )
             try await browser.takeScreenshot("many")
 
+            try await browser.click("orders/10,000")
+            try await browser.wait(for: "← All locks", in: "groups")
+
             _ = try await browser.value("document.getElementById('filter').focus()")
-            try await browser.call("Input.insertText", ["text": "orders/9876"])
+            try await browser.type("orders/9876")
             try await browser.wait(for: "document.querySelectorAll('#rows tbody tr').length == 1")
             // The address can be sent to a colleague.
             let shared = try await browser.value("location.href")
-            #expect(shared == "\(address)?filter=orders%2F9876")
+            #expect(shared == "\(address)?view=locks&prefix=orders%2F&filter=orders%2F9876")
             try await browser.visit("about:blank")
             try await browser.visit(shared)
             try await browser.wait(for: "document.querySelector('#rows tbody')?.textContent.startsWith('orders/9876')")
@@ -88,9 +140,14 @@ struct BrowserTests {
                 try await browser.wait(for: "document.getElementById('live').textContent == 'no answer'")
                 #expect(try await browser.value("document.getElementById('problems').textContent").contains("cut off"))
                 #expect(try await browser.value("document.getElementById('rows').textContent").contains("nightly"))
+                let mark = "getComputedStyle(document.querySelector('#totals b'), '::after').content"
+                #expect(try await browser.value(mark) == "\"old\"")
+                try await browser.click("Overview")
+                try await browser.wait(for: "document.querySelector('.plot .failed') != null")
+                #expect(try await browser.value("document.getElementById('verdict').textContent") == "")
                 try await browser.takeScreenshot("outage")
                 store.join()
-                try await browser.wait(for: "document.getElementById('live').textContent.startsWith('live')")
+                try await browser.wait(for: "All is well", in: "verdict")
                 #expect(try await browser.value("document.getElementById('problems').textContent") == "")
             }
         }
@@ -111,18 +168,22 @@ struct BrowserTests {
                 }
                 try await gate.awaitArrivals(2)
                 gate.open()
-                try await browser.wait(for: "document.getElementById('problems').textContent.startsWith('Deadlock: ')")
+                try await browser.wait(for: "Deadlock", in: "graph")
                 #expect(try await browser.value("document.querySelectorAll('#graph .arrow.bad').length") == "4")
                 _ = try await browser.value("document.querySelector('#lists button:last-child').click()")
                 try await browser.wait(for: "document.querySelectorAll('#rows tr.bad').length == 2")
                 try await browser.takeScreenshot("deadlock")
-                let light = try await browser.value("getComputedStyle(document.querySelector('.problem')).color")
+                try await browser.click("Overview")
+                try await browser.wait(for: "1 deadlock", in: "verdict")
+                #expect(try await browser.value(Self.crossedLabels) == "")
+                let light = try await browser.value("getComputedStyle(document.body).color")
                 try await browser.show(width: 1200, height: 700, isDark: true)
-                #expect(try await browser.value("getComputedStyle(document.querySelector('.problem')).color") != light)
+                #expect(try await browser.value("getComputedStyle(document.body).color") != light)
                 try await browser.takeScreenshot("dark")
-                try await browser.show(width: 390, height: 844)
-                #expect(try await browser.value("document.documentElement.scrollWidth") == "390")
-                try await browser.takeScreenshot("phone")
+                _ = try await browser.value("document.getElementById('theme').click()")
+                #expect(try await browser.value("getComputedStyle(document.body).color") == light)
+                try await browser.checkOnPhone("phone")
+                #expect(try await browser.value(Self.crossedLabels) == "")
                 owners.cancelAll()
                 while await owners.nextResult() != nil {}
             }
@@ -170,7 +231,7 @@ struct BrowserTests {
             func isShown(_ count: Int) async throws {
                 try await browser.wait(for: "document.querySelectorAll('#rows tbody tr').length == \(count)")
             }
-            try await browser.show(width: 600, height: 400)
+            try await browser.show(width: 800, height: 400)
             for number in 100..<195 { try await acquire("orders/\(number)") }
             try await isShown(95)
             let button = "document.querySelector('[data-lock=\"orders/180\"]')"
@@ -244,10 +305,11 @@ struct BrowserTests {
         try await browser.call("Network.setExtraHTTPHeaders", ["headers": headers])
         try await browser.visit("http://127.0.0.1:\(port)/holdfast?lock=a+b%2Bc")
         try await browser.wait(for: "document.getElementById('lock')?.textContent.includes('is held by')")
-        _ = try await browser.value(
-            "window.prompt = () => 'it hangs', document.querySelectorAll('#lock p button')[1].click()"
-        )
-        try await browser.wait(for: "/holders removed: 1.*is free/.test(document.getElementById('lock').textContent)")
+        try await browser.click("Take away…")
+        try await browser.type("it hangs")
+        try await browser.press("Enter")
+        try await browser.wait(for: "Holders removed: 1", in: "notice")
+        try await browser.wait(for: "is free", in: "lock")
         try await step("stop", until: "status 502")
         try await step("start", until: "live")
         try await step("freeze", until: "connection lost")

@@ -98,6 +98,17 @@ struct DashboardTests {
         }
     }
 
+    @Test("A profile takes 30 s at most", arguments: ["31", "-1", "nan", "long"])
+    func wrongDuration(_ duration: String) async throws {
+        try await withApplication { router, locks in
+            router.addRoutes(LockDashboard(locks: locks).routes(), atPath: "/locks")
+        } test: { client, _ in
+            #expect(try await client.execute(uri: "/locks/profile?duration=0", method: .get).status == .ok)
+            let response = try await client.execute(uri: "/locks/profile?duration=\(duration)", method: .get)
+            #expect(response.status == .badRequest)
+        }
+    }
+
     @Test("A path that does not exist gets an answer that says so")
     func unknownPath() async throws {
         try await withApplication { router, locks in

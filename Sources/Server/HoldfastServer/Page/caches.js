@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: Apache-2.0
+// The caches: those of a shared tier through the API, or else those of the process that serves the page.
+
+const sharesCaches = () => state.server.caches && state.viewer.sees_caches;
+const cacheName = () => query.get('cache');
+const cacheList = new Source(() => api('caches'), 3);
+const cacheDetails = new Source(() => api('caches/show', { cache: cacheName() }), 2, noteCounters);
+const cacheKeys = new Source(() =>
+  api('caches/keys', { cache: cacheName(), prefix: query.get('keys'), after: query.get('after'), limit: 25 }), Infinity);
+const tierSizes = new Source(() => api('caches/sizes', { cache: cacheName() }), Infinity);
+const explanation = new Source(() => (state.server.caches ? api : withQuery)(state.server.caches ? 'caches/explain' : 'explain',
+  { cache: cacheName(), key: query.get('key') }), 5);
+// The value that the viewer has asked for; it is dropped with the next change of the address.
+let shownValue = null;
+
+const knownCaches = () => (state.server.caches ? cacheList.data : state.caches)?.caches ?? [];
+// Sentences about what does not work.
+function cacheConcerns() {
+  const [own, shared, letters] = [state.caches ?? {}, cacheList.data, sum(knownCaches(), cache => cache.dead_letters)];
+  return [own.tier && own.tier !== 'closed' && 'the shared tier does not respond', own.fallen_back && 'the secondary tier is in use',
+    own.listening === false && 'messages of other processes do not arrive',
+    own.locks && own.locks !== 'closed' && 'values are loaded without locks',
+    cacheList.problem && 'the caches cannot be read', ...shared?.problems ?? [],
+    ...(shared?.processes ?? []).filter(process => process.failing.length).slice(0, 5)
+      .map(process => `${process.name} has a problem with: ${process.failing.join(', ')}`),
+    letters > 0 && counted(letters, 'dead letter')].filter(Boolean);
+}
+
+const cacheLink = cache => [link(cache.name, { view: 'caches', cache: cache.name }),
+  cache.dead_letters > 0 && badge(counted(cache.dead_letters, 'dead letter'), 'bad')];
+const hitRatio = figures => figures.reads ? figures.hit_ratio : null;
+const ratioColumn = ['Hit ratio', row => [percent(hitRatio(row)), meter(hitRatio(row), 1)]];
+const bytesColumn = (title, name) => [title, row => bytes(row[name]), 'number'];
+const figureColumns = [ratioColumn, countColumn('Reads', 'reads'), countColumn('Loads', 'loads'), countColumn('Failed loads', 'load_failures'),
+  countColumn('Stale', 'stale'), countColumn('Evicted', 'evictions'), countColumn('Entries', 'entries'), bytesColumn('Memory', 'bytes')];
+const byName = row => ({ kind: row.name });
+
+function busiestCaches() {
+  if (!views.caches.isOffered()) return null;
+  const busiest = knownCaches().toSorted((a, b) => b.reads - a.reads).slice(0, 5);
+  const content = state.server.caches && !cacheList.data ? note(cacheList.problem ?? 'Reading…')
+    : tableOr('No caches.', [['Cache', cacheLink], ratioColumn, countColumn('Reads', 'reads')], busiest, byName);
+  return card('Busiest caches', element('div', content, { className: cacheList.data && cacheList.isOld ? 'is-old' : '' }), link('All caches', { view: 'caches' }));
+}
+
+function allCaches({ caches, tier, processes, collecting }) {
+  const total = name => sum(caches, cache => cache[name]), concerns = cacheConcerns().filter(text => !text.endsWith('cannot be read'));
+  const atLeast = tier?.count?.complete === false ? '≥ ' : '';
+  const extra = !tier ? [['Capacity used', cache => percent(cache.capacity ? cache.weight / cache.capacity : null), 'number']]
+    : [['In the tier', cache => cache.tier ? [atLeast + count(cache.tier.entries), element('small', bytes(cache.tier.bytes))]
+      : cache.shared ? '–' : 'local', 'number'], countColumn('Processes', 'process_count')];
+  return [concerns.length > 0 && message('warn', 'Needs attention', concerns),
+    box('figures', [
+      figure('Hit ratio', percent(total('reads') ? sum(caches, cache => cache.hit_ratio * cache.reads) / total('reads') : null),
+        `of ${counted(total('reads'), 'read')}`),
+      figure('Loads', count(total('loads')), `${count(total('load_failures'))} failed`),
+      figure('In memory', bytes(total('bytes')), counted(total('entries'), 'entry', 'entries')),
+      tier && figure(`Tier: ${tier.name}`, bytes(tier.used_bytes), tier.maximum_bytes ? `of ${bytes(tier.maximum_bytes)}` : 'of the whole server')]),
+    card(tier ? 'Caches' : 'Caches of this process', [
+      tableOr('No caches.', [['Cache', cacheLink], ...figureColumns, ...extra], caches, byName),
+      note(collecting ? 'Some processes may not have reported yet.' : 'Counters begin when a process starts.')]),
+    processes?.length > 0 && card('Processes', table([['Process', process => process.name],
+      ['State', process => process.failing.length ? badge(process.failing.join(', '), 'bad') : badge('working', 'good')],
+      ['Reported', process => duration(process.age_s) + ' ago', 'number']], processes, process => ({ kind: process.id })))];
+}
+
+// Processes report only while somebody asks, so the rates of a cache begin when it is opened.
+const [rateStep, rateSteps] = [5, 60];
+let rates = { cache: null };
+function noteCounters({ name, processes }) {
+  const step = Math.floor(Date.now() / 1000 / rateStep);
+  if (rates.cache !== name) rates = { cache: name, steps: new Map(), last: new Map() };
+  if (!rates.steps.has(step)) rates.steps.set(step, new Map());
+  for (const process of processes) {
+    const [last, now] = [rates.last.get(process.id), { ...process, at: performance.now() / 1000, hit: process.hit_ratio * process.reads }];
+    // The same report can be read twice.
+    if (last?.reads === now.reads && now.at - last.at < rateStep) continue;
+    rates.last.set(process.id, now);
+    if (!last || now.at - last.at > 3 * rateStep) continue;
+    const increase = rates.steps.get(step).get(process.id) ?? { at: 0, reads: 0, hit: 0, loads: 0 };
+    for (const name in increase) increase[name] += Math.max(0, now[name] - last[name]);
+    rates.steps.get(step).set(process.id, increase);
+  }
+  for (const old of rates.steps.keys()) if (old < step - rateSteps) rates.steps.delete(old);
+  for (const id of rates.last.keys()) if (!processes.some(process => process.id === id)) rates.last.delete(id);
+}
+function rateCharts() {
+  const last = Math.floor(cacheDetails.readAt / 1000 / rateStep), options = { step: rateStep, end: cacheDetails.readAt, format: count };
+  const length = Math.max(12, last - Math.min(...rates.steps.keys()) + 1);
+  const steps = Array.from({ length }, (_, i) => [...rates.steps.get(last - length + 1 + i)?.values() ?? []]);
+  const perSecond = name => steps.map(step => step.length ? sum(step, process => process[name] / process.at) : null);
+  const [reads, hits] = [perSecond('reads'), perSecond('hit')];
+  return box('charts', [chart('Reads per second', reads, options), chart('Loads per second', perSecond('loads'), options),
+    chart('Hit ratio', reads.map((all, i) => all ? Math.min(1, hits[i] / all) : null), { ...options, format: percent, top: 1 })]);
+}
+
+function changeCache(route, body, done) {
+  return request(api(`caches/${route}`), body).then(answer => announce(done(answer))).finally(() => {
+    shownValue = null;
+    for (const source of [cacheDetails, cacheKeys, explanation]) source.refresh();
+  });
+}
+function invalidate(cache, scope) {
+  const confirmation = field(`Type the name of the cache: ${cache}`, 'name', { maxLength: 1024 });
+  confirmation.oninput = ({ target }) => target.setCustomValidity(target.value === cache ? '' : 'This is not the name of the cache.');
+  confirmChange({
+    title: scope === 'all' ? `Invalidate all of '${cache}'?` : `Invalidate a ${scope} of '${cache}'?`,
+    text: `All processes load ${scope === 'all' ? 'every value' : `the values with this ${scope}`} again. This cannot be undone.`,
+    fields: [scope === 'all' ? confirmation : field(scope === 'tag' ? 'Tag' : 'Prefix of the keys', scope, { maxLength: 1024 }), reasonField()],
+    action: 'Invalidate',
+    perform: values => changeCache('invalidate', { cache, reason: values.reason, [scope]: values[scope] ?? true },
+      () => `Invalidated ${scope === 'all' ? 'all' : `the ${scope} '${values[scope]}'`} of '${cache}'`),
+  });
+}
+function removeKey(cache, key) {
+  confirmChange({
+    title: `Remove '${key}' from '${cache}'?`,
+    text: 'The next read loads the value again.',
+    fields: reasonField(),
+    action: 'Remove',
+    perform: ({ reason }) => changeCache('remove', { cache, key, reason }, answer => answer.found === false ? `'${key}' had no value` : `Removed '${key}'`),
+  });
+}
+async function showValue(cache, key) {
+  const own = shownValue = { message: 'Reading…' };
+  draw();
+  Object.assign(own, await request(api('caches/value'), { cache, key }).catch(error => ({ message: error.message })));
+  draw();
+}
+
+const keyName = ({ key }) => button(key, event => openDrawer('entry', { key }, event), { className: 'name' });
+const byKey = row => ({ kind: row.key });
+function oneCache(cache) {
+  const shared = cache.processes && [rateCharts(),
+    card('Processes', tableOr('No process reports this cache.', [['Process', process => process.name], ...figureColumns],
+      cache.processes, process => ({ kind: process.id }))),
+    box('pair', [
+      card('Hot keys', tableOr('No keys are known yet.', [['Key', keyName], ['', hot => meter(hot.share, cache.hot_keys[0].share), 'wide'],
+        ['Share', hot => percent(hot.share), 'number']], cache.hot_keys, byKey)),
+      card('Dead letters', tableOr('No write has been given up.', [['Key', keyName], ['Error', letter => letter.error],
+        ['Process', letter => letter.process]], cache.recent_dead_letters, byKey))])];
+  return [
+    cache.shared && box('controls', [button('Measure the tier', () => { tierSizes.refresh(); go({ sizes: '1' }); }), cache.may.operate && [
+      button('Invalidate a tag…', () => invalidate(cache.name, 'tag')), button('Invalidate a prefix…', () => invalidate(cache.name, 'prefix')),
+      button('Invalidate all…', () => invalidate(cache.name, 'all'), { className: 'bad' })]]),
+    box('figures', [
+      figure('Hit ratio', percent(hitRatio(cache)), `of ${counted(cache.reads, 'read')}`),
+      figure('Loads', count(cache.loads), `${count(cache.load_failures)} failed`),
+      figure('In memory', bytes(cache.bytes), counted(cache.entries, 'entry', 'entries')),
+      cache.tier && figure('In the tier', bytes(cache.tier.bytes), counted(cache.tier.entries, 'entry', 'entries')),
+      figure('Dead letters', count(cache.dead_letters), cache.pending_writes != null && `${count(cache.pending_writes)} writes pending`,
+        cache.dead_letters ? 'bad' : '')]),
+    cache.shared && query.get('sizes') && tierSizes.show('The sizes', sizes =>
+      memoryCards([sizes], 'Tier by key group', sizes.complete ? '' : ` in the first ${count(sizes.entries)} entries`)),
+    shared];
+}
+
+const stateBadge = entry => badge(entry.state, { fresh: 'good', stale: 'warn', unreadable: 'bad' }[entry.state]);
+const entryColumns = [['State', stateBadge], timeColumn('Age', 'age_s'), timeColumn('TTL left', 'ttl_left_s'), bytesColumn('Size', 'size'),
+  ['Tags', entry => entry.tags?.join(', '), 'wide']];
+const keyList = ({ entries, next }) => [
+  tableOr(next ? 'No keys were found so far.' : 'No keys.', [['Key', keyName], ...entryColumns], entries, byKey),
+  (next || query.get('after')) && box('controls body', [button('First keys', () => go({ after: '' }), { disabled: !query.get('after') }),
+    button('Next keys', () => go({ after: next }), { disabled: !next })])];
+
+// Indents JSON without parsing it, which would change large numbers.
+function indented(json) {
+  let depth = 0;
+  const line = change => '\n' + '  '.repeat(Math.min(20, depth += change));
+  return json.replace(/"(?:[^"\\]|\\.)*"|\{\}|\[\]|[{}[\],:]|\s+/g, token => '{['.includes(token) ? token + line(1)
+    : '}]'.includes(token) ? line(-1) + token : token === ',' ? token + line(0) : token === ':' ? ': ' : token.trim());
+}
+function keyDetails(cache, key) {
+  const { may = {} } = cacheDetails.data ?? {};
+  return explanation.show('The key', data => typeof data === 'string' ? element('pre', data) : [
+    data.sentences.map(line => element('p', line)), table(entryColumns, [data.entry]),
+    box('controls', [may.see_values && button('Show the value', () => showValue(cache, key)),
+      may.operate && button('Remove…', () => removeKey(cache, key), { className: 'bad' })]),
+    shownValue && (shownValue.text == null ? element('p', shownValue.message)
+      : element('pre', shownValue.form === 'json' ? indented(shownValue.text) : shownValue.text, { id: 'value' }))]);
+}
+
+views.caches = {
+  title: 'Caches',
+  isOffered: () => sharesCaches() || state.caches?.caches.length > 0,
+  sources: () => [cacheName() && query.get('key') && explanation,
+    ...!state.server.caches ? [] : cacheName() ? [cacheDetails, ...cacheDetails.data?.shared ? [cacheKeys, query.get('sizes') && tierSizes] : []] : [cacheList]],
+  enter() { shownValue = null; byId('key').value = query.get('key') ?? query.get('keys') ?? ''; },
+  forget() { [shownValue, rates] = [null, { cache: null }]; },
+  draw() {
+    const [name, key, isShared] = [cacheName(), query.get('key'), state?.server.caches];
+    const own = state?.caches?.caches.find(cache => cache.name === name);
+    fill('caches', !state ? null : isShared ? (name ? cacheDetails.show('The cache', oneCache) : cacheList.show('The caches', allCaches))
+      : !name ? box('stack aging', allCaches(state.caches)) : own ? box('stack aging', oneCache(own))
+        : message('warn', 'This process has no such cache'));
+    byId('keys-card').hidden = !name || !(isShared ? cacheDetails.data?.shared : own);
+    byId('list-keys').hidden = !isShared;
+    fill('keys', isShared && !byId('keys-card').hidden && cacheKeys.show('The keys', keyList));
+    drawDrawer('entry', name && key, () => keyDetails(name, key));
+  },
+};
+
+byId('find').onsubmit = event => { event.preventDefault(); openDrawer('entry', { key: byId('key').value }, event); };
+byId('list-keys').onclick = () => { cacheKeys.refresh(); go({ keys: byId('key').value, after: '', key: '' }); };
