@@ -24,7 +24,7 @@ public struct AccessClient: Sendable, Hashable {
         self.rules = rules
     }
 
-    /// Whoever calls a server that has no policy and answers only on its own machine: everything but values.
+    /// Whoever calls a server that has no policy and answers only on its own machine: everything but values and tokens.
     public static let local = AccessClient(name: "local", rules: [AccessRule(.operator), AccessRule(.scraper)])
 
     /// Returns whether the client may do something with a lock.

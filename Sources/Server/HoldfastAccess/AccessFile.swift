@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Dispatch
 import Synchronization
 
 /// The file of a policy, which is read again when it has changed.
@@ -40,6 +41,8 @@ public final class AccessFile: Sendable {
         /// Why the file could not be read, which is reported once.
         var failure: AccessPolicyError?
         var nextCheck: ContinuousClock.Instant
+        /// Grows with each replacement, so that a slow read of the former file cannot undo a later one.
+        var generation = 0
 
         init(_ content: PolicyStorage.Content, from path: String, check: Check) throws(AccessPolicyError) {
             self.policy = try AccessPolicy(bytes: content.bytes, source: path)
@@ -73,11 +76,16 @@ public final class AccessFile: Sendable {
     /// The time between two looks at the file.
     static let interval: Duration = .seconds(1)
 
+    /// How long a change waits for those of others.
+    private static let changeTimeout: Duration = .seconds(5)
+
     /// The file.
     public let path: String
     private let check: Check
     private let report: @Sendable (Event) -> Void
     private let state: Mutex<State>
+    /// Makes the changes, which wait for the disk and for other processes.
+    private let thread = DispatchQueue(label: "holdfast.access")
 
     /// Reads a policy.
     ///
@@ -108,8 +116,55 @@ public final class AccessFile: Sendable {
     ///
     /// - Throws: ``AccessPolicyError``; the former policy then stays in use.
     package func reload() throws(AccessPolicyError) {
-        let state = try State(PolicyStorage.read(self.path), from: self.path, check: self.check)
-        self.state.withLock { $0 = state }
+        var state = try State(PolicyStorage.read(self.path), from: self.path, check: self.check)
+        self.state.withLock {
+            state.generation = $0.generation + 1
+            $0 = state
+        }
+    }
+
+    /// Whether this process can change the file.
+    package var isWritable: Bool { PolicyStorage.isWritable(self.path) }
+
+    /// Changes the file as `holdfast tokens` does, and uses the new policy at once.
+    ///
+    /// - Parameter change: Returns the new policy. While it runs, no command or server changes the file, and
+    ///   ``policy(at:)`` returns what the file contains.
+    /// - Throws: The error of `change`, or ``AccessPolicyError`` if the file is read-only, missing or broken. Nothing is
+    ///   changed then.
+    package func change(_ change: @escaping @Sendable (AccessPolicy) throws -> AccessPolicy) async throws {
+        let deadline = ContinuousClock.now + Self.changeTimeout
+        try await withCheckedThrowingContinuation { continuation in
+            self.thread.async { continuation.resume(with: Result { try self.write(until: deadline, change) }) }
+        }
+    }
+
+    private func write(until deadline: ContinuousClock.Instant, _ change: (AccessPolicy) throws -> AccessPolicy) throws
+    {
+        guard self.isWritable else {
+            throw AccessPolicyError(
+                "the server cannot write this file; use `holdfast tokens`, or give the file and its folder to the "
+                    + "server's user, under systemd in /var/lib/holdfast-serve",
+                source: self.path
+            )
+        }
+        var outcome: Result<AccessPolicy, any Error>?
+        do {
+            try AccessPolicy.change(file: self.path, until: deadline) { former throws(AccessPolicyError) in
+                try self.reload()
+                outcome = Result { try change(former) }
+                guard case .success(let policy) = outcome else { throw AccessPolicyError("the change is refused") }
+                return policy
+            }
+        } catch {
+            _ = try outcome?.get()
+            throw error
+        }
+        guard let policy = try outcome?.get() else { return }
+        self.state.withLock { state in
+            (state.policy, state.stamp, state.bytes) = (policy, nil, nil)
+            state.generation += 1
+        }
     }
 
     /// Returns the current policy.
@@ -126,9 +181,13 @@ public final class AccessFile: Sendable {
         guard isDue, former.stamp == nil || FileStamp(path: self.path) != former.stamp else { return former.policy }
         var state = former
         let event = self.readAgain(into: &state)
-        self.state.withLock { $0 = state }
+        state.generation += 1
+        let policy = self.state.withLock {
+            if $0.generation == former.generation { $0 = state }
+            return $0.policy
+        }
         if let event { self.report(event) }
-        return state.policy
+        return policy
     }
 
     private func readAgain(into state: inout State) -> Event? {

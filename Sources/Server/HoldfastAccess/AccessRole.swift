@@ -4,13 +4,13 @@
 public enum AccessPermission: String, Sendable, Hashable, CaseIterable {
     /// See names of locks and caches, holders, waiters and statistics.
     case seeNames = "see names"
-    /// See values in caches; for routes of your own, since none of the server shows values.
+    /// See values in caches.
     case seeValues = "see values"
     /// Take locks, and renew and release the own ones.
     case lock
-    /// Revoke locks of others.
+    /// Revoke locks of others, remove keys of caches, and invalidate caches.
     case operate
-    /// Administer the server; for routes of your own, since none of the server needs it.
+    /// List, create and revoke the tokens of clients.
     case administer
     /// Read the metrics.
     case scrape
@@ -33,7 +33,7 @@ public enum AccessRole: String, Sendable, Hashable, CaseIterable {
     case reader
     /// Takes locks: a program or a pipeline.
     case locker
-    /// Helps when something is stuck: revokes locks, without seeing values.
+    /// Helps when something is stuck: revokes locks and invalidates caches, without seeing values.
     case `operator`
     /// May do everything.
     case administrator

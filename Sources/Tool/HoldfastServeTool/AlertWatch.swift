@@ -15,6 +15,7 @@ import ServiceLifecycle
 struct AlertWatch: Service {
     private let alerts: AlertService
     private let monitor: StoreMonitor
+    private let tierMonitor: TierMonitor?
 
     /// Creates the service.
     ///
@@ -28,14 +29,17 @@ struct AlertWatch: Service {
             MetricSample.samples(in: await exposition.text())
         }
         self.monitor = exposition.monitor
+        self.tierMonitor = exposition.tierMonitor
     }
 
     /// Watches until the server shuts down.
     func run() async throws {
         await cancelWhenGracefulShutdown {
             async let monitoring: Void = self.monitor.run(log: Self.log)
+            async let tierMonitoring: Void? = self.tierMonitor?.run(log: Self.log)
             await self.alerts.run()
             await monitoring
+            await tierMonitoring
         }
     }
 

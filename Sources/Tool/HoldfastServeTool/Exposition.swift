@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
+import HoldfastCache
 import HoldfastHummingbird
 import HoldfastPrometheus
 import HoldfastServer
@@ -10,9 +11,12 @@ import Hummingbird
 struct Exposition: Sendable {
     /// Keeps the gauges of the store while it runs.
     let monitor: StoreMonitor
+    /// Keeps the gauges of the caches' store while it runs.
+    let tierMonitor: TierMonitor?
     private let metrics: PrometheusMetrics
 
-    init(dashboard: LockDashboard, store: String, metrics: PrometheusMetrics) {
+    init(dashboard: LockDashboard, store: String, caches: CacheOperator?, metrics: PrometheusMetrics) {
+        self.tierMonitor = caches.map { TierMonitor(of: $0, factory: metrics) }
         self.monitor = StoreMonitor(of: dashboard, store: store, factory: metrics)
         self.metrics = metrics
     }

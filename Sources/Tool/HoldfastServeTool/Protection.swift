@@ -15,6 +15,7 @@ import Synchronization
 struct Protection {
     let access: ServerAccess
     let limit: RateLimit?
+    let keyLimit: RateLimit?
     let reloads: [Reloading.Step]
     private let settings: ServeSettings
     private let audit: AuditLogConfiguration
@@ -26,6 +27,7 @@ struct Protection {
         self.settings = settings
         (self.access, self.reloads) = try Self.access(settings, listeningOn: address)
         self.limit = try settings.value(of: "rateLimit", Self.limit)
+        self.keyLimit = try settings.value(of: "keyRateLimit", Self.limit)
         self.audit = try Self.audit(settings)
     }
 

@@ -23,7 +23,10 @@ struct ProtectionOptions: ParsableArguments {
         completion: .file()
     )
     var tokenFile: String?
-    @Flag(name: .long, help: "Answer other machines, and let requests through a proxy change locks, without a token.")
+    @Flag(
+        name: .long,
+        help: "Answer other machines, and let requests through a proxy change locks and caches, without a token."
+    )
     var insecure = false
     @Option(
         name: .long,
@@ -33,6 +36,14 @@ struct ProtectionOptions: ParsableArguments {
         )
     )
     var rateLimit: String?
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "How many requests all clients together may send for one lock or one key of a cache, in the same form.",
+            valueName: "n/duration"
+        )
+    )
+    var keyRateLimit: String?
     @Option(
         name: .long,
         help: ArgumentHelp(
@@ -53,14 +64,15 @@ struct ProtectionOptions: ParsableArguments {
         help: ArgumentHelp("What is recorded: operation, access, change (default: access,change).", valueName: "kinds")
     )
     var auditKinds: String?
-    @Flag(name: .long, help: "Refuse to revoke locks while the audit log cannot be written.")
+    @Flag(name: .long, help: "Refuse changes by operators, and show no values, while the audit log cannot be written.")
     var auditStrict = false
 
     /// The options by the keys of their settings.
     var values: [String: String?] {
         [
             "access": self.access, "tokenFile": self.tokenFile, "insecure": self.insecure ? "true" : nil,
-            "rateLimit": self.rateLimit, "audit.file": self.audit, "audit.keyFile": self.auditKeyFile,
+            "rateLimit": self.rateLimit, "keyRateLimit": self.keyRateLimit,
+            "audit.file": self.audit, "audit.keyFile": self.auditKeyFile,
             "audit.kinds": self.auditKinds, "audit.strict": self.auditStrict ? "true" : nil,
         ]
     }

@@ -27,7 +27,7 @@ import Foundation
 struct ServeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "holdfast serve",
-        abstract: "Serve locks for programs in any language, and a page that shows who holds and waits for them.",
+        abstract: "Serve locks for programs in any language, and a page that shows locks and caches.",
         discussion: """
             Examples:
               holdfast serve
@@ -36,17 +36,18 @@ struct ServeCommand: AsyncParsableCommand {
 
             Routes:
               /         the page
-              /v1       locks over HTTP; /v1/openapi.yaml describes them
-              /metrics  the state of the store, holders, waiters and the longest wait, for Prometheus
+              /v1       locks, caches, profiles and tokens; /v1/openapi.yaml describes them
+              /metrics  the state of the store, holders, waiters, the longest wait and the memory of caches, for Prometheus
               /livez    200 while the process handles requests
               /readyz   200 while the store grants locks, else 503
 
-            Without tokens, the server answers only on this machine, and every program of it may take and revoke locks; \
-            requests that come through a proxy may only read. \
+            Without tokens, the server answers only on this machine, and every program of it may take and revoke locks \
+            and invalidate caches, but sees no values; requests that come through a proxy may only read. \
             `holdfast tokens` makes tokens, and says what each client may do. Clients send them as \
             `Authorization: Bearer TOKEN`; browsers ask for them as a password.
 
-            The settings of the file are listen, interval, store, access, tokenFile, insecure, rateLimit, audit.file, \
+            The settings of the file are listen, interval, store, access, tokenFile, insecure, rateLimit, \
+            keyRateLimit, caches.store, caches.bus, audit.file, \
             audit.keyFile, audit.kinds, audit.strict, tls.certificate, tls.key, tls.clients, alerts.webhook, \
             alerts.alertmanager and alerts.command. Each is also a variable: audit.keyFile is \
             HOLDFAST_SERVE_AUDIT_KEY_FILE. Options come first, then variables, then the file.
@@ -76,6 +77,7 @@ struct ServeCommand: AsyncParsableCommand {
     )
     var interval: Duration?
     @OptionGroup(title: "Protection") var protection: ProtectionOptions
+    @OptionGroup(title: "Caches") var caches: ServedCacheOptions
     @OptionGroup(title: "TLS") var tls: TLSOptions
     @OptionGroup(title: "Alerts") var alerts: AlertOptions
     @OptionGroup var storage: StoreOptions
@@ -95,18 +97,22 @@ struct ServeCommand: AsyncParsableCommand {
         let (name, shown) = (store.capabilities.name, try storage.name())
         let metrics = PrometheusMetrics()
         let locks = try LockService(store: store, observer: MetricsObserver(store: name, factory: metrics))
+        let caches = try ServedCacheOptions.open(settings, beside: storage, locks: locks)
         let current = CurrentAlerts()
         let dashboard = LockDashboard(locks: locks, interval: interval, api: "v1", alerts: current)
-        let exposition = Exposition(dashboard: dashboard, store: name, metrics: metrics)
+        let exposition = Exposition(dashboard: dashboard, store: name, caches: caches, metrics: metrics)
 
         let alerts = try self.alerts.watch(exposition, settings: settings, page: current)
         let audit = try await protection.openAuditLog()
-        let api = LockAPI(locks: locks, dashboard: dashboard, limit: protection.limit, audit: audit)
+        let limits = RequestLimits(byClient: protection.limit, byKey: protection.keyLimit, on: locks)
+        let api = LockAPI(locks: locks, dashboard: dashboard, limits: limits, audit: audit)
 
         let router = Self.router(health: HealthCheck(locks: locks))
         let pages = router.group().add(middleware: AccessControl(protection.access, audit: audit))
         pages.group().add(middleware: Permission(.seeNames)).addRoutes(dashboard.routes())
         pages.addRoutes(api.routes(), atPath: "v1")
+        pages.addRoutes(CacheAPI(caches, limits: limits, audit: audit).routes(), atPath: "v1")
+        pages.addRoutes(TokenAPI(protection.access, limits: limits, audit: audit).routes(), atPath: "v1")
         pages.group().add(middleware: Permission(.scrape)).get("metrics") { request, _ in
             await exposition.response(to: request)
         }
@@ -147,6 +153,7 @@ struct ServeCommand: AsyncParsableCommand {
     private func settings() throws -> ServeSettings {
         try ServeSettings.refuseRepeatedOptions(in: CommandLine.arguments)
         var options = self.protection.values.merging(self.tls.values) { first, _ in first }
+        options.merge(self.caches.values) { first, _ in first }
         options["listen"] = self.listen
         let settings = try ServeSettings(
             file: self.config,

@@ -22,7 +22,7 @@ struct ServeSettings: Sendable {
     static let keys = [
         "listen", "interval", "store", "access", "tokenFile", "insecure", "rateLimit", "audit.file", "audit.keyFile",
         "audit.kinds", "audit.strict", "tls.certificate", "tls.key", "tls.clients", "alerts.webhook", "alerts.command",
-        "alerts.alertmanager",
+        "alerts.alertmanager", "keyRateLimit", "caches.store", "caches.bus",
     ]
     private static let prefix = "HOLDFAST_SERVE_"
 

@@ -14,17 +14,22 @@ extension AccessPolicy {
     ///
     /// - Parameters:
     ///   - path: The file.
+    ///   - deadline: Until when to wait for other changes; `nil` for no limit.
     ///   - change: Returns the new policy.
     /// - Throws: ``AccessPolicyError``, also that of `change`. The file is then unchanged.
     package static func change(
         file path: String,
+        until deadline: ContinuousClock.Instant? = nil,
         _ change: (AccessPolicy) throws(AccessPolicyError) -> AccessPolicy
     ) throws(AccessPolicyError) {
-        try PolicyStorage.change(path) { bytes throws(AccessPolicyError) in
+        try PolicyStorage.change(path, until: deadline) { bytes throws(AccessPolicyError) in
             let former = if let bytes { try AccessPolicy(bytes: bytes, source: path) } else { try AccessPolicy() }
             let text = try change(former).text
             // A server must be able to read whatever a command writes.
             _ = try AccessPolicy(text, source: path)
+            guard text.utf8.count <= PolicyStorage.maximumLength else {
+                throw AccessPolicyError("the file would be larger than 1 MiB; revoke clients first", source: path)
+            }
             return text
         }
     }

@@ -187,7 +187,7 @@ extension AccessRule {
     }
 
     /// Why the rule makes no sense; `nil` if it does.
-    var problem: String? {
+    package var problem: String? {
         guard !self.role.hasPatterns, !self.appliesToAllNames else { return nil }
         return "the role \(self.role.rawValue) is for the whole server and has no patterns of names"
             + (self.role == .administrator ? "; for some names, write a rule for operator and one for reader" : "")

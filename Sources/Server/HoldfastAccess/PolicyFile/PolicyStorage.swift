@@ -78,10 +78,12 @@ enum PolicyStorage {
     ///
     /// - Parameters:
     ///   - path: The file. A symbolic link stays one.
+    ///   - deadline: Until when to wait for other processes; `nil` for no limit.
     ///   - change: Returns the new text. Its argument is `nil` if there is no file, or an empty one.
     /// - Throws: ``AccessPolicyError``, also that of `change`. The file is then unchanged.
     static func change(
         _ path: String,
+        until deadline: ContinuousClock.Instant?,
         _ change: ([UInt8]?) throws(AccessPolicyError) -> String
     ) throws(AccessPolicyError) {
         let target = Self.resolved(path)
@@ -89,7 +91,7 @@ enum PolicyStorage {
         guard lstat(target, &link) != 0 || link.st_mode & S_IFMT != S_IFLNK else {
             throw AccessPolicyError("this is a broken symbolic link", source: path)
         }
-        let folder = try Self.lockFolder(of: target, named: path)
+        let folder = try Self.lockFolder(of: target, named: path, until: deadline)
         defer { folder.unlock() }
         let former = access(target, F_OK) == 0 ? try Self.read(target) : nil
         let text = try change(former.flatMap { $0.bytes.isEmpty ? nil : $0.bytes })
@@ -104,14 +106,40 @@ enum PolicyStorage {
         }
     }
 
-    private static func lockFolder(of target: String, named path: String) throws(AccessPolicyError) -> FileDescriptor {
-        let name = target.lastIndex(of: "/").map { String(target[...$0]) } ?? "."
+    /// Whether this process can replace a file with one of the same owner, and the mode of the file permits writing.
+    static func isWritable(_ path: String) -> Bool {
+        let target = Self.resolved(path)
+        var status = stat()
+        return stat(target, &status) == 0 && status.st_mode & S_IWUSR != 0 && [0, status.st_uid].contains(geteuid())
+            && access(target, W_OK) == 0 && access(Self.folder(of: target), W_OK) == 0
+    }
+
+    private static func folder(of path: String) -> String {
+        path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+    }
+
+    private static func lockFolder(
+        of target: String,
+        named path: String,
+        until deadline: ContinuousClock.Instant?
+    ) throws(AccessPolicyError) -> FileDescriptor {
+        let name = Self.folder(of: target)
         let folder: FileDescriptor
         do { folder = try FileDescriptor(opening: name, flags: O_RDONLY | O_DIRECTORY, followsLinks: true) } catch {
             throw AccessPolicyError("cannot open this folder: \(error.reason)", source: name)
         }
-        do { try folder.lock() } catch {
+        var isLocked = deadline == nil
+        do throws(FileError) {
+            if isLocked { try folder.lock() }
+            while !isLocked, let deadline, ContinuousClock.now < deadline {
+                isLocked = try folder.tryLock()
+                if !isLocked { usleep(10_000) }
+            }
+        } catch {
             throw AccessPolicyError("cannot write this file: \(error.reason)", source: path)
+        }
+        guard isLocked else {
+            throw AccessPolicyError("another process is changing this file; try again", source: path)
         }
         return folder
     }

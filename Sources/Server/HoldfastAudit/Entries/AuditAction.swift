@@ -2,7 +2,7 @@
 
 /// What an entry is about, by which operators select the entries that are recorded.
 public enum AuditKind: String, Sendable, Hashable, CaseIterable {
-    /// The use of locks: acquire, release, convert, and elections.
+    /// The use of locks: acquire, release and convert.
     case operation
     /// Log-ins that succeeded or were refused, and cached values that were shown.
     case access
@@ -42,8 +42,10 @@ extension AuditAction {
     /// The mode of a held lock was changed.
     public static let convert = AuditAction("lock.convert", kind: .operation)
     /// A candidate took part in an election.
+    @available(*, deprecated, message: "an election is a lock; record acquire")
     public static let elect = AuditAction("election.campaign", kind: .operation)
     /// A leader resigned.
+    @available(*, deprecated, message: "an election is a lock; record release")
     public static let resign = AuditAction("election.resign", kind: .operation)
 
     /// A client proved who it is.

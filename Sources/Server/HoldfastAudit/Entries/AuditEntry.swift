@@ -54,7 +54,7 @@ public struct AuditEntry: Sendable, Hashable {
     public var action: AuditAction
     /// Who did it; `nil` for the server itself.
     public var actor: AuditActor?
-    /// The lock, cache key or setting.
+    /// The lock, cache, client or setting.
     public var resource: String?
     /// How it ended.
     public var outcome: AuditOutcome
@@ -72,7 +72,7 @@ public struct AuditEntry: Sendable, Hashable {
     /// - Parameters:
     ///   - action: What was done.
     ///   - actor: Who did it; `nil` for the server itself.
-    ///   - resource: The lock, cache key or setting.
+    ///   - resource: The lock, cache, client or setting.
     ///   - outcome: How it ended.
     ///   - reason: Why somebody did it, in their words.
     public init(

@@ -79,6 +79,14 @@ struct APICall: Sendable {
         return try RequestFields.resource(named: name)
     }
 
+    /// The number of items on a page of a list, as the query says.
+    func pageSize() throws -> Int {
+        guard let limit = Int(self.request.parameter("limit") ?? "100"), (1...1000).contains(limit) else {
+            throw Problem.invalid("limit must be a number from 1 to 1000")
+        }
+        return limit
+    }
+
     /// Waits for a lock, and cancels the wait when the client leaves, its access ends, or the server ends.
     ///
     /// - Returns: The result of the function, also if it succeeded in spite of the cancellation.

@@ -1,7 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The routes of the API, which `openapi.yaml` describes.
-enum APIRoute: String, CaseIterable, Sendable {
+/// A set of routes that `openapi.yaml` describes, each written as `METHOD /path`.
+protocol RouteList: RawRepresentable<String>, CaseIterable, Sendable {
+    /// Whether the limit for the number of requests of a client applies.
+    var isLimited: Bool { get }
+}
+
+extension RouteList {
+    private var words: [Substring] { self.rawValue.split(separator: " ") }
+
+    /// The HTTP method.
+    var method: String { String(self.words[0]) }
+    /// The path below that of the API.
+    var path: String { String(self.words[1]) }
+
+    /// The method, and HEAD beside GET.
+    var methods: [String] { self.method == "GET" ? ["GET", "HEAD"] : [self.method] }
+
+    var isLimited: Bool { true }
+}
+
+/// The routes for locks.
+enum APIRoute: String, RouteList {
     case acquire = "POST /locks/acquire"
     case hold = "POST /locks/hold"
     case revoke = "POST /locks/revoke"
@@ -14,18 +34,6 @@ enum APIRoute: String, CaseIterable, Sendable {
     case events = "GET /events"
     case description = "GET /openapi.yaml"
 
-    private var words: [Substring] { self.rawValue.split(separator: " ") }
-
-    /// The HTTP method.
-    var method: String { String(self.words[0]) }
-    /// The path below that of the API.
-    var path: String { String(self.words[1]) }
-
-    /// The method, and HEAD beside GET.
-    var methods: [String] { self.method == "GET" ? ["GET", "HEAD"] : [self.method] }
-
-    /// Whether a limit for the number of requests applies.
-    ///
     /// Renewals and releases are never limited, because a refused one could cost a lock.
     var isLimited: Bool {
         switch self {
@@ -33,4 +41,26 @@ enum APIRoute: String, CaseIterable, Sendable {
         case .renew, .release, .convert, .description: false
         }
     }
+}
+
+/// The routes for caches.
+///
+/// A value and a profile need POST, so that no page of another site can cause an audit entry or work in the processes.
+enum CacheRoute: String, RouteList {
+    case overview = "GET /caches"
+    case show = "GET /caches/show"
+    case sizes = "GET /caches/sizes"
+    case keys = "GET /caches/keys"
+    case explain = "GET /caches/explain"
+    case value = "POST /caches/value"
+    case remove = "POST /caches/remove"
+    case invalidate = "POST /caches/invalidate"
+    case profile = "POST /profile"
+}
+
+/// The routes for tokens.
+enum TokenRoute: String, RouteList {
+    case list = "GET /tokens"
+    case create = "POST /tokens/create"
+    case revoke = "POST /tokens/revoke"
 }

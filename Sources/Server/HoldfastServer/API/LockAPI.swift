@@ -26,7 +26,7 @@ public final class LockAPI: Sendable {
     let locks: LockService
     let feed: SurveyFeed
     private let audit: AuditLog?
-    private let limiter: ClientLimiter?
+    private let limits: RequestLimits
     private let calls = ConcurrencyLimiter(capacity: 2000)
     private let streams = ConcurrencyLimiter(capacity: 400)
 
@@ -37,17 +37,28 @@ public final class LockAPI: Sendable {
     ///   - dashboard: The page of the same service, so that both read the store together.
     ///   - limit: How many locks a client may request; shared with the other servers of the store if the store can.
     ///   - audit: Records what clients do.
-    public init(
+    public convenience init(
         locks: LockService,
         dashboard: LockDashboard? = nil,
         limit: RateLimit? = nil,
         audit: AuditLog? = nil
     ) {
+        self.init(locks: locks, dashboard: dashboard, limits: RequestLimits(byClient: limit, on: locks), audit: audit)
+    }
+
+    /// Creates the API with limits by client and by the name of a lock.
+    ///
+    /// - Parameters:
+    ///   - locks: The lock service.
+    ///   - dashboard: The page of the same service, so that both read the store together.
+    ///   - limits: How many requests a client may send, and all clients for one lock.
+    ///   - audit: Records what clients do.
+    public init(locks: LockService, dashboard: LockDashboard? = nil, limits: RequestLimits, audit: AuditLog? = nil) {
         self.locks = locks
         self.operations = LockOperations(locks: locks)
         self.feed = dashboard?.feed ?? SurveyFeed(locks: locks, interval: .seconds(1))
         self.audit = audit
-        self.limiter = limit.map { ClientLimiter($0, on: locks) }
+        self.limits = limits
     }
 
     /// Returns the routes.
@@ -55,40 +66,7 @@ public final class LockAPI: Sendable {
     /// - Parameter context: The type of the router's context, which the compiler infers.
     /// - Returns: The routes, for `router.addRoutes(_:atPath:)`.
     public func routes<Context: RequestContext>(for context: Context.Type = Context.self) -> RouteCollection<Context> {
-        let routes = RouteCollection(context: context)
-        for route in APIRoute.allCases {
-            for method in Self.knownMethods {
-                routes.on(RouterPath(route.path), method: method) { request, context in
-                    let connection = (context as? ServerRequestContext)?.connection
-                    let response = await self.answer(request, to: route, over: connection)
-                    return method == .head ? response.createHeadResponse() : response
-                }
-            }
-        }
-        return routes
-    }
-
-    /// The methods that each route answers, with status 405 if it does not have them.
-    private static let knownMethods =
-        [.get, .head, .post, .put, .patch, .delete, .options, .trace] + [HTTPRequest.Method("QUERY")].compactMap(\.self)
-
-    private func answer(_ request: Request, to route: APIRoute, over connection: ClientConnection?) async -> Response {
-        guard route.methods.contains(request.method.rawValue) else {
-            var problem = Problem(405, code: "methodNotAllowed", detail: "use \(route.method)")
-            problem.headers[.allow] = route.methods.joined(separator: ", ")
-            return problem.response
-        }
-        var headers: HTTPFields = [:]
-        var response: Response
-        do {
-            if route.isLimited, let limiter { headers = try await limiter.admit(.current) }
-            let call = try await APICall(request, caller: .current, connection: connection)
-            response = try await self.call(call, route: route)
-        } catch {
-            response = Problem(for: error).response
-        }
-        response.headers.append(contentsOf: headers)
-        return response
+        APIRoute.routes(limits: self.limits) { try await self.call($0, route: $1) }
     }
 
     private func call(_ call: APICall, route: APIRoute) async throws -> Response {
@@ -127,15 +105,7 @@ public final class LockAPI: Sendable {
     // MARK: - Answers
 
     static func response(_ answer: LockOperations.Answer) -> Response {
-        Self.response(.object(answer.body), status: answer.status)
-    }
-
-    static func response(_ json: JSONValue, status: Int = 200) -> Response {
-        Response(
-            status: HTTPResponse.Status(code: status),
-            headers: [.contentType: "application/json", .cacheControl: "no-store"],
-            body: ResponseBody(byteBuffer: ByteBuffer(string: json.text))
-        )
+        Response(json: .object(answer.body), status: answer.status)
     }
 
     // MARK: - Locks
@@ -145,6 +115,7 @@ public final class LockAPI: Sendable {
         let slot = body.wait > .zero ? try self.calls.take(for: call.caller.client.name) : nil
         defer { slot?.release() }
         do {
+            try await self.limits.admit(body.name, for: call.caller)
             let operations = self.operations
             let answer: LockOperations.Answer
             if body.wait > .zero {
@@ -162,6 +133,10 @@ public final class LockAPI: Sendable {
 
     private func hold(_ call: APICall) async throws -> Response {
         let body = try call.body(as: HoldStreamBody.self).lock
+        do { try await self.limits.admit(body.name, for: call.caller) } catch {
+            self.audit?.record(.acquire, on: (body.name, body.request), by: call.caller, error: error)
+            throw error
+        }
         let slot = try self.streams.take(for: call.caller.client.name)
         let stream = HoldStream(body, call: call, operations: self.operations, audit: self.audit)
         return try await stream.response(occupying: slot)
@@ -187,13 +162,7 @@ public final class LockAPI: Sendable {
     // MARK: - For operators
 
     private func revoke(_ body: RevokeBody, for caller: Caller) async throws -> Response {
-        guard self.audit?.canRecord ?? true else {
-            throw Problem(
-                503,
-                code: "auditUnavailable",
-                detail: "the audit log cannot be written, so nothing is changed"
-            )
-        }
+        try self.audit.requireRecording()
         return try await self.recording(
             body.isForced ? .forceRelease : .revoke,
             on: [(body.name, nil)],
@@ -229,15 +198,13 @@ public final class LockAPI: Sendable {
         try call.caller.requireSome(.seeNames)
         let pattern = ResourcePattern(call.request.parameter("pattern") ?? "*")
         let after = try call.request.parameter("after").map { try RequestFields.resource(named: $0) }
-        guard let limit = Int(call.request.parameter("limit") ?? "100"), (1...1000).contains(limit) else {
-            throw Problem.invalid("limit must be a number from 1 to 1000")
-        }
+        let limit = try call.pageSize()
         let locks = try await self.state(for: call.caller).resources
         let rest = locks.drop { status in after.map { status.resource <= $0 } ?? false }
         let found = rest.filter { pattern.matches($0.resource) }.prefix(limit + 1)
         let page = Array(found)
-        return Self.response(
-            .object([
+        return Response(
+            json: .object([
                 "locks": .array(page.prefix(limit).map(LockView.json)),
                 "next": .optional(page.count > limit ? page[limit - 1].resource.name : nil),
             ])
@@ -250,8 +217,8 @@ public final class LockAPI: Sendable {
         let state = try await self.state(for: call.caller)
         let chain = state.chain(from: lock)
         let deadlocks = WaitForGraph(chain).deadlocks
-        return Self.response(
-            .object([
+        return Response(
+            json: .object([
                 "name": .string(lock.name), "free": .bool(chain.isEmpty),
                 "why": .array(state.why(lock).map(JSONValue.string)),
                 "deadlocks": .array(deadlocks.map { .string($0.description) }),
@@ -263,8 +230,8 @@ public final class LockAPI: Sendable {
         let election = try call.namedLock()
         try call.caller.require(.seeNames, on: election)
         let holder = try await self.locks.holders(of: election).first { !$0.isAccepting }
-        return Self.response(
-            .object([
+        return Response(
+            json: .object([
                 "name": .string(election.name), "candidate": .optional(holder?.owner?.label),
                 "leader": holder.map(LockView.json) ?? .null,
             ])

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCache
 import HoldfastCore
 import HoldfastSupport
 
@@ -46,6 +47,11 @@ struct Problem: Error {
     /// A member of a request, or the whole request, that is not as it should be.
     static func invalid(_ detail: String) -> Problem { Problem(422, code: "invalidArgument", detail: detail) }
 
+    /// A change without a reason.
+    static func missingReason(why change: String) -> Problem {
+        .invalid("reason is missing: say why \(change); the audit log keeps it")
+    }
+
     /// A request whose id was used for a lock that has ended.
     static let ended = Problem(
         410,
@@ -68,6 +74,7 @@ extension Problem {
         switch error {
         case let problem as Problem: self = problem
         case let error as LockError: self.init(error)
+        case let error as CacheError: self.init(error)
         case is CancellationError:
             // The client has gone, or the server ends.
             self.init(
@@ -92,6 +99,20 @@ extension Problem {
             isOutcomeKnown: isOutcomeKnown,
             members: members
         )
+    }
+
+    /// The answer to a request for which a cache, its tier or its bus had an error.
+    init(_ error: CacheError) {
+        let status =
+            switch error.code {
+            case .invalidArgument: 422
+            case .unknownCache: 404
+            case .conflict: 409
+            case .tierUnavailable: 503
+            case .tierRefused: 502
+            default: 500
+            }
+        self.init(status, code: error.code.description, detail: error.message, isOutcomeKnown: status < 500)
     }
 
     private static func status(of code: LockError.Code) -> Int {

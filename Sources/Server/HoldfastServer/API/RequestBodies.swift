@@ -123,16 +123,7 @@ struct RevokeBody: Decodable {
         let fields = try RequestFields(from: decoder, known: ["name", "force", "reason"])
         self.name = try fields.resource()
         self.isForced = try fields.flag("force") ?? false
-        self.reason = try fields.text("reason")?.trimmingSpaces
-        if self.isForced, self.reason?.isEmpty ?? true {
-            throw Problem.invalid("reason is missing: say why the lock is taken away; the audit log keeps it")
-        }
-    }
-}
-
-extension String {
-    fileprivate var trimmingSpaces: String {
-        let start = self.drop(while: \.isWhitespace)
-        return String(start.reversed().drop(while: \.isWhitespace).reversed())
+        self.reason = try fields.reason()
+        if self.isForced, self.reason == nil { throw Problem.missingReason(why: "the lock is taken away") }
     }
 }

@@ -47,6 +47,18 @@ struct RequestFields {
     /// Reads a string.
     func text(_ name: String) throws -> String? { try self.value(name, as: String.self, expected: "a string") }
 
+    /// Reads a string that must be there.
+    func requiredText(_ name: String) throws -> String {
+        guard let text = try self.text(name) else { throw Problem.invalid("\(name) is missing") }
+        return text
+    }
+
+    /// Reads why somebody makes a change, without white space around it; `nil` if nothing else is there.
+    func reason() throws -> String? {
+        guard let start = try self.text("reason")?.drop(while: \.isWhitespace), !start.isEmpty else { return nil }
+        return String(start.reversed().drop(while: \.isWhitespace).reversed())
+    }
+
     /// Reads a whole number.
     func integer(_ name: String) throws -> Int? { try self.value(name, as: Int.self, expected: "a whole number") }
 

@@ -57,6 +57,19 @@ struct Caller: Sendable {
         )
     }
 
+    /// Checks that the caller may do something with a cache, whether it exists or not.
+    ///
+    /// - Throws: ``Problem`` with status 403.
+    func require(_ permission: AccessPermission, onCache cache: String) throws(Problem) {
+        guard !self.client.allows(permission, cache: cache) else { return }
+        let advice = permission == .seeValues ? "; that needs a token with the role reader or administrator" : ""
+        throw Problem(
+            403,
+            code: "forbidden",
+            detail: "\(self.client.name) may not \(permission.rawValue) in the cache '\(cache)'\(advice)"
+        )
+    }
+
     /// Checks that the caller may still take a lock, with the rules that it has now.
     ///
     /// - Throws: ``Problem`` with status 401 or 403.

@@ -1,10 +1,10 @@
 openapi: 3.1.0
 info:
-  title: Holdfast locks
+  title: Holdfast
   version: "1"
   license: { name: Apache-2.0, identifier: Apache-2.0 }
   description: |
-    Locks with leases for programs in any language.
+    Locks with leases for programs in any language, and caches and tokens for operators.
 
     1. `POST /locks/acquire` with the name of the lock. Status 200 means that you hold it. Status 202 means that you are in
        its queue: send the same body again, with the `request` of the answer, until you hold it.
@@ -30,6 +30,8 @@ tags:
   - { name: locks, description: To take locks. }
   - { name: holds, description: Locks that you hold. }
   - { name: state, description: Who holds and who waits. }
+  - { name: caches, description: The shared caches of Swift services. }
+  - { name: tokens, description: The clients of the server. These routes need the permission to administer. }
 paths:
   /locks/acquire:
     post:
@@ -257,6 +259,162 @@ paths:
           description: Events until you close the connection.
           content: { text/event-stream: { schema: { type: string } } }
         default: { $ref: "#/components/responses/Problem" }
+  /caches:
+    get:
+      operationId: caches
+      tags: [caches]
+      summary: List the caches that you may see, with the tier and the processes.
+      responses:
+        "200":
+          description: The overview.
+          content: { application/json: { schema: { $ref: "#/components/schemas/CacheOverview" } } }
+        default: { $ref: "#/components/responses/Problem" }
+  /caches/show:
+    get:
+      operationId: showCache
+      tags: [caches]
+      summary: Show one cache by process, with its hot keys and dead letters.
+      parameters:
+        - $ref: "#/components/parameters/Cache"
+      responses:
+        "200":
+          description: The cache.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Cache" } } }
+        default: { $ref: "#/components/responses/Problem" }
+  /caches/sizes:
+    get:
+      operationId: cacheSizes
+      tags: [caches]
+      summary: Measure the bytes of a cache in the tier by key group.
+      description: At most 10,000 entries are measured.
+      parameters:
+        - $ref: "#/components/parameters/Cache"
+      responses:
+        "200":
+          description: The sizes.
+          content: { application/json: { schema: { $ref: "#/components/schemas/CacheSizes" } } }
+        default: { $ref: "#/components/responses/Problem" }
+  /caches/keys:
+    get:
+      operationId: cacheKeys
+      tags: [caches]
+      summary: List entries of a cache, without their values.
+      parameters:
+        - $ref: "#/components/parameters/Cache"
+        - { name: prefix, in: query, schema: { type: string } }
+        - { name: after, in: query, description: The member `next` of the last page., schema: { type: string } }
+        - { name: limit, in: query, schema: { type: integer, minimum: 1, maximum: 1000, default: 100 } }
+      responses:
+        "200":
+          description: A page, which can be empty although more follow.
+          content: { application/json: { schema: { $ref: "#/components/schemas/EntryPage" } } }
+        default: { $ref: "#/components/responses/Problem" }
+  /caches/explain:
+    get:
+      operationId: explainKey
+      tags: [caches]
+      summary: Explain why a read of a key returns its entry or loads it.
+      parameters:
+        - $ref: "#/components/parameters/Cache"
+        - { name: key, in: query, required: true, schema: { $ref: "#/components/schemas/Key" } }
+      responses:
+        "200":
+          description: The explanation, without the value.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Explanation" } } }
+        default: { $ref: "#/components/responses/Problem" }
+  /caches/value:
+    post:
+      operationId: cacheValue
+      tags: [caches]
+      summary: Show a cached value.
+      description: Needs the permission to see values, and is recorded in the audit log.
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/ShowValue" } } }
+      responses:
+        "200":
+          description: The value, or why it is not shown.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Value" } } }
+        default: { $ref: "#/components/responses/Problem" }
+  /caches/remove:
+    post:
+      operationId: removeKey
+      tags: [caches]
+      summary: Remove a key from the tier, and notify the services.
+      description: Needs the permission to operate.
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/RemoveKey" } } }
+      responses:
+        "200":
+          description: The key is removed.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Removed" } } }
+        default: { $ref: "#/components/responses/Problem" }
+  /caches/invalidate:
+    post:
+      operationId: invalidateCache
+      tags: [caches]
+      summary: Invalidate a tag, a prefix or all entries of a cache.
+      description: Needs the permission to operate.
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/Invalidate" } } }
+      responses:
+        "200":
+          description: The entries are invalid.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Invalidated" } } }
+        default: { $ref: "#/components/responses/Problem" }
+  /profile:
+    post:
+      operationId: profile
+      tags: [caches]
+      summary: Profile the processes that share the tier.
+      description: Needs the permission to see all names. The answer comes up to 17 s after the duration.
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/Profile" } } }
+      responses:
+        "200":
+          description: The profile of each process that answered.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Profiles" } } }
+        default: { $ref: "#/components/responses/Problem" }
+  /tokens:
+    get:
+      operationId: tokens
+      tags: [tokens]
+      summary: List the clients of the access file, without tokens or their hashes.
+      responses:
+        "200":
+          description: The clients.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Clients" } } }
+        default: { $ref: "#/components/responses/Problem" }
+  /tokens/create:
+    post:
+      operationId: createToken
+      tags: [tokens]
+      summary: Add a client with a token.
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/CreateToken" } } }
+      responses:
+        "201":
+          description: The token, which is shown only this once.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Token" } } }
+        default: { $ref: "#/components/responses/Problem" }
+  /tokens/revoke:
+    post:
+      operationId: revokeToken
+      tags: [tokens]
+      summary: Remove a client with its tokens, certificates and rules.
+      description: You cannot remove the client with which you are logged in.
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/RevokeToken" } } }
+      responses:
+        "200":
+          description: The client has no access any more.
+          content: { application/json: { schema: { $ref: "#/components/schemas/TokenRevoked" } } }
+        default: { $ref: "#/components/responses/Problem" }
   /openapi.yaml:
     get:
       operationId: description
@@ -277,6 +435,11 @@ components:
       in: query
       required: true
       schema: { $ref: "#/components/schemas/Name" }
+    Cache:
+      name: cache
+      in: query
+      required: true
+      schema: { $ref: "#/components/schemas/CacheName" }
     Pattern:
       name: pattern
       in: query
@@ -506,6 +669,257 @@ components:
         mode: { type: string }
         waiting_for_s: { type: [number, "null"] }
         note: { type: [string, "null"] }
+    CacheName:
+      type: string
+      description: The name of a cache, as in the services that use it.
+      minLength: 1
+      examples: [products]
+    Key: { type: string, examples: ["42"] }
+    Reason: { type: string, pattern: "\\S", description: "Why, for the audit log." }
+    ShowValue:
+      type: object
+      additionalProperties: false
+      required: [cache, key]
+      properties:
+        cache: { $ref: "#/components/schemas/CacheName" }
+        key: { $ref: "#/components/schemas/Key" }
+        reason: { type: string }
+    RemoveKey:
+      type: object
+      additionalProperties: false
+      required: [cache, key, reason]
+      properties:
+        cache: { $ref: "#/components/schemas/CacheName" }
+        key: { $ref: "#/components/schemas/Key" }
+        reason: { $ref: "#/components/schemas/Reason" }
+    Invalidate:
+      type: object
+      additionalProperties: false
+      required: [cache, reason]
+      oneOf: [{ required: [tag] }, { required: [prefix] }, { required: [all] }]
+      properties:
+        cache: { $ref: "#/components/schemas/CacheName" }
+        tag: { type: string, minLength: 1 }
+        prefix: { type: string, minLength: 1 }
+        all: { const: true }
+        reason: { $ref: "#/components/schemas/Reason" }
+    Removed:
+      type: object
+      required: [key, version, found]
+      properties:
+        key: { type: string }
+        version: { type: integer }
+        found: { type: boolean, description: Whether the tier had an entry. }
+    Invalidated:
+      type: object
+      required: [generation]
+      properties:
+        generation: { type: string, pattern: "^[0-9]+$" }
+    Figures:
+      type: object
+      description: Counters since each process started; `entries` and `bytes` are those in the memory of processes.
+      required: [entries, bytes, reads, hits, misses, hit_ratio, loads]
+      properties:
+        entries: { type: integer }
+        bytes: { type: integer }
+        reads: { type: integer }
+        hits: { type: integer }
+        misses: { type: integer }
+        stale: { type: integer }
+        loads: { type: integer }
+        load_failures: { type: integer }
+        tier_hits: { type: integer }
+        tier_misses: { type: integer }
+        tier_failures: { type: integer }
+        evictions: { type: integer }
+        pending_writes: { type: integer }
+        dead_letters: { type: integer }
+        hit_ratio: { type: [number, "null"] }
+    Cache:
+      description: A cache. Only `/caches/show` has `processes`, `hot_keys` and `recent_dead_letters`.
+      allOf: [{ $ref: "#/components/schemas/Figures" }]
+      type: object
+      required: [name, shared, tier, process_count, may]
+      properties:
+        name: { type: string }
+        shared: { type: boolean }
+        tier:
+          type: [object, "null"]
+          description: What the tier has of the cache, if it can count.
+          properties: { entries: { type: integer }, bytes: { type: integer } }
+        process_count: { type: integer }
+        may: { type: object, properties: { see_values: { type: boolean }, operate: { type: boolean } } }
+        processes:
+          type: array
+          items:
+            allOf: [{ $ref: "#/components/schemas/Figures" }]
+            properties: { id: { type: string }, name: { type: string } }
+        hot_keys: { type: array, items: { type: object, properties: { key: { type: string }, share: { type: number } } } }
+        recent_dead_letters:
+          type: array
+          items:
+            type: object
+            properties: { key: { type: string }, error: { type: [string, "null"] }, process: { type: string } }
+    CacheOverview:
+      type: object
+      required: [tier, collecting, problems, processes, caches, may_profile]
+      properties:
+        tier:
+          type: object
+          properties:
+            name: { type: string }
+            used_bytes: { type: [integer, "null"] }
+            maximum_bytes: { type: [integer, "null"] }
+            count:
+              type: [object, "null"]
+              description: The count of the tier's entries. Until it is complete, its numbers are lower bounds.
+              properties: { complete: { type: boolean }, age_s: { type: [number, "null"] } }
+        collecting: { type: boolean, description: Whether processes may not have answered yet. }
+        problems: { type: array, items: { type: string }, description: Empty unless you may see all names. }
+        processes:
+          type: array
+          description: Empty unless you may see all names.
+          items:
+            type: object
+            properties:
+              id: { type: string }
+              name: { type: string }
+              age_s: { type: number }
+              failing: { type: array, items: { type: string } }
+        caches: { type: array, items: { $ref: "#/components/schemas/Cache" } }
+        may_profile: { type: boolean }
+    CacheSizes:
+      type: object
+      required: [cache, entries, bytes, complete, groups, largest]
+      properties:
+        cache: { type: string }
+        entries: { type: integer }
+        bytes: { type: integer }
+        complete: { type: boolean, description: Whether all entries were measured. }
+        groups:
+          type: array
+          items: { type: object, properties: { name: { type: string }, entries: { type: integer }, bytes: { type: integer } } }
+        largest: { type: array, items: { type: object, properties: { key: { type: string }, bytes: { type: integer } } } }
+    Entry:
+      type: object
+      description: An entry, with the members of `holdfast cache ls --format json`.
+      required: [key, state]
+      properties:
+        key: { type: string }
+        state: { enum: [fresh, revalidating, stale, over, not-found, invalidated, unreadable, removed, absent] }
+        age_s: { type: [number, "null"] }
+        ttl_left_s: { type: [number, "null"] }
+        size: { type: [integer, "null"] }
+        tags: { type: [array, "null"], items: { type: string } }
+        writer: { type: [string, "null"] }
+    EntryPage:
+      type: object
+      required: [entries, next]
+      properties:
+        entries: { type: array, items: { $ref: "#/components/schemas/Entry" } }
+        next: { type: [string, "null"] }
+    Explanation:
+      type: object
+      required: [entry, given, reason, lock, sentences]
+      properties:
+        entry: { $ref: "#/components/schemas/Entry" }
+        given: { type: boolean, description: Whether a read returns the entry without a load. }
+        reason: { type: string }
+        lock:
+          description: The lock under which a process loads the key, if you may see it.
+          oneOf: [{ $ref: "#/components/schemas/Lock" }, { type: "null" }]
+        sentences: { type: array, items: { type: string } }
+    Value:
+      type: object
+      required: [entry, form, text, message]
+      properties:
+        entry: { $ref: "#/components/schemas/Entry" }
+        form: { enum: [json, text, absent, too-large, encrypted, binary, undecodable] }
+        text: { type: [string, "null"], description: "The value, if `form` is `json` or `text`." }
+        message: { type: [string, "null"], description: Why the value is not shown. }
+    Profile:
+      type: object
+      additionalProperties: false
+      properties:
+        duration:
+          description: How long the processes measure, 0.1 s to 30 s; 5 s if it is missing.
+          oneOf:
+            - { type: number, minimum: 0.1, maximum: 30 }
+            - { type: string, pattern: "^([1-9][0-9]{2}ms|[1-9]s|[12][0-9]s|30s)$" }
+        process: { type: string, description: The `id` of one process. }
+    Profiles:
+      type: object
+      required: [duration_s, processes]
+      properties:
+        duration_s: { type: number }
+        processes:
+          type: array
+          items:
+            type: object
+            properties:
+              id: { type: string }
+              name: { type: string }
+              profile: { type: [object, "null"], description: As `holdfast profile --format json` prints it. }
+              error: { type: [string, "null"] }
+    ClientName: { type: string, pattern: "^[A-Za-z0-9._-]{1,64}$", examples: [ci] }
+    Role: { enum: [viewer, reader, locker, operator, administrator, scraper] }
+    CreateToken:
+      type: object
+      additionalProperties: false
+      required: [name, role]
+      properties:
+        name: { $ref: "#/components/schemas/ClientName" }
+        role: { $ref: "#/components/schemas/Role" }
+        locks: { type: array, minItems: 1, items: { type: string }, description: Patterns of lock names. }
+        caches: { type: array, minItems: 1, items: { type: string }, description: Patterns of cache names. }
+        from: { type: array, minItems: 1, items: { type: string }, description: "Networks, such as 10.0.0.0/8." }
+        expires:
+          description: How long the token lasts; without an end if it is missing.
+          oneOf: [{ type: number, minimum: 1, maximum: 315360000 }, { type: string, pattern: "^[1-9][0-9]{0,2}[smhd]$" }]
+        reason: { type: string }
+    Token:
+      type: object
+      required: [name, token]
+      properties: { name: { type: string }, token: { type: string } }
+    RevokeToken:
+      type: object
+      additionalProperties: false
+      required: [name, reason]
+      properties:
+        name: { $ref: "#/components/schemas/ClientName" }
+        reason: { $ref: "#/components/schemas/Reason" }
+    TokenRevoked:
+      type: object
+      required: [name, result]
+      properties: { name: { type: string }, result: { const: revoked } }
+    Clients:
+      type: object
+      required: [writable, clients]
+      properties:
+        writable: { type: boolean, description: Whether the server can change the file. }
+        clients:
+          type: array
+          items:
+            type: object
+            required: [name, rules, tokens, certificates, note]
+            properties:
+              name: { type: string }
+              rules:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    role: { $ref: "#/components/schemas/Role" }
+                    locks: { type: [array, "null"], items: { type: string } }
+                    caches: { type: [array, "null"], items: { type: string } }
+                    from: { type: [array, "null"], items: { type: string } }
+              tokens:
+                type: array
+                items:
+                  type: object
+                  properties: { created: { type: [string, "null"] }, expires: { type: [string, "null"] } }
+              certificates: { type: array, items: { type: string } }
+              note: { type: [string, "null"] }
     Problem:
       type: object
       description: A problem as in RFC 9457.
@@ -529,6 +943,15 @@ components:
             - limitReached
             - storeUnavailable
             - shuttingDown
+            - auditUnavailable
+            - noCaches
+            - unknownCache
+            - tierUnavailable
+            - noAccessFile
+            - accessFileUnwritable
+            - clientExists
+            - unknownClient
+            - ownClient
         detail: { type: string }
         outcome_known: { type: boolean, description: "If false, send the request again: it may have had an effect." }
         blockers: { type: array, items: { $ref: "#/components/schemas/Holder" } }

@@ -194,7 +194,7 @@ struct LockAPITests {
                     routes.insert("\(method.uppercased()) \(path)")
                 }
             }
-            #expect(routes == Set(APIRoute.allCases.map(\.rawValue)))
+            #expect(routes == allRoutes)
         }
     }
 

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#if Hummingbird
+public import Holdfast
+import HoldfastCore
+import HoldfastHTTP
+public import Hummingbird
+
+/// Middleware that limits the requests for each key, in all processes that share the lock store.
+///
+/// ```swift
+/// let limiter = try RateLimiter("exports", limit: RateLimit(10, per: .seconds(60), burst: 4), on: locks)
+/// router.group("accounts/:id/export")
+///     .add(middleware: RequestRateLimit(limiter) { _, context in try context.parameters.require("id") })
+///     .post { request, context in try await export(request, context) }
+/// ```
+///
+/// A request over the limit gets status 429 with `Retry-After`, and its handler does not run. While the store does not
+/// answer, the outage policy of the limiter decides; with its default, requests get status 503.
+///
+/// The store keeps a hash of the key, and only until all permits of the key are free again.
+public struct RequestRateLimit<Context: RequestContext>: RouterMiddleware {
+    /// A function that returns the key of a request, or `nil` if the request is not limited.
+    public typealias Key = @Sendable (Request, Context) throws -> String?
+
+    private let limiter: RateLimiter
+    private let key: Key
+
+    /// Creates the middleware.
+    ///
+    /// - Parameters:
+    ///   - limiter: The name, the limit of each key, and what happens during an outage of the store.
+    ///   - key: Returns the key, such as an account or an address. If it throws an error, the middleware throws the same
+    ///     error.
+    public init(_ limiter: RateLimiter, key: @escaping Key) {
+        self.limiter = limiter
+        self.key = key
+    }
+
+    /// Counts a request, and handles it unless its key is over the limit.
+    ///
+    /// - Parameters:
+    ///   - request: The request.
+    ///   - context: The context of the request.
+    ///   - next: The next middleware or the handler.
+    /// - Returns: The handler's response, with the headers `RateLimit` and `RateLimit-Policy`.
+    /// - Throws: The handler's error, `HTTPError` with status 429, or `LockError` if the store fails.
+    @concurrent
+    public func handle(
+        _ request: Request,
+        context: Context,
+        next: @concurrent (Request, Context) async throws -> Response
+    ) async throws -> Response {
+        guard let key = try self.key(request, context) else { return try await next(request, context) }
+        let decision = try await self.limiter.tryAcquire(for: Credentials.digest(of: [key]))
+        let headers = decision.headers(policy: "key", of: self.limiter.limit)
+        guard decision.isAllowed else {
+            throw HTTPError(
+                .tooManyRequests,
+                headers: headers,
+                message: "too many requests; try again in \(decision.pauseSeconds) s"
+            )
+        }
+        var response = try await next(request, context)
+        response.headers.append(contentsOf: headers)
+        return response
+    }
+}
+#endif

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#if Hummingbird
+package import HoldfastCache
+package import Metrics
+
+/// Keeps the gauges of a tier's memory.
+///
+/// Only ``run(log:)`` calls the tier, so a silent one delays neither scrapes nor alerts.
+package struct TierMonitor: Sendable {
+    /// The time between two reads.
+    private static let interval: Duration = .seconds(5)
+
+    private let caches: CacheOperator
+    private let factory: any MetricsFactory
+
+    /// Creates a monitor.
+    package init(of caches: CacheOperator, factory: any MetricsFactory) {
+        self.caches = caches
+        self.factory = factory
+    }
+
+    /// Reads the memory of the tier until the task is cancelled.
+    ///
+    /// - Parameter log: Gets a line when reads begin to fail, and when they work again.
+    package func run(log: @Sendable (String) -> Void) async {
+        var isFailing = false
+        repeat {
+            var memory: TierMemory?
+            do {
+                memory = try await self.caches.tierMemory()
+                if isFailing { log("the store of the caches tells its memory again") }
+                isFailing = false
+            } catch {
+                guard !Task.isCancelled else { return }
+                let reason = (error as? CacheError)?.message ?? "\(error)"
+                if !isFailing { log("the store of the caches does not tell its memory: \(reason)") }
+                isFailing = true
+            }
+            self.record(memory?.used, as: CacheNames.tierBytes)
+            self.record(memory?.maximum, as: CacheNames.tierCapacityBytes)
+        } while (try? await Task.sleep(for: Self.interval, clock: .continuous)) != nil
+    }
+
+    /// Records a figure, or removes one that is not known, so that nobody takes the last one for the present one.
+    private func record(_ bytes: Int64?, as name: String) {
+        let gauge = Gauge(label: name, dimensions: [(CacheNames.tier, self.caches.tier.name)], factory: self.factory)
+        if let bytes { gauge.record(Double(bytes)) } else { gauge.destroy() }
+    }
+}
+#endif

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#if Hummingbird
+import ArgumentParser
+import Holdfast
+import HoldfastCache
+import HoldfastCommands
+import HoldfastConsole
+
+/// Where the shared caches are that the server shows.
+struct ServedCacheOptions: ParsableArguments {
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "The store of shared caches, or `none` (default: the store of the locks, if it can keep caches). If the URL contains a password, use $HOLDFAST_SERVE_CACHES_STORE.",
+            valueName: "url"
+        )
+    )
+    var cachesStore: String?
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "The NATS or Redis server on which services learn of changes, if that is not the store of the caches (default: $HOLDFAST_BUS).",
+            valueName: "url"
+        )
+    )
+    var cachesBus: String?
+
+    /// The options by the keys of their settings.
+    var values: [String: String?] { ["caches.store": self.cachesStore, "caches.bus": self.cachesBus] }
+
+    /// The caches, with connections of their own; `nil` if there are none. Nothing is sent yet.
+    ///
+    /// - Parameters:
+    ///   - settings: The settings.
+    ///   - storage: The store of the locks.
+    ///   - locks: The lock service, which knows who loads a key.
+    /// - Throws: ``CommandFailure`` if a setting cannot be used or has no effect.
+    static func open(_ settings: ServeSettings, beside storage: StoreOptions, locks: LockService) throws
+        -> CacheOperator?
+    {
+        let (url, bus) = (settings["caches.store"], settings["caches.bus"])
+        let origins = ["caches.store", "caches.bus"].filter { settings[$0] != nil }.map(settings.origin)
+        var storage = storage
+        if let url { (storage.store, storage.storeFile) = (url, nil) }
+        do {
+            if url != "none", let caches = try storage.cacheOperator(bus: bus, locks: locks) { return caches }
+        } catch {
+            let reason = (error as? CommandFailure)?.message ?? (error as? CacheError)?.message ?? "\(error)"
+            guard origins.isEmpty else {
+                throw CommandFailure(setting: "\(origins.joined(separator: " or ")): \(reason)")
+            }
+            // Nobody has asked for caches, so they must not keep the server from serving locks.
+            Output.note("caches are not served: \(CommandFailure(setting: reason).message)")
+            return nil
+        }
+        guard bus == nil, url == nil || url == "none" else {
+            throw CommandFailure(
+                setting: "\(origins[origins.count - 1]) has no effect without a store that keeps caches; "
+                    + "set caches.store to Redis, Memcached, NATS, Hazelcast or a directory"
+            )
+        }
+        return nil
+    }
+}
+#endif
