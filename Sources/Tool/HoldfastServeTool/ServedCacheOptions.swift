@@ -6,6 +6,7 @@ import Holdfast
 import HoldfastCache
 import HoldfastCommands
 import HoldfastConsole
+import HoldfastSupport
 
 /// Where the shared caches are that the server shows.
 struct ServedCacheOptions: ParsableArguments {
@@ -51,7 +52,7 @@ struct ServedCacheOptions: ParsableArguments {
                 throw CommandFailure(setting: "\(origins.joined(separator: " or ")): \(reason)")
             }
             // Nobody has asked for caches, so they must not keep the server from serving locks.
-            Output.note("caches are not served: \(CommandFailure(setting: reason).message)")
+            Output.note("caches are not served: \(TerminalText.escaped(reason))")
             return nil
         }
         guard bus == nil, url == nil || url == "none" else {

@@ -16,7 +16,7 @@ struct CacheAPITests {
 
     @Test("A client with patterns learns nothing of other caches, and no route for names shows a value")
     func patterns() async throws {
-        try await AdminServer.run { server in
+        try await AdminServer.run { server async throws in
             try await eventually("the process does not report") {
                 try await server.send("caches").text.contains(#""process_count":1"#)
             }
@@ -46,7 +46,7 @@ struct CacheAPITests {
         arguments: [("remove", "key", "a/1"), ("invalidate", "tag", "a"), ("invalidate", "prefix", "a/")]
     )
     func changes(route: String, member: String, text: String) async throws {
-        let log = try await AdminServer.run { server in
+        let log = try await AdminServer.run { server async throws in
             let body = #"{"cache":"products","\#(member)":"\#(text)","reason":" wrong price "}"#
             #expect(try await server.send("caches/\(route)", body, as: "team").status == 200)
             try await eventually("the service has the old value") {
@@ -64,7 +64,7 @@ struct CacheAPITests {
 
     @Test("A value is shown and recorded, unless it is too large")
     func values() async throws {
-        let log = try await AdminServer.run { server in
+        let log = try await AdminServer.run { server async throws in
             #expect(try await server.send("caches/value", Self.key)["text"] == #""secret""#)
             #expect(try await server.send("caches/value", Self.key, as: "team").status == 403)
             _ = try await server.products.value(for: "large") { String(repeating: "x", count: 300_000) }
@@ -76,7 +76,7 @@ struct CacheAPITests {
 
     @Test("Bad input gets a clear answer, and changes nothing")
     func badInput() async throws {
-        try await AdminServer.run { server in
+        try await AdminServer.run { server async throws in
             let cases: [(path: String, body: String?, code: String)] = [
                 ("caches/show?cache=prodcuts", nil, "unknownCache"),
                 ("caches/keys?cache=products&limit=1000000", nil, "invalidArgument"),
@@ -102,7 +102,7 @@ struct CacheAPITests {
 
     @Test("In an outage of the tier, a change fails with an unknown outcome, and locks are granted")
     func outage() async throws {
-        let log = try await AdminServer.run { server in
+        let log = try await AdminServer.run { server async throws in
             server.tier.fault = .fail
             let failed = try await server.send("caches/invalidate", Self.all)
             #expect(failed.status == 503 && failed.text.contains(#""outcome_known":false"#))
@@ -115,7 +115,7 @@ struct CacheAPITests {
 
     @Test("A strict log that is not written stops changes and values, but not figures")
     func strictLog() async throws {
-        try await AdminServer.run(.init(isAuditStuck: true)) { server in
+        try await AdminServer.run(.init(isAuditStuck: true)) { server async throws in
             let requests = [
                 "caches/remove": Self.key, "caches/value": Self.key, "caches/invalidate": Self.all,
                 "tokens/create": #"{"name":"ci","role":"locker"}"#, "tokens/revoke": #"{"name":"viewer","reason":"r"}"#,
@@ -128,7 +128,7 @@ struct CacheAPITests {
 
     @Test("Without tokens, this machine may change caches and sees no values; proxies and other sites only read")
     func withoutTokens() async throws {
-        try await AdminServer.run(.init(access: .thisMachine)) { server in
+        try await AdminServer.run(.init(access: .thisMachine)) { server async throws in
             for (name, value) in [("X-Forwarded-For", "192.0.2.1"), ("Sec-Fetch-Site", "cross-site")] {
                 let headers: HTTPFields = [try #require(HTTPField.Name(name)): value]
                 #expect(try await server.send("caches/invalidate", Self.all, headers: headers).status == 403)
@@ -144,7 +144,7 @@ struct CacheAPITests {
 
     @Test("A limit by key counts permitted requests of all clients, and never renewals, releases or revocations")
     func limitByKey() async throws {
-        try await AdminServer.run(.init(keyLimit: RateLimit(1, per: .seconds(3600), burst: 0))) { server in
+        try await AdminServer.run(.init(keyLimit: RateLimit(1, per: .seconds(3600), burst: 0))) { server async throws in
             let lock = #"{"name":"a"}"#
             #expect(try await server.send("locks/acquire", lock, as: "viewer").status == 403)
             let id = try #require(try await server.send("locks/acquire", lock)["request"])

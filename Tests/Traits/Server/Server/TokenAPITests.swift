@@ -13,7 +13,7 @@ struct TokenAPITests {
 
     @Test("A token works at once and ends at once, and neither lists nor the audit log have it")
     func lifecycle() async throws {
-        let log = try await AdminServer.run { server in
+        let log = try await AdminServer.run { server async throws in
             let body = #"{"name":"ci","role":"locker","locks":["ci/*"],"expires":"90d"}"#
             let token = try #require(try await server.send("tokens/create", body)["token"])
             #expect(try await server.send("locks/acquire", #"{"name":"ci/a"}"#, as: token).status == 200)
@@ -35,7 +35,7 @@ struct TokenAPITests {
 
     @Test("Bad input, and a file that is read-only, broken or missing, change nothing")
     func refusals() async throws {
-        try await AdminServer.run { server in
+        try await AdminServer.run { server async throws in
             let (path, valid) = (server.accessPath, #"{"name":"ci","role":"locker"}"#)
             let before = try String(contentsOfFile: path, encoding: .utf8)
             for members in [
@@ -66,7 +66,7 @@ struct TokenAPITests {
 
     @Test("Of two administrators who revoke each other, one remains")
     func lastAdministrator() async throws {
-        try await AdminServer.run { server in
+        try await AdminServer.run { server async throws in
             let body = #"{"name":"second","role":"administrator"}"#
             let token = try #require(try await server.send("tokens/create", body)["token"])
             let statuses = try await race(2) {
@@ -84,7 +84,7 @@ struct TokenAPITests {
 
     @Test("An administrator whom a command has just revoked cannot make a new token")
     func revokedMeanwhile() async throws {
-        try await AdminServer.run { server in
+        try await AdminServer.run { server async throws in
             #expect(try await server.send("tokens").status == 200)
             try AccessPolicy.change(file: server.accessPath) { policy throws(AccessPolicyError) in
                 try policy.revoking("admin")

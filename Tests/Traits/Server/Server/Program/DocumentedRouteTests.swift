@@ -161,9 +161,8 @@ struct DocumentedRouteTests {
                 declared.insert(String(match.2))
             }
         }
-        #expect(
-            declared == Set(try Self.table("| action |", in: "Audit.md").dropFirst().flatMap { Self.code(in: $0[0]) })
-        )
+        let rows = try Self.table("| action |", in: "Audit.md").dropFirst()
+        #expect(declared == Set(rows.flatMap { Self.code(in: $0[0]) }))
     }
 }
 #endif
