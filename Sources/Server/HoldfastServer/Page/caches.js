@@ -72,9 +72,10 @@ function noteCounters({ name, processes }) {
   if (rates.cache !== name) rates = { cache: name, steps: new Map(), last: new Map() };
   if (!rates.steps.has(step)) rates.steps.set(step, new Map());
   for (const process of processes) {
-    const [last, now] = [rates.last.get(process.id), { ...process, at: performance.now() / 1000, hit: process.hit_ratio * process.reads }];
+    const last = rates.last.get(process.id);
+    const now = { ...process, at: performance.now() / 1000 - process.age_s, hit: process.hit_ratio * process.reads };
     // The same report can be read twice.
-    if (last?.reads === now.reads && now.at - last.at < rateStep) continue;
+    if (last && now.at - last.at < 1.5) continue;
     rates.last.set(process.id, now);
     if (!last || now.at - last.at > 3 * rateStep) continue;
     const increase = rates.steps.get(step).get(process.id) ?? { at: 0, reads: 0, hit: 0, loads: 0 };
