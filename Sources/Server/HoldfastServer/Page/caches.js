@@ -6,7 +6,7 @@ const cacheName = () => query.get('cache');
 const cacheList = new Source(() => api('caches'), 3);
 const cacheDetails = new Source(() => api('caches/show', { cache: cacheName() }), 2, noteCounters);
 const cacheKeys = new Source(() =>
-  api('caches/keys', { cache: cacheName(), prefix: query.get('keys'), after: query.get('after'), limit: 25 }), Infinity);
+  api('caches/keys', { cache: cacheName(), prefix: query.get('keys'), after: query.get('after'), limit: 15 }), Infinity);
 const tierSizes = new Source(() => api('caches/sizes', { cache: cacheName() }), Infinity);
 const explanation = new Source(() => (state.server.caches ? api : withQuery)(state.server.caches ? 'caches/explain' : 'explain',
   { cache: cacheName(), key: query.get('key') }), 5);
@@ -73,7 +73,7 @@ function noteCounters({ name, processes }) {
   if (!rates.steps.has(step)) rates.steps.set(step, new Map());
   for (const process of processes) {
     const last = rates.last.get(process.id);
-    const now = { ...process, at: performance.now() / 1000 - process.age_s, hit: process.hit_ratio * process.reads };
+    const now = { ...process, at: performance.now() / 1000 - (process.age_s ?? 0), hit: process.hit_ratio * process.reads };
     // The same report can be read twice.
     if (last && now.at - last.at < 1.5) continue;
     rates.last.set(process.id, now);
@@ -99,6 +99,7 @@ function changeCache(route, body, done) {
   return request(api(`caches/${route}`), body).then(answer => announce(done(answer))).finally(() => {
     shownValue = null;
     for (const source of [cacheDetails, cacheKeys, explanation]) source.refresh();
+    draw();
   });
 }
 function invalidate(cache, scope) {

@@ -34,11 +34,11 @@ function chart(title, values, { format, step, end, failed = [], top }) {
   const plot = svg('svg', { class: 'plot', viewBox: `0 0 ${length} 100`, preserveAspectRatio: 'none', role: 'img',
     'aria-label': `${title}: ${peak}` }, [
     svg('path', { d: [0, 50, 100].map(level => `M0 ${level}H${length}`).join(''), class: 'grid' }),
-    bands('gap', i => i <= newest && values[i] == null && !failed[i]), bands('failed', i => failed[i]), lines,
+    bands('gap', i => values[Math.min(i, newest)] == null && !failed[Math.min(i, newest)]), bands('failed', i => failed[i]), lines,
     pointedAt != null && svg('path', { d: `M${shown + 0.5} 0V100`, class: 'pointer' })]);
   const made = card(title, box('body', [
     box('axis', [element('span', peak), element('span', pointedAt != null && timeOf(shown))]), plot,
-    box('axis', [element('span', timeOf(0).slice(0, 5)), element('span', timeOf(length - 1).slice(0, 5))])]),
+    box('axis', [0, length - 1].map(i => element('span', timeOf(i).slice(0, step * length < 300 ? 8 : 5))))]),
   element('b', values[shown] != null ? format(values[shown]) : failed[shown] ? 'outage' : 'no data'));
   made.classList.add('chart');
   return made;

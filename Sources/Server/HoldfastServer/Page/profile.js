@@ -37,11 +37,12 @@ function memoryCards(memory, title, remark) {
 
 function timeCard(time) {
   const steps = merged(time, row => [row.cache, row.group, row.step]), groups = merged(steps, row => [row.cache, row.group]);
-  const most = Math.max(1e-9, ...groups.map(group => group.total_s)), nameOf = step => stepNames[step.step] ?? step.step;
+  const nameOf = step => stepNames[step.step] ?? step.step;
   function stacked(group) {
     const own = steps.filter(step => step.cache === group.cache && step.group === group.group).sort((a, b) => b.total_s - a.total_s);
+    const whole = group.total_s || 1;
     const texts = own.map(step => `${nameOf(step)} ${duration(step.total_s)} (${count(step.count)}×)`);
-    const segments = own.map((step, i) => segment(sum(own.slice(0, i), before => before.total_s) / most, step.total_s / most,
+    const segments = own.map((step, i) => segment(sum(own.slice(0, i), before => before.total_s) / whole, step.total_s / whole,
       Object.hasOwn(stepNames, step.step) ? step.step : '', texts[i]));
     return [bar(segments, 'steps'), element('small', texts.join(' · '))];
   }

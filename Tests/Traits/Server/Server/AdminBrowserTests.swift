@@ -37,7 +37,7 @@ extension BrowserTests {
                 holdfast tokens new $role --role $role --file access.json >$role
             done
             holdfast tokens new ci --role locker --locks 'ci/*' --file access.json >ci
-            holdfast cache set products '\(Self.hostile)' '"<img src=y> tea"'
+            holdfast cache set products '\(Self.hostile)' '"<img src=y> tea"' >/dev/null
             holdfast acquire secret/plan --lease 5m >/dev/null
             serve --access access.json --audit audit.log
             curl -so /dev/null -H "Authorization: Bearer $(cat ci)" -d '{"name":"ci/deploy","lease":300}' $U/v1/locks/acquire
