@@ -99,7 +99,9 @@ struct ServeCommand: AsyncParsableCommand {
         let locks = try LockService(store: store, observer: MetricsObserver(store: name, factory: metrics))
         let caches = try ServedCacheOptions.open(settings, beside: storage, locks: locks)
         let current = CurrentAlerts()
-        let dashboard = LockDashboard(locks: locks, interval: interval, api: "v1", alerts: current)
+        let hasTokens = settings["access"] != nil
+        let offers = LockDashboard.Server(store: shown, api: "v1", hasCaches: caches != nil, hasTokens: hasTokens)
+        let dashboard = LockDashboard(locks: locks, interval: interval, alerts: current, server: offers)
         let exposition = Exposition(dashboard: dashboard, store: name, caches: caches, metrics: metrics)
 
         let alerts = try self.alerts.watch(exposition, settings: settings, page: current)

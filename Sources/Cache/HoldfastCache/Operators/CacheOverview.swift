@@ -176,7 +176,12 @@ package struct CacheSummary: Sendable {
     /// The sums, the processes, hot keys and dead letters for scripts.
     package var detailedJSON: JSONValue {
         var members = self.members
-        members["processes"] = .array(self.users.map { .object($0.process.identity + $0.figures.members) })
+        members["processes"] = .array(
+            self.users.map { user in
+                let age: JSONObject = ["age_s": .decimal(user.process.age.inSeconds, places: 1)]
+                return .object(user.process.identity + age + user.figures.members)
+            }
+        )
         members["hot_keys"] = .array(
             self.hotKeys.map { .object(["key": .string($0.key), "share": .decimal($0.share, places: 4)]) }
         )

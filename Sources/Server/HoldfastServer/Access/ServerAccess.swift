@@ -103,7 +103,9 @@ public struct ServerAccess: Sendable {
             let certificate = certificateNames.isEmpty ? nil : AccessCredential.certificate(names: certificateNames)
             guard let credential = token ?? certificate else { throw .noCredential }
             do throws(AccessRefusal) {
-                return caller(try file.policy().client(for: credential, from: address))
+                let client = try file.policy().client(for: credential, from: address)
+                // Others see which client holds a lock. Neither name can contain a slash.
+                return Caller(client: client, address: address?.description ?? "", program: "\(client.name)/\(program)")
             } catch {
                 throw .refused(error)
             }
