@@ -14,6 +14,8 @@ struct Caller: Sendable {
     let program: String
     /// Checks the credential of the request again, and returns `nil` if it is not accepted any more.
     var authenticate: (@Sendable () -> AccessClient?)?
+    /// Whether the request has passed no ``AccessControl``.
+    var isUnchecked = false
 
     /// The caller of the present request.
     ///
@@ -21,7 +23,8 @@ struct Caller: Sendable {
     @TaskLocal static var current = Caller(
         client: AccessClient(name: "anonymous", rules: [AccessRule(.viewer)]),
         address: "",
-        program: "http"
+        program: "http",
+        isUnchecked: true
     )
 
     /// The caller in the audit log.

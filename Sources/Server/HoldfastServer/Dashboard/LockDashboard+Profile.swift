@@ -24,12 +24,14 @@ extension LockDashboard {
         defer { slot.release() }
 
         let name = self.feed.locks.identity.name
-        let profile =
+        var profile =
             if let caches {
                 try await caches.profile(for: .seconds(seconds))
             } else {
                 ServiceProfile(try await self.feed.locks.profile(for: .seconds(seconds)), process: name)
             }
+        // Keys can be secrets, and the routes may be open to everybody.
+        if Caller.current.isUnchecked { profile = profile.withKeys(onlyOf: []) }
         let process: JSONObject = ["id": .string(name), "name": .string(name), "profile": profile.jsonValue]
         let answer: JSONObject = ["duration_s": .decimal(seconds, places: 3), "processes": .array([.object(process)])]
         return Self.response(json: JSONValue.object(answer).text)

@@ -26,10 +26,10 @@ import Synchronization
 /// | `GET /locks/state` | the state as JSON; `list`, `order`, `filter`, `prefix`, `limit` and `lock` select what it contains |
 /// | `GET /locks/events` | the same as server-sent events, at each read of the store |
 /// | `GET /locks/trends` | the state of the store and the numbers of holders and waiters in the last hour |
-/// | `GET /locks/profile` | a profile of this process, which is recorded for `duration` seconds |
+/// | `GET /locks/profile` | a profile of this process, which is recorded for `duration` seconds; with keys only behind ``AccessControl`` |
 /// | `GET /locks/explain` | why a read of `key` in `cache` returns a value of this process or not, as text |
 ///
-/// The page shows no values of caches. It does show names of locks, keys, hosts and programs, so protect the routes
+/// The page shows no values of caches. It does show names of locks, hosts and programs, so protect the routes
 /// with ``AccessControl`` or with the authentication of your application. With the path of a ``LockAPI``, operators can also
 /// ask holders to release a lock, or take it away from them.
 ///

@@ -146,7 +146,7 @@ function oneCache(cache) {
       button('Invalidate a tag…', () => invalidate(cache.name, 'tag')), button('Invalidate a prefix…', () => invalidate(cache.name, 'prefix')),
       button('Invalidate all…', () => invalidate(cache.name, 'all'), { className: 'bad' })]]),
     box('figures', [
-      figure('Hit ratio', percent(hitRatio(cache)), `of ${counted(cache.reads, 'read')}`),
+      figure('Hit ratio', percent(hitRatio(cache)), `in memory, of ${counted(cache.reads, 'read')}`),
       figure('Loads', count(cache.loads), `${count(cache.load_failures)} failed`),
       figure('In memory', bytes(cache.bytes), counted(cache.entries, 'entry', 'entries')),
       cache.tier && figure('In the tier', bytes(cache.tier.bytes), counted(cache.tier.entries, 'entry', 'entries')),

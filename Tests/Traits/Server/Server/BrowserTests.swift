@@ -86,7 +86,7 @@ struct BrowserTests {
             try await browser.click("Profile")
             _ = try await browser.value("document.getElementById('seconds').value = 1")
             try await browser.click("Take a profile")
-            try await browser.wait(for: "<img src=x>", in: "profile")
+            try await browser.wait(for: "products", in: "profile")
             try await browser.checkOnPhone("profile")
         }
         withExtendedLifetime(products) {}

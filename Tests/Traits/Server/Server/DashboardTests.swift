@@ -109,6 +109,18 @@ struct DashboardTests {
         }
     }
 
+    @Test("Without access control, a profile names no keys")
+    func profileWithoutKeys() async throws {
+        let caches = try CacheService()
+        try caches.cache("sessions", of: String.self, keyedBy: String.self).set("value", for: "secret/secret")
+        try await withApplication { router, locks in
+            router.addRoutes(LockDashboard(locks: locks, caches: caches).routes(), atPath: "/locks")
+        } test: { client, _ in
+            let body = String(buffer: try await client.execute(uri: "/locks/profile?duration=0", method: .get).body)
+            #expect(body.contains("sessions") && !body.contains("secret"))
+        }
+    }
+
     @Test("A path that does not exist gets an answer that says so")
     func unknownPath() async throws {
         try await withApplication { router, locks in

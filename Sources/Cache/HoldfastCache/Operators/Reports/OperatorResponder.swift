@@ -145,7 +145,7 @@ final class OperatorResponder: Sendable {
 
 extension ServiceProfile {
     /// The profile without the keys of other caches, and without their groups, which are parts of keys.
-    fileprivate func withKeys(onlyOf caches: Set<String>) -> ServiceProfile {
+    package func withKeys(onlyOf caches: Set<String>) -> ServiceProfile {
         var profile = self
         for index in profile.memory.indices where !caches.contains(profile.memory[index].cache) {
             (profile.memory[index].groups, profile.memory[index].largest) = ([], [])
