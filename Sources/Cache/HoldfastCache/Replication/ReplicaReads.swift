@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import Synchronization
 
 /// A tier that can read copies of its entries which follow with a delay.
