@@ -37,7 +37,7 @@ struct ServeCommand: AsyncParsableCommand {
             Routes:
               /         the page
               /v1       locks, caches, profiles and tokens; /v1/openapi.yaml describes them
-              /metrics  the state of the store, holders, waiters, the longest wait and the memory of caches, for Prometheus
+              /metrics  the state of the store, its locks and its caches, for Prometheus
               /livez    200 while the process handles requests
               /readyz   200 while the store grants locks, else 503
 

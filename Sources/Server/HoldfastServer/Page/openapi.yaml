@@ -846,12 +846,13 @@ components:
           oneOf:
             - { type: number, minimum: 0.1, maximum: 30 }
             - { type: string, pattern: "^([1-9][0-9]{2}ms|[1-9]s|[12][0-9]s|30s)$" }
-        process: { type: string, description: The `id` of one process. }
+        process: { type: string, minLength: 1, description: A part of the names of the processes; all if it is missing. }
     Profiles:
       type: object
       required: [duration_s, processes]
       properties:
         duration_s: { type: number }
+        problem: { type: [string, "null"], description: Why processes may not have got the request. }
         processes:
           type: array
           items:

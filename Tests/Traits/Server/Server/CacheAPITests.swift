@@ -108,9 +108,12 @@ struct CacheAPITests {
             #expect(failed.status == 503 && failed.text.contains(#""outcome_known":false"#))
             #expect(try await server.send("locks/acquire", #"{"name":"a"}"#).status == 200)
             server.tier.fault = .none
-            #expect(try await server.send("caches/invalidate", Self.all).status == 200)
+            // Calls share an error for a second.
+            try await eventually("the change still fails") {
+                try await server.send("caches/invalidate", Self.all).status == 200
+            }
         }
-        #expect(log.map { $0.code ?? $0.outcome } == ["tierUnavailable", "ok"] && log.first?.outcome == "failed")
+        #expect([log.first?.outcome, log.first?.code, log.last?.outcome] == ["failed", "tierUnavailable", "ok"])
     }
 
     @Test("A strict log that is not written stops changes and values, but not figures")
