@@ -84,7 +84,7 @@ public final class AccessFile: Sendable {
     private let check: Check
     private let report: @Sendable (Event) -> Void
     private let state: Mutex<State>
-    /// Makes the changes, which wait for the disk and for other processes.
+    /// Makes the changes, which wait for the disk.
     private let thread = DispatchQueue(label: "holdfast.access")
 
     /// Reads a policy.
@@ -134,13 +134,19 @@ public final class AccessFile: Sendable {
     ///   changed then.
     package func change(_ change: @escaping @Sendable (AccessPolicy) throws -> AccessPolicy) async throws {
         let deadline = ContinuousClock.now + Self.changeTimeout
-        try await withCheckedThrowingContinuation { continuation in
-            self.thread.async { continuation.resume(with: Result { try self.write(until: deadline, change) }) }
+        while true {
+            do {
+                return try await withCheckedThrowingContinuation { continuation in
+                    self.thread.async { continuation.resume(with: Result { try self.write(change) }) }
+                }
+            } catch let error as AccessPolicyError where error == PolicyStorage.busy(self.path) {
+                guard ContinuousClock.now < deadline else { throw error }
+                try await Task.sleep(for: .milliseconds(10), clock: .continuous)
+            }
         }
     }
 
-    private func write(until deadline: ContinuousClock.Instant, _ change: (AccessPolicy) throws -> AccessPolicy) throws
-    {
+    private func write(_ change: (AccessPolicy) throws -> AccessPolicy) throws {
         guard self.isWritable else {
             throw AccessPolicyError(
                 "the server cannot write this file; use `holdfast tokens`, or give the file and its folder to the "
@@ -150,7 +156,7 @@ public final class AccessFile: Sendable {
         }
         var outcome: Result<AccessPolicy, any Error>?
         do {
-            try AccessPolicy.change(file: self.path, until: deadline) { former throws(AccessPolicyError) in
+            try AccessPolicy.change(file: self.path, waits: false) { former throws(AccessPolicyError) in
                 try self.reload()
                 outcome = Result { try change(former) }
                 guard case .success(let policy) = outcome else { throw AccessPolicyError("the change is refused") }

@@ -30,12 +30,13 @@ struct ServedCacheOptions: ParsableArguments {
     /// The options by the keys of their settings.
     var values: [String: String?] { ["caches.store": self.cachesStore, "caches.bus": self.cachesBus] }
 
-    /// The caches, with connections of their own; `nil` if there are none. Nothing is sent yet.
+    /// Opens the caches, with connections of their own.
     ///
     /// - Parameters:
     ///   - settings: The settings.
     ///   - storage: The store of the locks.
     ///   - locks: The lock service, which knows who loads a key.
+    /// - Returns: The caches, or `nil` if there are none. Nothing is sent yet.
     /// - Throws: ``CommandFailure`` if a setting cannot be used or has no effect.
     static func open(_ settings: ServeSettings, beside storage: StoreOptions, locks: LockService) throws
         -> CacheOperator?

@@ -14,15 +14,15 @@ extension AccessPolicy {
     ///
     /// - Parameters:
     ///   - path: The file.
-    ///   - deadline: Until when to wait for other changes; `nil` for no limit.
+    ///   - waits: Whether to wait for another change; otherwise it is an error.
     ///   - change: Returns the new policy.
     /// - Throws: ``AccessPolicyError``, also that of `change`. The file is then unchanged.
     package static func change(
         file path: String,
-        until deadline: ContinuousClock.Instant? = nil,
+        waits: Bool = true,
         _ change: (AccessPolicy) throws(AccessPolicyError) -> AccessPolicy
     ) throws(AccessPolicyError) {
-        try PolicyStorage.change(path, until: deadline) { bytes throws(AccessPolicyError) in
+        try PolicyStorage.change(path, waits: waits) { bytes throws(AccessPolicyError) in
             let former = if let bytes { try AccessPolicy(bytes: bytes, source: path) } else { try AccessPolicy() }
             let text = try change(former).text
             // A server must be able to read whatever a command writes.

@@ -78,12 +78,12 @@ enum PolicyStorage {
     ///
     /// - Parameters:
     ///   - path: The file. A symbolic link stays one.
-    ///   - deadline: Until when to wait for other processes; `nil` for no limit.
+    ///   - waits: Whether to wait for another change; otherwise the error is ``busy(_:)``.
     ///   - change: Returns the new text. Its argument is `nil` if there is no file, or an empty one.
     /// - Throws: ``AccessPolicyError``, also that of `change`. The file is then unchanged.
     static func change(
         _ path: String,
-        until deadline: ContinuousClock.Instant?,
+        waits: Bool,
         _ change: ([UInt8]?) throws(AccessPolicyError) -> String
     ) throws(AccessPolicyError) {
         let target = Self.resolved(path)
@@ -91,7 +91,7 @@ enum PolicyStorage {
         guard lstat(target, &link) != 0 || link.st_mode & S_IFMT != S_IFLNK else {
             throw AccessPolicyError("this is a broken symbolic link", source: path)
         }
-        let folder = try Self.lockFolder(of: target, named: path, until: deadline)
+        let folder = try Self.lockFolder(of: target, named: path, waits: waits)
         defer { folder.unlock() }
         let former = access(target, F_OK) == 0 ? try Self.read(target) : nil
         let text = try change(former.flatMap { $0.bytes.isEmpty ? nil : $0.bytes })
@@ -114,6 +114,11 @@ enum PolicyStorage {
             && access(target, W_OK) == 0 && access(Self.folder(of: target), W_OK) == 0
     }
 
+    /// The error of a change that does not wait for another one.
+    static func busy(_ path: String) -> AccessPolicyError {
+        AccessPolicyError("another process is changing this file; try again", source: path)
+    }
+
     private static func folder(of path: String) -> String {
         path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
     }
@@ -121,26 +126,20 @@ enum PolicyStorage {
     private static func lockFolder(
         of target: String,
         named path: String,
-        until deadline: ContinuousClock.Instant?
+        waits: Bool
     ) throws(AccessPolicyError) -> FileDescriptor {
         let name = Self.folder(of: target)
         let folder: FileDescriptor
         do { folder = try FileDescriptor(opening: name, flags: O_RDONLY | O_DIRECTORY, followsLinks: true) } catch {
             throw AccessPolicyError("cannot open this folder: \(error.reason)", source: name)
         }
-        var isLocked = deadline == nil
+        var isLocked = true
         do throws(FileError) {
-            if isLocked { try folder.lock() }
-            while !isLocked, let deadline, ContinuousClock.now < deadline {
-                isLocked = try folder.tryLock()
-                if !isLocked { usleep(10_000) }
-            }
+            if waits { try folder.lock() } else { isLocked = try folder.tryLock() }
         } catch {
             throw AccessPolicyError("cannot write this file: \(error.reason)", source: path)
         }
-        guard isLocked else {
-            throw AccessPolicyError("another process is changing this file; try again", source: path)
-        }
+        guard isLocked else { throw Self.busy(path) }
         return folder
     }
 
