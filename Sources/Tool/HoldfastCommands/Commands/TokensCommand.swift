@@ -214,7 +214,7 @@ struct TokensListCommand: ParsableCommand {
 
     func run() throws {
         let clients = try self.policy.read().clients
-        guard self.output.format == .table else { return try self.output.writeJSON(clients.map(Self.json)) }
+        guard self.output.format == .table else { return try self.output.writeJSON(clients.map(\.listing)) }
         var table = TextTable([
             ("CLIENT", .left), ("ROLE", .left), ("LOCKS", .left), ("CACHES", .left), ("FROM", .left), ("ACCESS", .left),
         ])
@@ -251,27 +251,5 @@ struct TokensListCommand: ParsableCommand {
             ways.append("expired")
         }
         return ways.isEmpty ? "none" : ways.joined(separator: ", ")
-    }
-
-    private static func json(of client: RegisteredClient) -> JSONValue {
-        func strings(_ elements: [some CustomStringConvertible]?) -> JSONValue {
-            elements.map { .array($0.map { .string($0.description) }) } ?? .null
-        }
-        let rules = client.rules.map { rule in
-            JSONValue.object([
-                "role": .string(rule.role.rawValue), "locks": strings(rule.locks), "caches": strings(rule.caches),
-                "from": strings(rule.networks),
-            ])
-        }
-        let tokens = client.tokens.map { token in
-            JSONValue.object([
-                "created": .optional(token.created?.formatted(.iso8601)),
-                "expires": .optional(token.expires?.formatted(.iso8601)),
-            ])
-        }
-        return .object([
-            "name": .string(client.name), "rules": .array(rules), "tokens": .array(tokens),
-            "certificates": strings(client.certificates), "note": .optional(client.note),
-        ])
     }
 }
