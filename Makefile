@@ -27,7 +27,7 @@ INDEX := -Xswiftc -index-ignore-system-modules -Xswiftc -index-ignore-clang-modu
 UNCHECKED := $(foreach option,-sil-verify-none -disable-sil-ownership-verifier -disable-ast-verifier -disable-llvm-verify \
 	-disable-round-trip-debug-types,-Xswiftc -Xfrontend -Xswiftc $(option))
 # What tests are compiled with. RedisTLS brings BoringSSL, a quarter of the whole build: `make faults ONLY=tls`.
-TRAITS := $(INDEX) $(UNCHECKED) --traits Logging,Metrics,Tracing,ServiceLifecycle
+TRAITS := $(INDEX) $(UNCHECKED) --traits Logging,Metrics,Tracing,ServiceLifecycle,Postgres
 
 TESTS := $(TRAITS) --scratch-path "$(BUILD)"
 
@@ -35,7 +35,7 @@ TESTS := $(TRAITS) --scratch-path "$(BUILD)"
 ALSO ?=
 # What `make traits` tests: all traits, most of them with packages that nothing else needs.
 EXTRAS := --scratch-path "$(TRAITS_BUILD)" $(INDEX) $(UNCHECKED) \
-	--traits Logging,Metrics,Tracing,ServiceLifecycle,Configuration,Macros,Hummingbird,HTTPClient,LZ4,Snappy,Zstd,Encryption,Protobuf,YAML,RedisTLS,ServerTLS
+	--traits Logging,Metrics,Tracing,ServiceLifecycle,Postgres,Configuration,Macros,Hummingbird,HTTPClient,LZ4,Snappy,Zstd,Encryption,Protobuf,YAML,RedisTLS,ServerTLS
 
 # What `make sanitize` and `make fuzz` compile with: whole modules without optimisation, which compiles fastest.
 INSTRUMENTED := -c release -Xswiftc -Onone -Xswiftc -enable-testing -Xswiftc -gline-tables-only
@@ -48,9 +48,9 @@ FUZZ_SECONDS ?= 20
 WITH ?=
 export WITH
 
-LIBRARIES := libhiredis-dev libsqlite3-dev zlib1g-dev liblzma-dev libzookeeper-mt-dev
+LIBRARIES := libhiredis-dev libpq-dev libsqlite3-dev zlib1g-dev liblzma-dev libzookeeper-mt-dev
 COMPRESSIONS := liblz4-dev libsnappy-dev libzstd-dev
-SERVERS := less tmux xz-utils redis-server memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
+SERVERS := less tmux xz-utils redis-server postgresql pgbouncer memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
 .PHONY: help demo examples check-examples test traits conformance server-faults faults chaos mutants fuzz sanitize lint api release portability docs check-docs format bench command program install install-server package clean
@@ -109,7 +109,7 @@ faults: ## Kill, stop and cut off servers, and measure (ONLY=redis,zookeeper,…
 	@SWIFT="$(SWIFT)" TRAITS="$(TRAITS)" Tests/Faults/run
 
 # What `make chaos` and `make mutants` need, and where they write their tables.
-CHAOS_SERVERS := redis-server libzookeeper-java libslf4j-java openjdk-17-jre-headless
+CHAOS_SERVERS := redis-server postgresql pgbouncer libzookeeper-java libslf4j-java openjdk-17-jre-headless
 CHAOS_PAGE := $(if $(filter yes,$(WRITE)),Docs/Reliability.md)
 
 # The URL can contain a password, so it is not an argument, and `make` must not expand a `$` in it.

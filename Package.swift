@@ -12,6 +12,7 @@ let isLinux = false
 let libraries = [
     "HoldfastCore", "Holdfast", "HoldfastSQLite", "HoldfastSQLiteLocks", "HoldfastRedis", "HoldfastZooKeeper",
     "HoldfastCache", "HoldfastFileCache", "HoldfastMemcached", "HoldfastNATS", "HoldfastHazelcast",
+    "HoldfastPostgres", "HoldfastPostgresCache",
     "HoldfastCodec", "HoldfastCompression", "HoldfastEncryption", "HoldfastKit",
     "HoldfastHummingbird", "HoldfastHTTPClient", "HoldfastGRDB", "HoldfastMacros", "HoldfastPrometheus",
     "HoldfastAlerts", "HoldfastServer", "HoldfastAccess", "HoldfastAudit", "HoldfastTesting",
@@ -38,6 +39,7 @@ let package = Package(
         .trait(name: "Tracing", description: "TracingObserver: lock events to swift-distributed-tracing."),
         .trait(name: "ServiceLifecycle", description: "LockService conforms to ServiceLifecycle.Service."),
         .trait(name: "Configuration", description: "HoldfastService(config:), with swift-configuration."),
+        .trait(name: "Postgres", description: "postgres:// in HoldfastKit, with libpq."),
         .trait(name: "TLS", description: "TLS to Redis, Memcached, NATS and Hazelcast.", enabledTraits: ["RedisTLS"]),
         .trait(name: "RedisTLS", description: "The same as TLS, with swift-nio-ssl, which compiles BoringSSL."),
         .trait(name: "ServerTLS", description: "TLS of holdfast-serve.", enabledTraits: ["Hummingbird", "RedisTLS"]),
@@ -113,14 +115,16 @@ let syntax =
 let base: Uses = ["HoldfastCore", "HoldfastSystem", "HoldfastSupport"]
 let locks: Uses = ["Holdfast"]
 let cache: Uses = locks + ["HoldfastCache"]
-let stores: Uses = ["HoldfastSQLiteLocks", "HoldfastRedis", "HoldfastZooKeeper"]
-let tiers: Uses = ["HoldfastRedisCache", "HoldfastFileCache", "HoldfastMemcached", "HoldfastNATS", "HoldfastHazelcast"]
+let stores: Uses = ["HoldfastSQLiteLocks", "HoldfastRedis", "HoldfastPostgres", "HoldfastZooKeeper"]
+let cacheServers: Uses = ["HoldfastMemcached", "HoldfastNATS", "HoldfastHazelcast"]
+let tiers: Uses = ["HoldfastRedisCache", "HoldfastPostgresCache", "HoldfastFileCache"] + cacheServers
 let values: Uses = ["HoldfastCodec", "HoldfastCompression", "HoldfastEncryption"]
 let operations: Uses = ["HoldfastAccess", "HoldfastAlerts", "HoldfastAudit", "HoldfastViews"]
 let compressors = ["LZ4", "Snappy", "Zstd"].flatMap { use("C\($0)", if: $0) }
 
 area("C") {
     system("CHiredis", apt: "libhiredis-dev", brew: "hiredis", pkgConfig: "hiredis")
+    system("CPostgres", apt: "libpq-dev", brew: "libpq", pkgConfig: "libpq")
     system("CZooKeeper", apt: "libzookeeper-mt-dev", brew: "zookeeper")
     system("CZlib", apt: "zlib1g-dev")
     system("CLzma", apt: "liblzma-dev")
@@ -142,6 +146,7 @@ area("Clients") {
     module("HoldfastRedisClient", uses: ["CHiredisReader"] + transport + metrics, isUnsafe: true)
     module("HoldfastConnection", uses: nio + tls)
     module("HoldfastMemcachedClient", uses: transport)
+    module("HoldfastPostgresClient", uses: ["CPostgres"], embeds: "SQL", isUnsafe: true)
     module("HoldfastSQLiteClient", uses: ["CHoldfastSQLite"])
 }
 area("Locks") {
@@ -149,6 +154,7 @@ area("Locks") {
     module("HoldfastSQLiteLocks", uses: ["HoldfastSQLiteClient"])
     module("HoldfastSQLite", uses: locks + ["HoldfastSQLiteLocks"] + grdb)
     module("HoldfastRedis", uses: ["HoldfastRedisClient"] + nio, embeds: "Scripts", isUnsafe: true)
+    module("HoldfastPostgres", uses: ["HoldfastPostgresClient"], embeds: "SQL")
     module("HoldfastZooKeeper", uses: ["CZooKeeper"] + logging, isUnsafe: true)
 }
 area("Cache") {
@@ -157,6 +163,7 @@ area("Cache") {
     module("HoldfastFileCache", uses: cache + ["HoldfastSQLiteClient"])
     module("HoldfastMemcached", uses: cache + ["HoldfastMemcachedClient"] + nio)
     module("HoldfastKeyValue", uses: cache + ["HoldfastConnection"] + nio)
+    module("HoldfastPostgresCache", uses: cache + ["HoldfastPostgresClient", "HoldfastKeyValue"], embeds: "SQL")
     module("HoldfastNATS", uses: cache + ["HoldfastConnection", "HoldfastKeyValue"] + deque + nio + signatures)
     module("HoldfastHazelcast", uses: cache + ["HoldfastConnection", "HoldfastKeyValue"] + nio)
 }
@@ -173,7 +180,8 @@ area("Values") {
 }
 area("Integrations") {
     let usualStores: Uses = ["HoldfastRedis", "HoldfastRedisCache", "HoldfastSQLiteLocks", "HoldfastFileCache"]
-    module("HoldfastKit", uses: cache + usualStores + configuration)
+    let postgres = use("HoldfastPostgres", "HoldfastPostgresCache", if: "Postgres")
+    module("HoldfastKit", uses: cache + usualStores + postgres + configuration)
     module("HoldfastHTTP", uses: cache + http)
     module("HoldfastHTTPClient", uses: cache + ["HoldfastHTTP"] + httpClient)
     module("HoldfastHummingbird", uses: cache + ["HoldfastHTTP", "HoldfastPrometheus"] + hummingbird)
@@ -221,6 +229,7 @@ support("HoldfastTestSupport", in: "Common")
 support("CacheTestSupport", in: "Cache")
 support("RedisTestSupport", in: "Redis", uses: ["HoldfastTestSupport"] + redis)
 support("TierTestSupport", in: "Tiers", uses: ["HoldfastTestSupport"] + tiers, exclude: ["hazelcast_member.py"])
+support("PostgresTestSupport", in: "Postgres", uses: ["HoldfastTestSupport", "HoldfastPostgres"])
 support("ZooKeeperTestSupport", in: "ZooKeeper", uses: ["HoldfastTestSupport", "HoldfastZooKeeper"])
 support("WebTestSupport", in: "Web", uses: ["HoldfastTestSupport", "HoldfastHummingbird"] + web)
 
@@ -234,11 +243,13 @@ tests("Locks/Engine", .unit, uses: recorders)
 tests("Locks/SQLite", .integration, uses: ["HoldfastSQLite"])
 tests("Locks/Redis", .unit, .integration, uses: ["RedisTestSupport"])
 tests("Locks/Redis", .fault, uses: ["RedisTestSupport"], scripts: ["Partners"])
+tests("Locks/Postgres", .unit, .integration, .fault, uses: ["PostgresTestSupport"])
 tests("Locks/ZooKeeper", .unit, uses: ["ZooKeeperTestSupport"] + recorders)
 tests("Locks/ZooKeeper", .fault, uses: ["ZooKeeperTestSupport"] + recorders, scripts: ["Partners"])
 tests("Cache/Cache", .unit, .fault, uses: ["CacheTestSupport"] + recorders)
 tests("Cache/RedisCache", .integration, uses: ["RedisTestSupport"])
 tests("Cache/RedisCache", .fault, uses: ["RedisTestSupport", "CacheTestSupport"])
+tests("Cache/PostgresCache", .integration, uses: ["PostgresTestSupport", "HoldfastPostgresCache", "HoldfastKit"])
 tests("Cache/FileCache", .integration, uses: ["HoldfastFileCache", "HoldfastSQLiteLocks"])
 tests("Cache/Memcached", .unit, uses: ["HoldfastMemcached"])
 tests("Cache/Memcached", .integration, uses: ["HoldfastMemcached"], scripts: ["Partners"])
@@ -261,8 +272,9 @@ tests("Server/Access", .unit, uses: ["HoldfastAccess"])
 tests("Server/Audit", .unit, uses: ["HoldfastAudit"])
 tests("Server/Server", .unit, uses: ["HoldfastServer"])
 if isLinux {
-    support("CommandTestSupport", in: "Command", uses: ["HoldfastTestSupport", "HoldfastCommands"])
-    tests("Locks/Stores", .integration, .fault, uses: stores + ["HoldfastSQLite", "HoldfastViews", "RedisTestSupport"])
+    support("CommandTestSupport", in: "Command", uses: ["PostgresTestSupport", "HoldfastCommands"])
+    let servers: Uses = ["RedisTestSupport", "PostgresTestSupport"]
+    tests("Locks/Stores", .integration, .fault, uses: stores + ["HoldfastSQLite", "HoldfastViews"] + servers)
     tests("Locks/ZooKeeper", .integration, uses: ["ZooKeeperTestSupport"] + recorders)
     tests("Locks/SQLite", .fault, uses: ["HoldfastSQLite"] + commands)
     tests("Cache/Tiers", .integration, uses: ["TierTestSupport"] + commands + nio)
@@ -276,7 +288,9 @@ if isLinux {
 if kinds.contains("fault") {
     let uses: Uses = cache + tiers + ["HoldfastTesting", "CacheTestSupport"]
     package.targets.append(program("CacheWorker", uses: uses, at: "Tests/Support/CacheWorker"))
-    package.targets.append(program("HoldfastChaos", uses: uses + stores, at: "Tests/Chaos/Runner"))
+    package.targets.append(
+        program("HoldfastChaos", uses: uses + stores + ["PostgresTestSupport"], at: "Tests/Chaos/Runner")
+    )
 }
 // The fuzzers are a program for `make fuzz`, where libFuzzer supplies `main`, and a library where they are only compiled.
 if kinds.contains("fuzzer") || kinds.contains("fuzz") {

@@ -123,4 +123,5 @@ def main():
         tasks[options.task](options, stores)
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -15,6 +15,7 @@ package final class ChildProcess: Sendable {
     private let log: String?
     private let watcher: pid_t
     private let lifeline: Int32
+    private let endSignal: Int32
     /// The process id.
     package let pid: Int32
 
@@ -24,9 +25,10 @@ package final class ChildProcess: Sendable {
     ///   - program: The path of the program.
     ///   - arguments: The arguments without the program name.
     ///   - log: The file that its output is appended to; `nil` discards the output.
+    ///   - endSignal: What kills it. A server with children of its own needs a signal that lets it end them.
     /// - Throws: ``LockError`` when the program cannot be started.
-    package init(_ program: String, arguments: [String], log: String? = nil) throws {
-        self.log = log
+    package init(_ program: String, arguments: [String], log: String? = nil, endSignal: Int32 = SIGKILL) throws {
+        (self.log, self.endSignal) = (log, endSignal)
         self.pid = try Self.spawn([program] + arguments, input: nil, output: log)
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0, fcntl(ends[0], F_SETFD, FD_CLOEXEC) == 0, fcntl(ends[1], F_SETFD, FD_CLOEXEC) == 0
@@ -37,7 +39,7 @@ package final class ChildProcess: Sendable {
         self.lifeline = ends[1]
         do {
             self.watcher = try Self.spawn(
-                ["/bin/sh", "-c", "read line; kill -9 \(self.pid)"],
+                ["/bin/sh", "-c", "read line; kill -\(endSignal) \(self.pid); kill -CONT \(self.pid)"],
                 input: ends[0],
                 output: nil
             )
@@ -109,7 +111,7 @@ package final class ChildProcess: Sendable {
     package func kill() {
         self.reaped.withLock { reaped in
             guard reaped == nil else { return }
-            reaped = Self.killAndReap(self.pid)
+            reaped = Self.killAndReap(self.pid, with: self.endSignal)
             self.stopWatcher()
         }
     }
@@ -120,9 +122,9 @@ package final class ChildProcess: Sendable {
         close(self.lifeline)
     }
 
-    private static func killAndReap(_ pid: pid_t) -> Int32 {
+    private static func killAndReap(_ pid: pid_t, with signal: Int32 = SIGKILL) -> Int32 {
         var status: Int32 = 0
-        _ = HoldfastSystem.kill(pid, SIGKILL)
+        for signal in [signal, SIGCONT] { _ = HoldfastSystem.kill(pid, signal) }
         while waitpid(pid, &status, 0) == -1, errno == EINTR {}
         return status
     }

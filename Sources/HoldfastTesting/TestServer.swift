@@ -22,6 +22,7 @@ package final class TestServer: Sendable {
     private let log: String
     private let command: [String]
     private let isReady: Probe
+    private let endSignal = Mutex(SIGKILL)
     private let child = Mutex<ChildProcess?>(nil)
 
     /// Starts a server and waits until it is ready.
@@ -29,14 +30,17 @@ package final class TestServer: Sendable {
     /// - Parameters:
     ///   - scheme: The scheme of its URL.
     ///   - isReady: Tests the server; by default, it is ready when it listens on its port.
+    ///   - endSignal: What ``kill()`` sends.
     ///   - command: Returns the program and its arguments for a port and a directory.
     /// - Throws: ``LockError`` when the program is missing or the server does not start.
     package convenience init(
         scheme: String,
         isReady: @escaping Probe = { $0.isListening },
+        endSignal: Int32 = SIGKILL,
         command: (UInt16, String) throws -> [String]
     ) async throws {
         try self.init(stopped: scheme, log: "output.log", isReady: isReady, command: command)
+        self.endSignal.withLock { $0 = endSignal }
         try await self.start()
     }
 
@@ -65,7 +69,7 @@ package final class TestServer: Sendable {
     package var port: UInt16 { self.reservation.number }
 
     /// The process id, or `nil` while the server is stopped.
-    var pid: Int32? { self.child.withLock { $0?.pid } }
+    package var pid: Int32? { self.child.withLock { $0?.pid } }
 
     /// Whether the port accepts a connection.
     package var isListening: Bool {
@@ -90,7 +94,8 @@ package final class TestServer: Sendable {
     /// Starts the process without waiting.
     func launch() throws {
         let program = try Self.find(self.command[0])
-        let child = try ChildProcess(program, arguments: Array(self.command.dropFirst()), log: self.log)
+        let (arguments, endSignal) = (Array(self.command.dropFirst()), self.endSignal.withLock { $0 })
+        let child = try ChildProcess(program, arguments: arguments, log: self.log, endSignal: endSignal)
         self.child.withLock { $0 = child }
     }
 
@@ -130,7 +135,7 @@ package final class TestServer: Sendable {
     }
 
     /// Returns the path of a program in `PATH`, or in the folders of the system or of Homebrew.
-    static func find(_ name: String, package: String = "of that name") throws -> String {
+    package static func find(_ name: String, package: String = "of that name") throws -> String {
         if name.hasPrefix("/") { return name }
         let brewed = Self.homebrew.flatMap { ["\($0)/bin/\(name)", "\($0)/sbin/\(name)"] }
         guard let path = ChildProcess.find(name) ?? brewed.first(where: { access($0, X_OK) == 0 }) else {

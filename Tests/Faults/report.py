@@ -15,8 +15,8 @@ import sys
 from pathlib import Path
 
 BEGIN, END = "<!-- table of make faults: begin -->", "<!-- table of make faults: end -->"
-# The order of the chapters: holders, Redis, ZooKeeper, network, cache, deadlocks.
-CHAPTERS = "HRZNCDS"
+# The order of the chapters: holders, Redis, PostgreSQL, ZooKeeper, network, cache, deadlocks.
+CHAPTERS = "HRPZNCDS"
 SEVERITY = ["kept", "slow", "broken"]
 # The name of a test can end with the issues of other projects that suggested it, such as "(redisson 1104, kazoo PR#760)".
 ISSUES = re.compile(r" \((?:[A-Za-z-]+(?: PR)?[ #-]\d+(?:, )?)+\)$")

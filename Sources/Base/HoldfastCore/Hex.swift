@@ -27,8 +27,14 @@ package enum Hex {
 
     /// Returns two lower-case digits for each byte.
     package static func text(of bytes: [UInt8]) -> String {
-        let digits = Array("0123456789abcdef".utf8)
-        return String(decoding: bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 0xF)]] }, as: UTF8.self)
+        String(unsafeUninitializedCapacity: 2 * bytes.count) { buffer in
+            for (index, byte) in bytes.enumerated() {
+                // This bit makes a letter lower case, and digits have it.
+                unsafe buffer[2 * index] = digit(byte >> 4) | 0x20
+                unsafe buffer[2 * index + 1] = digit(byte & 0xF) | 0x20
+            }
+            return 2 * bytes.count
+        }
     }
 
     private static func fill(
@@ -45,9 +51,15 @@ package enum Hex {
 
     /// Parses two digits for each byte, in upper or lower case; `nil` if the string is anything else.
     package static func bytes(of text: some StringProtocol) -> [UInt8]? {
-        let digits = text.utf8.compactMap { Self.value(of: $0) }
-        guard digits.count == text.utf8.count, digits.count % 2 == 0 else { return nil }
-        return digits.chunked(by: 2).map { $0[0] << 4 | $0[1] }
+        let digits = String(text).utf8
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(digits.count / 2)
+        var rest = digits.makeIterator()
+        while let first = rest.next() {
+            guard let high = Self.value(of: first), let low = rest.next().flatMap(Self.value(of:)) else { return nil }
+            bytes.append(high << 4 | low)
+        }
+        return bytes
     }
 
     /// Returns the value of a digit in upper or lower case; `nil` for any other byte.

@@ -6,7 +6,7 @@ import Synchronization
 ///
 /// While nobody listens, a call costs one relaxed atomic load.
 package enum NetworkMeter: String, Sendable, CaseIterable {
-    case hazelcast, memcached, nats, redis, zookeeper
+    case hazelcast, memcached, nats, postgres, redis, zookeeper
 
     /// What a client has exchanged with its server.
     package struct Traffic: Sendable {

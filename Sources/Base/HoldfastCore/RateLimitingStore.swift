@@ -43,7 +43,7 @@ extension LockStore {
             .unsupported,
             """
             the \(self.capabilities.name) store cannot limit rates; use a lock service on a single Redis server, a Redis \
-            cluster, SQLite or memory for the limits
+            cluster, PostgreSQL, SQLite or memory for the limits
             """
         )
     }

@@ -112,7 +112,7 @@ public struct Resource: Sendable, Hashable, Comparable {
     }
 
     /// Whether a character is a C0 or C1 control character, or DEL.
-    private static func isControl(_ scalar: Unicode.Scalar) -> Bool {
+    static func isControl(_ scalar: Unicode.Scalar) -> Bool {
         scalar.value < 0x20 || (0x7F...0x9F).contains(scalar.value)
     }
 

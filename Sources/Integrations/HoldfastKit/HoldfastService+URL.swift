@@ -16,6 +16,7 @@ extension HoldfastService {
     /// | URL | locks and shared caches reach |
     /// |---|---|
     /// | `redis://HOST`, or any other Redis URL | all processes that use the server |
+    /// | `postgres://USER@HOST/DATABASE`, with the trait `Postgres` | all processes that use the database |
     /// | `file:/DIRECTORY` | all processes of this machine that use the directory |
     /// | `memory:` | this service |
     /// | `sqlite:PATH` | locks: all processes of this machine that use the file; no shared caches |
@@ -103,7 +104,7 @@ extension HoldfastService {
 /// However the closure ends, the caches are drained and the locks stop.
 ///
 /// - Parameters:
-///   - url: A Redis URL, `file:/DIRECTORY`, `sqlite:PATH` or `memory:`.
+///   - url: A Redis or PostgreSQL URL, `file:/DIRECTORY`, `sqlite:PATH` or `memory:`.
 ///   - configuration: Settings and observers.
 ///   - body: The work. It runs in a child task, in the caller's isolation.
 /// - Returns: The result of the work.

@@ -8,10 +8,16 @@ import HoldfastRedis
 import HoldfastRedisCache
 import HoldfastSQLiteLocks
 
+#if Postgres
+import HoldfastPostgres
+import HoldfastPostgresCache
+#endif
+
 /// The store, the tier and the bus that a URL stands for.
 struct ServiceParts {
     /// The forms of a URL, for error messages.
-    private static let forms = "redis://HOST:PORT/DATABASE, file:/DIRECTORY, sqlite:PATH or memory:"
+    private static let forms =
+        "redis://HOST:PORT/DATABASE, postgres://USER@HOST/DATABASE, file:/DIRECTORY, sqlite:PATH or memory:"
 
     /// The store of the user's locks.
     var store: any LockStore
@@ -37,6 +43,7 @@ struct ServiceParts {
         case .redis(let url) where RedisQuorumConfiguration.names(severalIn: url):
             return try Self.make(RedisQuorumConfiguration(url: url))
         case .redis(let url): return try Self.make(RedisConfiguration(url: url))
+        case .postgres(let url): return try Self.make(postgres: url)
         case .other(let url, let scheme):
             let problem = ServiceURL.unknown(url, scheme: scheme, forms: Self.forms)
             let hint = "; HoldfastService(locks:caches:) takes other stores, such as ZooKeeper, Memcached and NATS"
@@ -50,6 +57,18 @@ struct ServiceParts {
         } catch {
             throw LockError(.invalidArgument, error.description)
         }
+    }
+
+    private static func make(postgres url: String) throws(LockError) -> ServiceParts {
+        #if Postgres
+        let pool = try PostgresPool(url: url)
+        return ServiceParts(store: PostgresLockStore(pool), tier: PostgresCacheTier(pool), bus: PostgresCacheBus(pool))
+        #else
+        throw LockError(
+            .invalidArgument,
+            #"a PostgreSQL URL needs libpq-dev, and traits: ["Postgres"] where your Package.swift names holdfast"#
+        )
+        #endif
     }
 
     private static func make(_ server: RedisConfiguration) throws -> ServiceParts {

@@ -14,6 +14,8 @@ package enum ServiceURL: Sendable {
     case directory(path: String)
     /// One Redis server, several servers, Sentinel or a cluster. The string is the whole URL with its credentials.
     case redis(url: String)
+    /// A PostgreSQL database. The string is the whole URL with its credentials, and is not checked yet.
+    case postgres(url: String)
     /// A URL with another scheme, which is in lower case.
     case other(url: String, scheme: String)
 
@@ -59,6 +61,7 @@ package enum ServiceURL: Sendable {
             }
             self = .redis(url: text)
         case "redis", "rediss": self = .redis(url: try Self.server(text, after: rest))
+        case "postgres", "postgresql": self = .postgres(url: text)
         case "file":
             guard let path = try Self.path(String(rest.dropLast(rest.hasSuffix("/") ? 1 : 0)), scheme: scheme) else {
                 throw Problem(description: "the URL of the file cache has no directory; use file:/DIRECTORY")

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Holdfast
+import HoldfastPostgres
 import HoldfastRedis
 import HoldfastSQLiteLocks
 import HoldfastSupport
@@ -9,7 +10,7 @@ import HoldfastZooKeeper
 
 /// A store that a run can use.
 enum StoreKind: String, Sendable, CaseIterable {
-    case sqlite, redis, majority, sentinel, cluster, zookeeper
+    case sqlite, redis, majority, sentinel, cluster, postgres, pgbouncer, zookeeper
     /// The user's own server, which gets no faults.
     case own
 
@@ -23,6 +24,7 @@ enum StoreKind: String, Sendable, CaseIterable {
         case .majority: try await MajorityDeployment()
         case .sentinel: try await SentinelDeployment()
         case .cluster: try await ClusterDeployment()
+        case .postgres, .pgbouncer: try await PostgresDeployment(isPooled: self == .pgbouncer)
         case .zookeeper: try await ZooKeeperDeployment()
         case .own: OwnDeployment()
         }
@@ -33,8 +35,9 @@ enum StoreKind: String, Sendable, CaseIterable {
         let url = URLText.trimmed(url ?? Settings.ownStore ?? "")
         if url.hasPrefix("sqlite:/") { return SQLiteLockStore(path: String(url.dropFirst(7))) }
         if url.hasPrefix("zookeeper:") || url.hasPrefix("zk:") { return try ZooKeeperLockStore(url: url) }
+        if url.hasPrefix("postgres") { return try PostgresLockStore(url: url) }
         guard url.hasPrefix("redis") || url.hasPrefix("unix:") else {
-            throw Failure("STORE is the URL of Redis or ZooKeeper, or sqlite: with an absolute path")
+            throw Failure("STORE is the URL of Redis, PostgreSQL or ZooKeeper, or sqlite: with an absolute path")
         }
         return try RedisQuorumConfiguration.names(severalIn: url)
             ? RedisQuorumLockStore(url: url) : RedisLockStore(url: url)
@@ -76,7 +79,7 @@ protocol Deployment {
     /// Waits until all servers work, and returns the ports of the masters if replicas can take their place.
     func settle() async throws -> Set<UInt16>
     /// Describes what the servers keep and should not, after all clients have ended.
-    func leftovers(of order: Order) throws -> [String]
+    func leftovers(of order: Order) async throws -> [String]
 }
 
 extension Deployment {
@@ -91,7 +94,7 @@ extension Deployment {
     func hosts(_ ports: [UInt16]) -> String { ports.map { "127.0.0.1:\($0)" }.joined(separator: ",") }
 
     /// Waits until the servers are in a state, without which the run cannot go on.
-    func require(_ state: String, _ holds: () throws -> Bool) async throws {
+    func require(_ state: String, _ holds: () async throws -> Bool) async throws {
         guard try await wait(atMost: .seconds(60), until: holds) else {
             throw Failure("\(self.title): waited a minute until \(state)")
         }

@@ -55,8 +55,8 @@ final class StoreRun {
         // The leases and sessions of killed workers may not have ended yet.
         try await wait(atMost: .seconds(10)) { try await self.heldLocks(of: order, on: deployment).isEmpty }
         let held = try await self.heldLocks(of: order, on: deployment)
-        try await wait(atMost: .seconds(10)) { try deployment.leftovers(of: order).isEmpty }
-        let kept = try deployment.leftovers(of: order)
+        try await wait(atMost: .seconds(10)) { try await deployment.leftovers(of: order).isEmpty }
+        let kept = try await deployment.leftovers(of: order)
 
         let events = try self.journal.events()
         let cacheEvents =

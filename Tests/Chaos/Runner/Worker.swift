@@ -5,6 +5,7 @@ import Foundation
 import Holdfast
 import HoldfastCache
 import HoldfastFileCache
+import HoldfastPostgresCache
 import HoldfastRedisCache
 import HoldfastTesting
 import Synchronization
@@ -143,6 +144,9 @@ final class Worker: Sendable {
             if order.tier.hasPrefix("/") {
                 tier = try FileCacheTier(FileCacheConfiguration(directory: order.tier))
                 bus = try FileCacheBus(directory: order.tier)
+            } else if order.tier.hasPrefix("postgres") {
+                let postgres = try PostgresPool(url: order.tier)
+                (tier, bus) = (PostgresCacheTier(postgres), PostgresCacheBus(postgres))
             } else {
                 let redis = try RedisCacheConnection(url: order.tier)
                 (tier, bus) = try (RedisCacheTier(redis), RedisCacheBus(redis))

@@ -5,16 +5,18 @@ import HoldfastCommands
 import HoldfastCore
 import HoldfastTestSupport
 import HoldfastTesting
+import PostgresTestSupport
 import Testing
 
 /// The stores on which tests run the program.
 package enum TestStore: CaseIterable, Sendable {
-    case sqlite, redis
+    case sqlite, redis, postgres
 
     /// The URL of a store for one test.
     package func url(in directory: TestDirectory) async throws -> String {
         switch self {
         case .sqlite: return "sqlite:\(directory.fresh("locks")).db"
+        case .postgres: return try await PostgresRoute.direct.url()
         case .redis:
             let server = try await SharedServers.redis.value
             return "\(server.url)?prefix=\(SharedServers.uniqueName()):&timeout=20s"

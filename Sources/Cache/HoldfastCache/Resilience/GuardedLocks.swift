@@ -46,7 +46,9 @@ final class GuardedLocks: Sendable {
     var hasLastingTokens: Bool { self.locks.capabilities.scope != .process }
 
     /// Whether the store is known to use microseconds since 1970 as fencing tokens.
-    var hasTimesAsTokens: Bool { ["redis", "redis quorum", "sqlite"].contains(self.locks.capabilities.name) }
+    var hasTimesAsTokens: Bool {
+        ["postgres", "redis", "redis quorum", "sqlite"].contains(self.locks.capabilities.name)
+    }
 
     /// Acquires a lock if it is free.
     ///

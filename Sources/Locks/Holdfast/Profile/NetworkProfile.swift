@@ -7,7 +7,7 @@ import HoldfastSupport
 public struct NetworkProfile: Sendable, Hashable, CustomStringConvertible {
     /// The traffic of one kind of client.
     public struct Row: Sendable, Hashable {
-        /// The client: `redis`, `memcached`, `nats`, `hazelcast` or `zookeeper`.
+        /// The client: `redis`, `postgres`, `memcached`, `nats`, `hazelcast` or `zookeeper`.
         public var client: String
         /// The commands that a server has answered, without logins, subscriptions and heartbeats.
         public var commands = 0

@@ -4,9 +4,7 @@ import HoldfastCore
 import HoldfastRedisClient
 import Synchronization
 
-/// The text form of an owner: one line with tabs, `instance-serial host pid started program label`.
-///
-/// Every acquire request contains it. It is shorter than JSON and needs no parser.
+/// Writes the `line` of an owner into a command, without making a string of it.
 struct OwnerText: Sendable {
     private struct Process: Sendable {
         let instance: UInt64
@@ -44,42 +42,10 @@ struct OwnerText: Sendable {
         let process = owner.process
         let shared = self.cache.last.withLock { last in
             if let last, last.instance == process.instance { return last.text }
-            let text =
-                "\t\(Self.cleaned(process.host))\t\(process.pid)\t\(process.started)\t\(Self.cleaned(process.program))\t"
+            let text = process.fields
             last = Process(instance: process.instance, text: text)
             return text
         }
         return Line(owner: owner, process: shared)
-    }
-
-    /// Parses an owner; `nil` if the text is invalid.
-    static func owner(_ text: String) -> OwnerID? {
-        let fields = text.utf8.split(separator: UInt8(ascii: "\t"), maxSplits: 5, omittingEmptySubsequences: false)
-            .map(Substring.init)
-        guard fields.count == 6 else { return nil }
-        guard let (instance, serial) = OwnerID.parse(id: String(fields[0])),
-            let pid = Int32(fields[2]), let started = UInt64(fields[3])
-        else { return nil }
-        return OwnerID(
-            process: ProcessIdentity(
-                instance: instance,
-                host: Self.cleaned(String(fields[1])),
-                pid: pid,
-                started: started,
-                program: Self.cleaned(String(fields[4]))
-            ),
-            serial: serial,
-            label: fields[5].isEmpty ? nil : String(fields[5])
-        )
-    }
-
-    /// Returns the text without control characters, which would break the line format and could affect terminals.
-    private static func cleaned(_ text: String) -> String {
-        guard text.unicodeScalars.contains(where: Self.isControl) else { return text }
-        return String(String.UnicodeScalarView(text.unicodeScalars.map { Self.isControl($0) ? "?" : $0 }))
-    }
-
-    private static func isControl(_ scalar: Unicode.Scalar) -> Bool {
-        scalar.value < 0x20 || (0x7F...0x9F).contains(scalar.value)
     }
 }

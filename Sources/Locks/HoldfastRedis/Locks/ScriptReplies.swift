@@ -63,7 +63,7 @@ package enum ScriptReplies {
         let isOurs = !reference.isEmpty
         return Holder(
             reference: isOurs ? reference : nil,
-            owner: OwnerText.owner(owner),
+            owner: OwnerID(line: owner),
             mode: mode,
             fencingToken: isOurs ? try? Self.token(token) : nil,
             heldFor: isOurs ? .microseconds(max(0, held)) : nil,
@@ -81,7 +81,7 @@ package enum ScriptReplies {
             waiters.append(
                 Waiter(
                     reference: parts[start].text ?? "",
-                    owner: parts[start + 2].text.flatMap(OwnerText.owner),
+                    owner: parts[start + 2].text.flatMap { OwnerID(line: $0) },
                     mode: mode,
                     waitingFor: parts[start + 1].number.map { .microseconds(max(0, $0)) },
                     priority: parts[start + 4].number.flatMap { Int(exactly: $0) } ?? 0,

@@ -41,7 +41,7 @@ package struct DoctorCommand: AsyncParsableCommand {
             case .directory where missingFile == nil:
                 [try await Self.checkTier(at: url)] + (try await Self.checkLocks(at: url))
             case .directory, .cacheServer: [try await Self.checkTier(at: url)]
-            case .memory, .sqlite, .redis, .zookeeper: try await Self.checkLocks(at: url)
+            case .memory, .sqlite, .redis, .postgres, .zookeeper: try await Self.checkLocks(at: url)
             }
         }
         if let missingFile, StoreFactory.missingFile(of: url) == nil {

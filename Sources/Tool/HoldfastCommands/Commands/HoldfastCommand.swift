@@ -21,6 +21,7 @@ package struct HoldfastCommand: AsyncParsableCommand {
               redis://HOST,HOST,HOST                a majority of several Redis servers
               redis+sentinel://HOST,HOST,HOST/NAME  the master that Redis Sentinel reports
               redis+cluster://HOST,HOST             a Redis Cluster
+              postgres://USER@HOST:PORT/DATABASE    a PostgreSQL database
               zookeeper://HOST,HOST,HOST/PATH       a ZooKeeper ensemble
               memory:                               this process only
 
@@ -36,7 +37,7 @@ package struct HoldfastCommand: AsyncParsableCommand {
             TopCommand.self, SlowCommand.self, ProfileCommand.self, ServeCommand.self, RevokeCommand.self,
             CacheCommand.self,
             KeysCommand.self, TokensCommand.self, AuditCommand.self, DoctorCommand.self, MonitoringCommand.self,
-            BenchCommand.self, BenchWorkerCommand.self,
+            SQLCommand.self, BenchCommand.self, BenchWorkerCommand.self,
             StampedeWorkerCommand.self, DemoCommand.self, DemoWorkerCommand.self,
         ]
     )

@@ -4,6 +4,8 @@ package import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
 import HoldfastFileCache
+import HoldfastPostgresCache
+import HoldfastPostgresClient
 package import HoldfastRedis
 package import HoldfastRedisCache
 import HoldfastSupport
@@ -27,7 +29,7 @@ package struct CacheParts: Sendable {
     /// - Parameters:
     ///   - url: The store.
     ///   - timeout: The timeout of a call if the URL does not set one; `nil` for the default.
-    ///   - mayCreate: Whether a missing directory or bucket is created; otherwise it is an error, most likely a typo.
+    ///   - mayCreate: Whether a missing directory, bucket or table is created; otherwise it is an error, most likely a typo.
     /// - Returns: The parts; nothing is sent yet.
     /// - Throws: ``CommandFailure`` if the URL names a store that keeps no caches.
     package static func make(_ url: StoreURL, timeout: Duration? = nil, mayCreate: Bool = true) throws -> CacheParts {
@@ -43,6 +45,10 @@ package struct CacheParts: Sendable {
             let configuration = try Self.configuration(url: text, timeout: timeout)
             let connection = try RedisCacheConnection(configuration: configuration)
             return CacheParts(tier: try RedisCacheTier(connection), bus: RedisAnnouncements(connection))
+        case .postgres(var url):
+            if !mayCreate { url.settings.installs = false }
+            let pool = PostgresPool(url)
+            return CacheParts(tier: PostgresCacheTier(pool), bus: PostgresCacheBus(pool))
         case .directory(let path):
             guard mayCreate || access(path, F_OK) == 0 || errno != ENOENT else {
                 let message = "there is no directory \(TerminalText.escaped(path)); a service or `cache set` creates it"
@@ -55,8 +61,8 @@ package struct CacheParts: Sendable {
             throw CommandFailure(
                 ExitStatus.configuration,
                 message:
-                    "a shared cache needs a Redis server, Redis Sentinel, a Redis Cluster, Memcached, NATS, Hazelcast "
-                    + "or a directory; use --store redis://HOST, memcached://HOST, nats://HOST, hazelcast://HOST or file:/DIRECTORY"
+                    "a shared cache needs a Redis server, Redis Sentinel, a Redis Cluster, PostgreSQL, Memcached, NATS, Hazelcast "
+                    + "or a directory; use --store redis://HOST, postgres://HOST/DATABASE, memcached://HOST, nats://HOST, hazelcast://HOST or file:/DIRECTORY"
             )
         }
     }

@@ -42,7 +42,7 @@ package struct BusOptions: ParsableArguments {
     @Option(
         name: .customLong("bus"),
         help: ArgumentHelp(
-            "The NATS or Redis server on which services learn of changes, if that is not the store (default: $HOLDFAST_BUS).",
+            "The NATS, Redis or PostgreSQL server on which services learn of changes, if that is not the store (default: $HOLDFAST_BUS).",
             valueName: "url"
         )
     )
@@ -56,7 +56,7 @@ package struct BusOptions: ParsableArguments {
         guard let text = url ?? Environment.process["HOLDFAST_BUS"] else { return nil }
         do {
             let url = try StoreURL(text)
-            if ["nats", "redis", "file"].contains(url.scheme) {
+            if ["nats", "redis", "postgres", "file"].contains(url.scheme) {
                 return try CacheParts.make(url, timeout: CacheParts.operatorTimeout).bus
             }
             throw CommandFailure(
@@ -97,7 +97,7 @@ extension StoreURL {
     /// Whether the store keeps caches that other processes can reach.
     package var keepsCaches: Bool {
         switch self {
-        case .redis, .directory, .cacheServer: true
+        case .redis, .postgres, .directory, .cacheServer: true
         case .memory, .sqlite, .zookeeper: false
         }
     }

@@ -3,6 +3,8 @@
 import Holdfast
 import HoldfastConsole
 package import HoldfastCore
+import HoldfastPostgres
+import HoldfastPostgresClient
 import HoldfastRedis
 import HoldfastSQLiteClient
 import HoldfastSQLiteLocks
@@ -38,12 +40,14 @@ package enum StoreFactory {
                 )
             }
             return store
+        case .postgres(let url): return PostgresLockStore(PostgresPool(url))
         case .zookeeper(let url): return try ZooKeeperLockStore(url: url)
         case .directory: return try Self.make(url.locks)
         case .cacheServer:
             throw CommandFailure(
                 ExitStatus.configuration,
-                message: "\(url) keeps entries of caches and no locks; use a sqlite:, redis: or zookeeper: URL"
+                message:
+                    "\(url) keeps entries of caches and no locks; use a sqlite:, redis:, postgres: or zookeeper: URL"
             )
         }
     }
@@ -58,7 +62,7 @@ package enum StoreFactory {
         case .sqlite(let path): return SQLiteLockStore(path: path, offersExecutor: true)
         case .redis(let text) where !RedisQuorumConfiguration.names(severalIn: text):
             return try RedisLockStore(url: "\(text)\(text.contains("?") ? "&" : "?")executor=loop")
-        case .memory, .redis, .zookeeper, .directory, .cacheServer:
+        case .memory, .redis, .postgres, .zookeeper, .directory, .cacheServer:
             throw CommandFailure(
                 ExitStatus.configuration,
                 message: "--executor loop needs a SQLite store, a Redis server, Redis Sentinel or a Redis Cluster"
@@ -95,7 +99,7 @@ package enum StoreFactory {
     package static var libraries: [(name: String, version: String)] {
         [
             ("hiredis", HiredisVersion.text), ("SQLite", SQLiteVersion.linked.description),
-            ("ZooKeeper client", ZooKeeperClientVersion.text),
+            ("libpq", Libpq.version), ("ZooKeeper client", ZooKeeperClientVersion.text),
         ]
     }
 }

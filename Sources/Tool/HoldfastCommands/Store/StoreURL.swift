@@ -2,14 +2,15 @@
 
 import HoldfastCore
 package import HoldfastKit
+package import HoldfastPostgresClient
 import HoldfastRedis
 import HoldfastSupport
 import HoldfastZooKeeper
 
 /// The URL of a store, as a user writes it.
 ///
-/// The forms are `memory:`, `sqlite:PATH`, `redis://[USER[:PASSWORD]@]HOST[:PORT][,HOST[:PORT]…][/DATABASE]` and
-/// `zookeeper://[USER:PASSWORD@]HOST[:PORT],…[/PATH]` and `file:DIRECTORY`; for caches also
+/// The forms are `memory:`, `sqlite:PATH`, `redis://[USER[:PASSWORD]@]HOST[:PORT][,HOST[:PORT]…][/DATABASE]`,
+/// `postgres://…`, `zookeeper://[USER:PASSWORD@]HOST[:PORT],…[/PATH]` and `file:DIRECTORY`; for caches also
 /// those of ``CacheServerURL``. ``description`` never contains the user and the password.
 package enum StoreURL: Sendable, Hashable {
     /// The memory of one process, for tests.
@@ -18,6 +19,8 @@ package enum StoreURL: Sendable, Hashable {
     case sqlite(path: String?)
     /// One Redis server, a majority of several servers, or a cluster. The string is the whole URL with its credentials.
     case redis(url: String)
+    /// A PostgreSQL database.
+    case postgres(PostgresURL)
     /// A ZooKeeper ensemble; the string is the whole URL with its credentials.
     case zookeeper(url: String)
     /// A directory with the entries of caches, and a SQLite file with locks.
@@ -30,7 +33,7 @@ package enum StoreURL: Sendable, Hashable {
 
     /// The forms of a URL, for error messages.
     private static let forms =
-        "memory:, sqlite:PATH, file:/DIRECTORY, redis://HOST:PORT/DATABASE, redis://HOST,HOST,HOST, redis+sentinel://HOST,HOST,HOST/NAME, redis+cluster://HOST,HOST or zookeeper://HOST,HOST,HOST/PATH; for caches also memcached://, nats:// or hazelcast://"
+        "memory:, sqlite:PATH, file:/DIRECTORY, redis://HOST:PORT/DATABASE, redis://HOST,HOST,HOST, redis+sentinel://HOST,HOST,HOST/NAME, redis+cluster://HOST,HOST, postgres://USER@HOST/DATABASE or zookeeper://HOST,HOST,HOST/PATH; for caches also memcached://, nats:// or hazelcast://"
 
     /// Reads a URL.
     ///
@@ -42,6 +45,8 @@ package enum StoreURL: Sendable, Hashable {
         case .sqlite(let path): self = .sqlite(path: path)
         case .directory(let path): self = .directory(path: path)
         case .redis(let url): self = .redis(url: url)
+        case .postgres(let url):
+            do { self = .postgres(try PostgresURL(url)) } catch { throw Problem(description: error.message) }
         case .other(let url, let scheme) where ["zookeeper", "zk", "zookeepers", "zks"].contains(scheme):
             self = .zookeeper(url: try Self.ensemble(url))
         case .other(let url, let scheme):
@@ -58,6 +63,7 @@ package enum StoreURL: Sendable, Hashable {
         case .memory: "memory"
         case .sqlite: "sqlite"
         case .redis: "redis"
+        case .postgres: "postgres"
         case .zookeeper: "zookeeper"
         case .directory: "file"
         case .cacheServer(let url): url.kind.rawValue
@@ -78,6 +84,7 @@ package enum StoreURL: Sendable, Hashable {
             "\(self.scheme)://\(path)"
         case .sqlite, .directory: self.description
         case .redis(let url), .zookeeper(let url): url
+        case .postgres(let url): url.text
         case .cacheServer(let url): url.text
         }
     }
@@ -125,6 +132,7 @@ extension StoreURL: CustomStringConvertible {
         case .memory: self.text
         case .sqlite(let path): "sqlite:\(path ?? "")"
         case .directory(let path): "file:\(path)"
+        case .postgres(let url): url.description
         case .cacheServer(let url): url.description
         case .redis(let url): Self.description(ofRedis: url)
         case .zookeeper(let url):

@@ -5,11 +5,13 @@ import GRDB
 import Holdfast
 import HoldfastCache
 import HoldfastCore
+import HoldfastPostgres
 import HoldfastRedis
 import HoldfastSQLite
 import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastZooKeeper
+import PostgresTestSupport
 import RedisTestSupport
 import Synchronization
 import Testing
@@ -63,6 +65,19 @@ struct GrowthTests {
         let servers = try await RedisClusterServers(nodeTimeout: .seconds(30))
         let store = try RedisLockStore(url: "\(servers.url)?timeout=20s")
         try await Self.lock("Cluster", on: store, leaving: 16_384) { try Self.usage(of: servers.servers.prefix(3)) }
+    }
+
+    @Test(arguments: [false, true]) func postgres(usesOnce: Bool) async throws {
+        let server = try await PostgresServer()
+        let store = try PostgresLockStore(url: server.url())
+        try await server.execute(PostgresLockStore.installationSQL(), as: PostgresServer.role)
+        let tables = ["resources", "requests", "ended", "signals"].map { "holdfast.lock_\($0)" }
+        let sums = [tables.map { "(SELECT count(*) FROM \($0))" }, tables.map { "pg_total_relation_size('\($0)')" }]
+        let query = "SELECT unnest(ARRAY[\(sums.map { $0.joined(separator: " + ") }.joined(separator: ", "))])"
+        try await Self.lock("PostgreSQL", on: store, usesOnce: usesOnce, leaving: 0) {
+            let numbers = try await server.execute(query).compactMap { Int($0) }
+            return (numbers[0], numbers[1])
+        }
     }
 
     @Test func zookeeper() async throws {

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastPostgres
 import HoldfastRedis
 import HoldfastSQLite
 import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastZooKeeper
+import PostgresTestSupport
 import Testing
 
 /// Leases of four seconds in real time, beside a model that knows exactly when they end.
@@ -29,6 +31,15 @@ struct LeaseModelTests {
             shortLease: .seconds(4)
         ) {
             try RedisLockStore(url: url)
+        }
+        try await ModelRun(commands: 30, passesTime: true).check(subject, seeds: seed..<seed + 1)
+    }
+
+    @Test("PostgreSQL", arguments: 0..<8 as Range<UInt64>)
+    func postgres(seed: UInt64) async throws {
+        let url = try await PostgresRoute.direct.url()
+        let subject = StoreContract.Subject(namePrefix: "timed/", shortLease: .seconds(4)) {
+            try PostgresLockStore(url: url)
         }
         try await ModelRun(commands: 30, passesTime: true).check(subject, seeds: seed..<seed + 1)
     }

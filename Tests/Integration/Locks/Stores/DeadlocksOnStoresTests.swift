@@ -2,11 +2,13 @@
 
 import Holdfast
 import HoldfastCore
+import HoldfastPostgres
 import HoldfastRedis
 import HoldfastSQLite
 import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastZooKeeper
+import PostgresTestSupport
 import Testing
 
 /// Deadlocks between two services, on real stores.
@@ -23,6 +25,12 @@ struct DeadlocksOnStoresTests {
     func redis() async throws {
         let url = try await SharedServers.redis.value.url + "?timeout=60s&prefix=\(SharedServers.uniqueName())"
         try await DeadlockContract.check { try RedisLockStore(url: url) }
+    }
+
+    @Test("PostgreSQL: no deadlock is missed, and none is made up")
+    func postgres() async throws {
+        let url = try await PostgresRoute.direct.url()
+        try await DeadlockContract.check { try PostgresLockStore(url: url) }
     }
 
     @Test("ZooKeeper: no deadlock is missed, and none is made up")

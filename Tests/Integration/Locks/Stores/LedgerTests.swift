@@ -2,12 +2,14 @@
 
 import Holdfast
 import HoldfastCore
+import HoldfastPostgres
 import HoldfastRedis
 import HoldfastSQLite
 import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastViews
 import HoldfastZooKeeper
+import PostgresTestSupport
 import Testing
 
 /// The lists of the page, of `top` and of `ls` are made of the same survey; here they are compared with what happened.
@@ -103,6 +105,12 @@ struct LedgerTests {
     func redis() async throws {
         let url = try await SharedServers.redis.value.url + "?timeout=60s"
         try await Self.check(SharedServers.uniqueName() + " ") { try RedisLockStore(url: url) }
+    }
+
+    @Test("PostgreSQL")
+    func postgres() async throws {
+        let url = try await PostgresRoute.direct.url()
+        try await Self.check("") { try PostgresLockStore(url: url) }
     }
 
     @Test("ZooKeeper")

@@ -2,11 +2,13 @@
 
 import Holdfast
 import HoldfastCore
+import HoldfastPostgres
 import HoldfastRedis
 import HoldfastSQLite
 import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastZooKeeper
+import PostgresTestSupport
 import Testing
 
 /// The primitives go by what all stores promise; here they meet each of them, between two services.
@@ -29,6 +31,12 @@ struct PrimitivesOnStoresTests {
     func redis() async throws {
         let url = try await SharedServers.redis.value.url + "?timeout=60s"
         try await PrimitivesContract.check(SharedServers.uniqueName() + "/") { try RedisLockStore(url: url) }
+    }
+
+    @Test("PostgreSQL", arguments: PostgresRoute.allCases)
+    func postgres(_ route: PostgresRoute) async throws {
+        let url = try await route.url()
+        try await PrimitivesContract.check("") { try PostgresLockStore(url: url) }
     }
 
     @Test("ZooKeeper", arguments: ["", "&sharing=no", "&sharing=no&layout=kazoo", "&sharing=no&layout=curator-rw"])

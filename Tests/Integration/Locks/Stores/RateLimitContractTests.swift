@@ -2,10 +2,12 @@
 
 import Holdfast
 import HoldfastCore
+import HoldfastPostgres
 import HoldfastRedis
 import HoldfastSQLite
 import HoldfastTestSupport
 import HoldfastTesting
+import PostgresTestSupport
 import Testing
 
 @Suite("Rate limits keep the contract", .timeLimit(.minutes(15)))
@@ -34,6 +36,14 @@ struct RateLimitContractTests {
         let prefix = SharedServers.uniqueName("rate") + "/"
         try await promise.check(
             StoreContract.Subject(namePrefix: prefix, shortLease: .seconds(2)) { try RedisLockStore(url: url) }
+        )
+    }
+
+    @Test("PostgreSQL", arguments: StoreContract.rateLimitCases)
+    func postgres(_ promise: StoreContract.Case) async throws {
+        let url = try await PostgresRoute.direct.url()
+        try await promise.check(
+            StoreContract.Subject(namePrefix: "rate/", shortLease: .seconds(2)) { try PostgresLockStore(url: url) }
         )
     }
 

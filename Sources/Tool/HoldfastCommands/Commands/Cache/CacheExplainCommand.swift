@@ -72,18 +72,20 @@ package struct CacheExplainCommand: AsyncParsableCommand {
     private func lock(of key: String, in inspector: TierInspector) async throws -> EntryExplanation.Lock {
         if let status = try await inspector.lockInTier(of: key) { return .seen(status) }
         let resource = TierInspector.resource(key, in: inspector.namespace)
-        guard case .redis(let url) = try self.target.storage.url() else {
-            return .unknown("the locks are in another store")
-        }
+        let url = try self.target.storage.url()
+        var configuration: RedisConfiguration?
+        switch url {
         // Several servers keep locks by majority.
-        var configuration =
-            RedisQuorumConfiguration.names(severalIn: url)
-            ? nil : try CacheParts.configuration(url: url, timeout: CacheParts.operatorTimeout)
+        case .redis(let text) where !RedisQuorumConfiguration.names(severalIn: text):
+            configuration = try CacheParts.configuration(url: text, timeout: CacheParts.operatorTimeout)
+        case .redis, .postgres: break
+        default: return .unknown("the locks are in another store")
+        }
         // The command takes no lock.
         configuration?.allowsEviction = true
         do {
             let store =
-                try configuration.map { try RedisLockStore(configuration: $0) } ?? StoreFactory.make(.redis(url: url))
+                try configuration.map { try RedisLockStore(configuration: $0) } ?? StoreFactory.make(url)
             return .seen(try await withLockService(store: store) { try await $0.status(of: resource) })
         } catch let error as LockError {
             return .unknown(configuration.map { Self.words(for: error, configuration: $0) } ?? error.message)

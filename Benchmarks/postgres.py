@@ -1,0 +1,67 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Measures `withLock` of an optimised `holdfast` beside pgbench, which inserts and deletes a bare lease row.
+
+HOLDFAST_STORE is the URL of a database that nothing else uses, without settings of Holdfast. The script creates the schema
+holdfast_bench there, and drops it. It prints cycles per second: medians of interleaved rounds.
+"""
+
+import argparse
+import os
+import statistics
+import subprocess
+import sys
+
+from locks import bench
+
+SCHEMA = "holdfast_bench"
+CYCLE = f"""INSERT INTO {SCHEMA}.lease VALUES ('lock-' || :client_id, 'owner', now() + interval '30 s');
+DELETE FROM {SCHEMA}.lease WHERE name = 'lock-' || :client_id AND owner = 'owner';
+"""
+
+
+def run(*command: str, text: str = "") -> str:
+    done = subprocess.run(command, input=text, capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        sys.exit(done.stderr)
+    return done.stdout
+
+
+def pgbench(url: str, clients: int, seconds: int) -> float:
+    options = ["--no-vacuum", "--protocol=prepared", f"--client={clients}", f"--time={seconds}", "--file=-"]
+    return float(run("pgbench", *options, url, text=CYCLE).partition("tps = ")[2].split()[0])
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("program")
+    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--seconds", type=int, default=2)
+    options = parser.parse_args()
+    url = os.environ.get("HOLDFAST_STORE") or sys.exit("set HOLDFAST_STORE")
+    os.environ["HOLDFAST_STORE"] = f"{url}{'&' if '?' in url else '?'}schema={SCHEMA}"
+
+    def holdfast(workload: str, processes: int = 1) -> float:
+        result = bench([options.program], workload=workload, processes=processes, seconds=options.seconds, scoped=True)[0]
+        return result.get("handoffs_per_s", result["ops_per_s"])
+
+    rows = {
+        "pgbench, 1 client": lambda: pgbench(url, 1, options.seconds),
+        "seq1": lambda: holdfast("seq1"),
+        "pgbench, 64 clients": lambda: pgbench(url, 64, options.seconds),
+        "par64": lambda: holdfast("par64"),
+        "cont16": lambda: holdfast("cont16"),
+        "cont16, 16 processes": lambda: holdfast("cont16", 16),
+    }
+    table = "lease (name text PRIMARY KEY, owner text, expires timestamptz)"
+    run("psql", url, "--command", f"CREATE SCHEMA {SCHEMA}; CREATE TABLE {SCHEMA}.{table}")
+    try:
+        rounds = [[measure() for measure in rows.values()] for _ in range(options.rounds)]
+    finally:
+        run("psql", url, "--command", f"DROP SCHEMA {SCHEMA} CASCADE")
+    for name, rates in zip(rows, zip(*rounds, strict=True), strict=True):
+        print(f"{name:22}{statistics.median(rates):8,.0f}   ({min(rates):,.0f} to {max(rates):,.0f})")
+
+
+if __name__ == "__main__":
+    main()

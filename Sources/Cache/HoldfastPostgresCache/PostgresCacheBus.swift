@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import HoldfastCache
+public import HoldfastCore
+public import HoldfastPostgresClient
+import Synchronization
+
+/// A bus for caches in a table of PostgreSQL, which subscribers read when they are notified.
+///
+/// Where notifications do not arrive, as behind a pooler, it polls every 25 ms. It works with any tier.
+public final class PostgresCacheBus: CacheBus {
+    private static let topic = "bus"
+
+    /// The connections.
+    public let pool: PostgresPool
+    private let subscribers = BusSubscribers()
+    private let messages: PostgresBatcher
+    /// That of the one call of ``run()`` that reads.
+    private let reader = Mutex<MessageReader?>(nil)
+
+    /// Creates a bus without connecting yet.
+    ///
+    /// - Parameter pool: The connections to the database.
+    public init(_ pool: PostgresPool) {
+        self.pool = pool
+        self.messages = PostgresBatcher { lines, _ throws(PostgresFailure) in
+            // Each line begins with a mark, so that an empty message is a line too.
+            try await pool.call(
+                "cache_send_v1('\(Self.topic)', decode(substr(line, 2), 'hex')) FROM unnest(string_to_array(\(lines), E'\\n')) AS line"
+            )
+        }
+    }
+
+    /// Delivers messages until the task is cancelled; see `CacheBus.run()`.
+    ///
+    /// - Throws: `CacheError` with code `tierRefused` if the first answer of the server is a refusal.
+    public func run() async throws {
+        let reader = MessageReader(of: Self.topic, in: self.pool)
+        while !self.reader.withLock({ present in
+            present = present ?? reader
+            return present === reader
+        }) {
+            guard (try? await Task.sleep(for: .milliseconds(100))) != nil else { return }
+        }
+        var (isListening, hasListened) = (false, false)
+        defer {
+            if isListening { self.subscribers.tell(.interrupted) }
+            self.reader.withLock { $0 = nil }
+        }
+        while !Task.isCancelled {
+            do {
+                let messages = try await reader.fetch()
+                if messages == nil, isListening { self.subscribers.tell(.interrupted) }
+                self.subscribers.welcome(everybody: messages == nil || !isListening)
+                (isListening, hasListened) = (true, true)
+                for message in messages ?? [] { self.subscribers.tell(.message(message)) }
+            } catch {
+                if (error as? CacheError)?.code == .tierRefused, !hasListened { throw error }
+                if isListening { self.subscribers.tell(.interrupted) }
+                isListening = false
+                try? await Task.sleep(for: .milliseconds(250))
+            }
+            await reader.listener.wait(isUrgent: true)
+        }
+    }
+
+    /// Sends a message to all subscribers in one round trip; see `CacheBus.publish(_:)`.
+    ///
+    /// - Parameter message: The message, at most `CacheLimits.maximumMessage` bytes.
+    /// - Throws: `CacheError`; it is unknown then whether the message was delivered.
+    public func publish(_ message: [UInt8]) async throws {
+        try CacheLimits.check(message: message)
+        _ = try await self.pool.reporting { try await self.messages.send(["x" + Hex.text(of: message)]) }
+    }
+
+    /// Subscribes to messages; see `CacheBus.subscribe(_:)`.
+    ///
+    /// - Parameter onEvent: Called in the task of ``run()``.
+    /// - Returns: The subscription, which can be cancelled.
+    public func subscribe(_ onEvent: @escaping @Sendable (CacheBusEvent) -> Void) -> SignalSubscription {
+        defer { self.reader.withLock { $0 }?.listener.wake() }
+        return self.subscribers.add(onEvent)
+    }
+}

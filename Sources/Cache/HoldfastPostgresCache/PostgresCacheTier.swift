@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import HoldfastCache
+public import HoldfastCore
+package import HoldfastKeyValue
+public import HoldfastPostgresClient
+
+/// A cache tier in an unlogged table of PostgreSQL.
+///
+/// ```swift
+/// let postgres = try PostgresPool(url: "postgres://shop@db.internal/shop")
+/// let caches = try CacheService(tier: PostgresCacheTier(postgres), bus: PostgresCacheBus(postgres))
+/// ```
+///
+/// Entries are not written to the write-ahead log, and do not reach standbys. A crash or a failover therefore empties
+/// the table, which costs loads and never makes a removed or invalidated value valid again. Nothing is evicted: an entry
+/// stays for its time to live.
+public final class PostgresCacheTier: CacheTier, CountingTier {
+    /// The connections.
+    public let pool: PostgresPool
+    private let table: EntryTable
+    private let tier: KeyValueTier
+
+    /// `postgres`.
+    public var name: String { "postgres" }
+    /// The schema.
+    public var keyspace: String { "postgres/\(self.pool.settings.schema)" }
+    /// The timeout of a round trip.
+    public var timeout: Duration? { self.pool.settings.timeout }
+    /// `true`: one process loads a key for all, also without a lock service.
+    public var keepsLoadLocks: Bool { true }
+
+    /// Creates a tier without connecting yet.
+    ///
+    /// - Parameter pool: The connections to the database.
+    public convenience init(_ pool: PostgresPool) { self.init(pool, clock: ServerClock()) }
+
+    package init(_ pool: PostgresPool, clock: ServerClock) {
+        (self.pool, self.table) = (pool, EntryTable(in: pool))
+        self.tier = KeyValueTier(self.table, clock: clock)
+    }
+
+    /// Returns one statement that creates the tables and functions of caches unless they exist, for a migration.
+    ///
+    /// - Parameter schema: The schema, which is created if it is missing.
+    /// - Returns: The statement, which also serves the bus and the feed.
+    /// - Throws: `LockError` with code `invalidArgument` if the name of the schema is invalid.
+    public static func installationSQL(schema: String = "holdfast") throws(LockError) -> String {
+        try CacheSchema.script.statement(for: schema)
+    }
+
+    /// Removes expired entries until the task is cancelled; writes do so too.
+    ///
+    /// - Throws: `CacheError` with code `tierRefused` if the server refuses this client at the start. A server that
+    ///   cannot be reached is no error.
+    public func run() async throws {
+        try await self.tier.check()
+        var hasMore = false
+        while (try? await Task.sleep(for: hasMore ? .milliseconds(20) : .seconds(10))) != nil {
+            // What fails a sweep also fails the calls of caches, which report it.
+            hasMore = (try? await self.table.sweep()) ?? false
+        }
+    }
+
+    /// Reads entries and generations in one round trip, or two after an invalidation.
+    public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
+        try await self.tier.read(keys, in: namespace)
+    }
+
+    /// Writes entries after reading them.
+    public func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
+        try await self.tier.write(writes, in: namespace)
+    }
+
+    /// Replaces entries by tombstones.
+    public func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
+        try await self.tier.remove(keys, in: namespace, keepFor: keepFor)
+    }
+
+    /// Invalidates entries by a new generation.
+    public func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64 {
+        try await self.tier.invalidate(scope, in: namespace, keepFor: keepFor)
+    }
+
+    /// Reads the generations of tags.
+    public func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {
+        try await self.tier.marks(of: tags, in: namespace)
+    }
+
+    /// Lists keys, for operators.
+    public func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage {
+        try await self.tier.keys(in: namespace, prefix: prefix, after: cursor)
+    }
+
+    package func countKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage {
+        try await self.tier.countKeys(of: namespace, after: cursor)
+    }
+}

@@ -1,0 +1,89 @@
+-- SPDX-License-Identifier: Apache-2.0
+-- The items of the cache tier. The table is unlogged: a crash or a failover empties it, and so can never bring back an
+-- entry without its removal.
+CREATE UNLOGGED TABLE holdfast.cache_entries (
+    key text COLLATE "C" PRIMARY KEY,
+    name text NOT NULL,
+    value bytea NOT NULL,
+    revision uuid NOT NULL,
+    expires timestamptz NOT NULL
+) WITH (vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0.05);
+CREATE INDEX ON holdfast.cache_entries (expires);
+
+-- A name, shortened to what an index takes.
+CREATE FUNCTION holdfast.cache_key_v1(name text) RETURNS text LANGUAGE sql STABLE AS $$
+SELECT CASE WHEN length(name) <= 2000 THEN name ELSE left(name, 2000) || encode(sha256(convert_to(name, 'UTF8')), 'hex') END
+$$;
+
+-- Answers commands, one on each line, with tabs between the fields. An item is NAME REVISION HEXADECIMAL-VALUE.
+--   time                microseconds since 1970
+--   get NAME            the item, or nothing
+--   scan PREFIX AFTER   the key after which the next page begins, and a line for each item
+CREATE FUNCTION holdfast.cache_read_v1(commands text) RETURNS SETOF text LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$
+DECLARE
+    command text;
+    f text[];
+    item holdfast.cache_entries;
+    lines text[];
+    bytes bigint;
+BEGIN
+    FOREACH command IN ARRAY string_to_array(commands, E'\n') LOOP
+        f := string_to_array(command, E'\t');
+        CASE f[1]
+        WHEN 'time' THEN RETURN NEXT (date_part('epoch', clock_timestamp()) * 1e6)::bigint;
+        WHEN 'get' THEN
+            SELECT * INTO item FROM holdfast.cache_entries WHERE key = holdfast.cache_key_v1(f[2]);
+            RETURN NEXT concat_ws(E'\t', item.name, item.revision, encode(item.value, 'hex'));
+        WHEN 'scan' THEN
+            lines := '{""}';
+            bytes := 0;
+            FOR item IN SELECT * FROM holdfast.cache_entries WHERE key > f[3] AND key >= left(f[2], 2000) ORDER BY key LOOP
+                EXIT WHEN NOT starts_with(item.key, left(f[2], 2000));
+                CONTINUE WHEN NOT starts_with(item.name, f[2]);
+                lines := lines || concat_ws(E'\t', item.name, item.revision, encode(item.value, 'hex'));
+                bytes := bytes + length(item.value);
+                IF cardinality(lines) > 512 OR bytes > 4 << 20 THEN
+                    lines[1] := item.key;
+                    EXIT;
+                END IF;
+            END LOOP;
+            RETURN NEXT array_to_string(lines, E'\n');
+        END CASE;
+    END LOOP;
+END $$;
+
+-- Replaces items that have not changed: NAME REVISION SECONDS HEXADECIMAL-VALUE on each line, without a revision for a
+-- new item. Returns t or f for each, and then whether expired items are left, some of which each call removes.
+CREATE FUNCTION holdfast.cache_swap_v1(commands text) RETURNS SETOF text LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$
+DECLARE
+    f text[];
+    line_number integer;
+    replies boolean[] := '{}';
+    most integer;
+    removed integer;
+BEGIN
+    -- In the order of the names, so that two calls cannot deadlock.
+    FOR f, line_number IN
+        SELECT string_to_array(line, E'\t'), number FROM unnest(string_to_array(commands, E'\n')) WITH ORDINALITY AS c (line, number)
+        ORDER BY split_part(line, E'\t', 1) COLLATE "C", number
+    LOOP
+        IF f[2] = '' THEN
+            INSERT INTO holdfast.cache_entries VALUES (
+                holdfast.cache_key_v1(f[1]), f[1], decode(f[4], 'hex'), gen_random_uuid(), now() + f[3]::bigint * interval '1 second'
+            ) ON CONFLICT DO NOTHING;
+        ELSE
+            UPDATE holdfast.cache_entries
+            SET value = decode(f[4], 'hex'), revision = gen_random_uuid(), expires = now() + f[3]::bigint * interval '1 second'
+            WHERE key = holdfast.cache_key_v1(f[1]) AND revision = f[2]::uuid;
+        END IF;
+        replies[line_number] := FOUND;
+    END LOOP;
+    most := CASE WHEN commands = '' THEN 1024 ELSE 2 * cardinality(replies) END;
+    DELETE FROM holdfast.cache_entries WHERE ctid = ANY (ARRAY(
+        SELECT ctid FROM holdfast.cache_entries WHERE expires <= now() ORDER BY expires LIMIT most FOR UPDATE SKIP LOCKED
+    ));
+    GET DIAGNOSTICS removed = ROW_COUNT;
+    RETURN QUERY SELECT left(unnest(replies || (removed = most))::text, 1);
+END $$;

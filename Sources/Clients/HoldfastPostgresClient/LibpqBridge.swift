@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CPostgres
+import HoldfastCore
+import Synchronization
+
+/// A connection of libpq, which one thread at a time may use. Only ``init(_:)`` blocks.
+package final class Libpq: @unchecked Sendable {
+    /// Set by a warning that a commit has not waited for its standby.
+    private final class Warnings: Sendable { let isUnconfirmed = Atomic(false) }
+
+    /// What libpq, PostgreSQL and PgBouncer say when another attempt to log in does not help; libpq has no code for it.
+    private static let refusals = [
+        "authentication failed", "does not exist", "pg_hba.conf", "permission denied", "not permitted to log in",
+        "certificate", "does not support SSL", "no such database", "no such user", "unsupported startup", "invalid ",
+        "not found",
+    ]
+
+    private let handle: Handle
+    private let warnings = Warnings()
+    private var rows: [String] = []
+    private var failure: PostgresFailure?
+
+    @safe private struct Handle { let pointer: OpaquePointer? }
+
+    /// The version of the library.
+    package static var version: String { "\(PQlibVersion() / 10_000).\(PQlibVersion() % 10_000)" }
+
+    /// Returns the values in a URL by their names; `nil` if it is invalid.
+    static func parse(_ url: String) -> [String: String]? {
+        guard let first = unsafe PQconninfoParse(url, nil) else { return nil }
+        defer { unsafe PQconninfoFree(first) }
+        var option = unsafe first
+        var values: [String: String] = [:]
+        while let name = unsafe option.pointee.keyword {
+            if let value = unsafe option.pointee.val { unsafe values[String(cString: name)] = String(cString: value) }
+            unsafe option += 1
+        }
+        return values
+    }
+
+    /// Connects, which blocks: only then does libpq pass over silent hosts. Later values replace earlier ones.
+    init(_ values: KeyValuePairs<String, String>) throws(PostgresFailure) {
+        let texts = values.flatMap { [$0.key, $0.value] }
+        let bytes = texts.flatMap(\.utf8CString)
+        self.handle = unsafe bytes.withUnsafeBufferPointer { buffer in
+            var (names, values): ([UnsafePointer<CChar>?], [UnsafePointer<CChar>?]) = unsafe ([], [])
+            var offset = 0
+            for (index, text) in texts.enumerated() {
+                let start = unsafe buffer.baseAddress?.advanced(by: offset)
+                if index.isMultiple(of: 2) { unsafe names.append(start) } else { unsafe values.append(start) }
+                offset += text.utf8.count + 1
+            }
+            return unsafe Handle(pointer: PQconnectdbParams(names + [nil], values + [nil], 1))
+        }
+        guard unsafe PQstatus(self.handle.pointer) == CONNECTION_OK,
+            unsafe PQsetnonblocking(self.handle.pointer, 1) == 0
+        else {
+            let message = self.lastFailure.description
+            let isRefused =
+                unsafe PQconnectionNeedsPassword(self.handle.pointer) == 1
+                || Self.refusals.contains { message.contains($0) }
+            throw isRefused ? PostgresFailure(message, state: PostgresFailure.loginRefused) : PostgresFailure(message)
+        }
+        let receiver: PQnoticeReceiver = { context, notice in
+            guard let context = unsafe context,
+                unsafe Libpq.text(PQresultErrorField(notice, Int32(UInt8(ascii: "R")))) == "SyncRepWaitForLSN"
+            else { return }
+            unsafe Unmanaged<Warnings>.fromOpaque(context).takeUnretainedValue().isUnconfirmed.store(
+                true,
+                ordering: .relaxed
+            )
+        }
+        _ = unsafe PQsetNoticeReceiver(
+            self.handle.pointer,
+            receiver,
+            Unmanaged.passUnretained(self.warnings).toOpaque()
+        )
+    }
+
+    deinit { unsafe PQfinish(self.handle.pointer) }
+
+    var socket: Int32 { unsafe PQsocket(self.handle.pointer) }
+
+    /// The process id that the server has told at the login; a pooler makes one up.
+    var backend: Int32 { unsafe PQbackendPID(self.handle.pointer) }
+
+    /// Begins to send statements as one message, and so as one transaction.
+    func send(_ statements: String) throws(PostgresFailure) {
+        guard unsafe PQsendQuery(self.handle.pointer, statements) == 1 else { throw self.lastFailure }
+    }
+
+    /// Sends what the socket accepts, and returns whether that was all.
+    func flush() throws(PostgresFailure) -> Bool {
+        let status = unsafe PQflush(self.handle.pointer)
+        guard status >= 0 else { throw self.lastFailure }
+        return status == 0
+    }
+
+    /// Reads what has arrived.
+    func receive() throws(PostgresFailure) {
+        guard unsafe PQconsumeInput(self.handle.pointer) == 1 else { throw self.failure ?? self.lastFailure }
+    }
+
+    /// Returns the outcome of the statements once the server is ready for the next, which is after the commit.
+    func takeOutcome() -> Result<[String], PostgresFailure>? {
+        while unsafe PQisBusy(self.handle.pointer) == 0 {
+            guard let result = unsafe PQgetResult(self.handle.pointer) else {
+                defer { (self.rows, self.failure) = ([], nil) }
+                if self.warnings.isUnconfirmed.exchange(false, ordering: .relaxed) {
+                    return .failure(PostgresFailure("the commit has not waited for the synchronous standby"))
+                }
+                return self.failure.map { .failure($0) } ?? .success(self.rows)
+            }
+            defer { unsafe PQclear(result) }
+            if unsafe PQresultStatus(result) == PGRES_FATAL_ERROR {
+                let state = unsafe Self.text(PQresultErrorField(result, Int32(UInt8(ascii: "C"))))
+                let message = unsafe Self.text(PQresultErrorField(result, Int32(UInt8(ascii: "M"))))
+                self.failure =
+                    self.failure ?? (state.isEmpty ? self.lastFailure : PostgresFailure(message, state: state))
+            } else if unsafe PQnfields(result) > 0 {
+                self.rows = unsafe (0..<PQntuples(result)).map { unsafe Self.text(PQgetvalue(result, $0, 0)) }
+            }
+        }
+        return nil
+    }
+
+    /// Discards the notifications that have arrived, and returns whether there were any.
+    func takeNotifications() -> Bool {
+        var hasAny = false
+        while let notification = unsafe PQnotifies(self.handle.pointer) {
+            unsafe PQfreemem(notification)
+            hasAny = true
+        }
+        return hasAny
+    }
+
+    private var lastFailure: PostgresFailure {
+        let words = unsafe Self.text(PQerrorMessage(self.handle.pointer)).split(whereSeparator: \.isWhitespace)
+        return PostgresFailure(words.joined(separator: " "))
+    }
+
+    private static func text(_ pointer: UnsafePointer<CChar>?) -> String {
+        unsafe pointer.map { unsafe String(cString: $0) } ?? ""
+    }
+}

@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+import Synchronization
+
+/// Sends the commands of many tasks as one statement, one statement at a time.
+///
+/// A caller that finds no statement in flight sends its commands at once. Others queue, and the first of them then
+/// sends for all. No task of its own is needed, and no command waits for a timer.
+package final class PostgresBatcher: Sendable {
+    /// Runs commands, which are the lines of one constant of SQL, and returns at least a row for each.
+    package typealias Run = @Sendable (_ lines: String, _ count: Int) async throws(PostgresFailure) -> [String]
+    private typealias Outcome = Result<[String], PostgresFailure>
+
+    private enum Turn {
+        case ended(Outcome)
+        /// The caller has to send its commands, with those of these others.
+        case leads([Job])
+    }
+
+    private struct Job {
+        let commands: [String]
+        let goesFirst: Bool
+        /// `nil` for the caller that sends.
+        var caller: CheckedContinuation<Turn, Never>?
+    }
+
+    private struct State {
+        var isSending = false
+        var queue: ArraySlice<Job> = []
+    }
+
+    /// The commands and the bytes from which no further caller joins a statement.
+    private static let mostCommands = 128
+    private static let mostBytes = 1 << 20
+
+    private let run: Run
+    private let state = Mutex(State())
+
+    package init(_ run: @escaping Run) { self.run = run }
+
+    /// Sends commands, which must not contain line ends or NUL, and returns a row for each.
+    ///
+    /// With `goesFirst`, they come before the others of their statement.
+    package func send(_ commands: [String], goesFirst: Bool = false) async throws(PostgresFailure) -> [String] {
+        let turn = await withCheckedContinuation { (caller: CheckedContinuation<Turn, Never>) in
+            let leads = self.state.withLock { state in
+                defer { state.isSending = true }
+                if state.isSending { state.queue.append(Job(commands: commands, goesFirst: goesFirst, caller: caller)) }
+                return !state.isSending
+            }
+            if leads { caller.resume(returning: .leads([])) }
+        }
+        switch turn {
+        case .ended(let outcome): return try outcome.get()
+        case .leads(let others):
+            return try await self.lead([Job(commands: commands, goesFirst: goesFirst)] + others).get()
+        }
+    }
+
+    private func lead(_ jobs: [Job]) async -> Outcome {
+        let jobs = jobs.filter(\.goesFirst) + jobs.filter { !$0.goesFirst }
+        let commands = jobs.flatMap(\.commands)
+        var outcome: Outcome
+        do throws(PostgresFailure) {
+            let rows = try await self.run(commands.joined(separator: "\n").sqlLiteral, commands.count)
+            guard rows.count >= commands.count else { throw PostgresFailure("a reply is incomplete", state: "XX000") }
+            NetworkMeter.postgres.answered(commands: commands.count)
+            outcome = .success(rows)
+        } catch {
+            outcome = .failure(error)
+        }
+        self.passOn(after: outcome)
+        var (own, start) = (outcome, 0)
+        for job in jobs {
+            let part = outcome.map { Array($0[start..<start + job.commands.count]) }
+            start += job.commands.count
+            if let caller = job.caller { caller.resume(returning: .ended(part)) } else { own = part }
+        }
+        return own
+    }
+
+    /// Lets the next caller send. In an outage all that wait fail too, so that none waits for several timeouts.
+    private func passOn(after outcome: Outcome) {
+        let isOutage = if case .failure(let failure) = outcome { failure.endsSession } else { false }
+        let next = self.state.withLock { state in
+            var (jobs, commands, bytes): ([Job], Int, Int) = ([], 0, 0)
+            while isOutage || commands < Self.mostCommands && bytes < Self.mostBytes, let job = state.queue.popFirst() {
+                jobs.append(job)
+                commands += job.commands.count
+                bytes += job.commands.reduce(0) { $0 + $1.utf8.count }
+            }
+            if state.queue.isEmpty { state.queue = [] }
+            state.isSending = !jobs.isEmpty && !isOutage
+            return jobs
+        }
+        if isOutage {
+            for job in next { job.caller?.resume(returning: .ended(outcome)) }
+        } else {
+            next.first?.caller?.resume(returning: .leads(Array(next.dropFirst())))
+        }
+    }
+}

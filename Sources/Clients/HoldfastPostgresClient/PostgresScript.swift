@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import HoldfastCore
+
+/// The tables and functions of one part of Holdfast, from `.sql` files in which the schema is named `holdfast`.
+package struct PostgresScript: Sendable {
+    let function: String
+    private let files: [[UInt8]]
+
+    /// Creates a script; the part is installed if `function` exists.
+    package init(function: String, files: [[UInt8]]) { (self.function, self.files) = (function, files) }
+
+    /// Returns a query that has a row if the part is installed in a valid schema.
+    func presence(in schema: String) -> String {
+        "SELECT ''::text FROM pg_catalog.pg_proc AS p JOIN pg_catalog.pg_namespace AS n ON n.oid = p.pronamespace "
+            + "WHERE n.nspname = '\(schema)' AND p.proname = '\(self.function)'"
+    }
+
+    /// Returns the statement that installs the part, unless it is there.
+    package func statement(for schema: String) throws(LockError) -> String {
+        var settings = PostgresSettings()
+        settings.schema = schema
+        try settings.check()
+        return Self.text(PackageResources.install_sql, for: schema).replacing("@FUNCTION@", with: self.function)
+            .replacing("@DEFINITIONS@", with: self.files.map { Self.text($0, for: schema) }.joined(separator: "\n"))
+    }
+
+    /// Returns the statements that let a role use the parts in a valid schema.
+    package static func grant(to role: String, in schema: String) throws(LockError) -> String {
+        guard !role.isEmpty, role.withoutControls == role else {
+            throw LockError(.invalidArgument, "the name of a role cannot be empty or contain control characters")
+        }
+        let quoted = role.parts(between: "\"").joined(separator: "\"\"")
+        return Self.text(PackageResources.grant_sql, for: schema).replacing("@SCHEMA@", with: "\"\(schema)\"")
+            .replacing("@ROLE@", with: "\"\(quoted)\"")
+    }
+
+    /// Returns a file for a valid schema, without its first line, the licence.
+    package static func text(_ file: [UInt8], for schema: String) -> String {
+        let text = String(decoding: file.drop { $0 != UInt8(ascii: "\n") }.dropFirst(), as: UTF8.self)
+        guard schema != "holdfast" else { return text }
+        return text.replacing("'holdfast'", with: "'\(schema)'").replacing("holdfast.", with: "\"\(schema)\".")
+    }
+}
+
+extension String {
+    /// The text as a constant of SQL, whatever `standard_conforming_strings` is; it must not contain NUL.
+    package var sqlLiteral: String {
+        var bytes = Array("E'".utf8)
+        bytes.reserveCapacity(self.utf8.count + 8)
+        for byte in self.utf8 {
+            if byte == UInt8(ascii: "'") || byte == UInt8(ascii: "\\") { bytes.append(byte) }
+            bytes.append(byte)
+        }
+        bytes.append(UInt8(ascii: "'"))
+        return String(decoding: bytes, as: UTF8.self)
+    }
+
+    /// Splits a reply at an ASCII character, which never forms one character with its neighbour here.
+    package func parts(between separator: Unicode.Scalar, most: Int = .max) -> [String] {
+        self.utf8.split(separator: UInt8(ascii: separator), maxSplits: most - 1, omittingEmptySubsequences: false)
+            .map { String(Substring($0)) }
+    }
+}

@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// One connection to PostgreSQL. Implement it to use another driver than libpq; see ``PostgresPool``.
+///
+/// Holdfast makes one call at a time, and closes a session whose call takes too long.
+public protocol PostgresSession: Sendable {
+    /// Whether the connection has ended, so that no further call can succeed.
+    var isClosed: Bool { get }
+
+    /// Runs one statement without parameters, in a transaction of its own at the isolation level `READ COMMITTED`.
+    ///
+    /// The call must not be interrupted by cancellation, because it carries the commands of other tasks too.
+    ///
+    /// - Parameter statement: The statement, in UTF-8. Its result has at most one column, of the type `text`.
+    /// - Returns: The rows, after the commit.
+    /// - Throws: ``PostgresFailure`` with the SQLSTATE for an error of the server; any error if the connection fails.
+    func query(_ statement: String) async throws -> [String]
+
+    /// Runs `LISTEN`, for the rest of the session.
+    ///
+    /// - Parameters:
+    ///   - channel: The name of the channel, to be quoted as an identifier.
+    ///   - onNotification: To call on any thread for each notification. The payload is not used.
+    /// - Throws: Any error if the session cannot listen. Holdfast then polls.
+    func listen(to channel: String, onNotification: @escaping @Sendable () -> Void) async throws
+
+    /// Ends the connection without waiting, so that a call in progress throws.
+    func close()
+}
+
+/// An error of PostgreSQL, or of the connection to it.
+public struct PostgresFailure: Error, Sendable, CustomStringConvertible {
+    /// The SQLSTATE, such as `42501`; `08006` if the connection has failed.
+    public let state: String
+    /// What has happened, without passwords.
+    public let description: String
+
+    /// Creates an error.
+    ///
+    /// - Parameters:
+    ///   - description: The message of the server or the driver.
+    ///   - state: The SQLSTATE.
+    public init(_ description: String, state: String = "08006") {
+        self.description = description
+        self.state = state
+    }
+
+    /// The state of a login that the server or the client has refused.
+    static let loginRefused = "28000"
+
+    /// Whether the schema or a function is missing.
+    package var isNotInstalled: Bool { ["3F000", "42883"].contains(self.state) }
+
+    /// Whether the same call fails again until somebody changes a password, a right or an object.
+    package var isRefusal: Bool { ["0A", "22", "23", "28", "2B", "3D", "3F", "42"].contains(self.state.prefix(2)) }
+
+    /// Whether the session is of no more use. A server that has become read-only is no longer the one to talk to.
+    var endsSession: Bool { self.state.hasPrefix("08") || self.state.hasPrefix("57P") || self.state == "25006" }
+}

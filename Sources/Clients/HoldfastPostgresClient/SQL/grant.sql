@@ -1,0 +1,7 @@
+-- SPDX-License-Identifier: Apache-2.0
+-- The rights of a role that uses locks and caches. A role that only calls the fence needs the first line alone.
+GRANT USAGE ON SCHEMA @SCHEMA@ TO @ROLE@;
+GRANT SELECT, INSERT, UPDATE, DELETE ON
+    holdfast.lock_resources, holdfast.lock_requests, holdfast.lock_ended, holdfast.lock_signals, holdfast.lock_state,
+    holdfast.cache_entries, holdfast.cache_messages, holdfast.cache_state
+TO @ROLE@;

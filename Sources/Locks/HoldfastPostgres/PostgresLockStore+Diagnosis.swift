@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import HoldfastCore
+import HoldfastPostgresClient
+
+/// The checks of `holdfast doctor`.
+extension PostgresLockStore: DiagnosableStore {
+    /// Checks the durability of the server, the rights of the role, and whether notifications arrive.
+    ///
+    /// The check changes nothing, and installs nothing.
+    ///
+    /// - Returns: The results, the most basic ones first.
+    public func diagnose() async -> [Finding] {
+        let query = PostgresScript.text(PackageResources.diagnosis_sql, for: self.pool.settings.schema)
+            .replacing("@INSTALLS@", with: "\(self.pool.settings.installs)")
+        do {
+            let findings = try await self.pool.query(query).map { $0.parts(between: "\t", most: 4) }
+                .filter { $0.count == 4 }.map { fields in
+                    let severity = Finding.Severity(rawValue: fields[2]) ?? .problem
+                    return Finding(
+                        name: fields[0],
+                        value: fields[1],
+                        severity: severity,
+                        advice: severity == .ok ? nil : fields[3]
+                    )
+                }
+            return findings + (await self.pooler()) + [await self.notifications()]
+        } catch {
+            return [Finding(name: "reachable", value: "no", severity: .problem, advice: self.error(for: error).message)]
+        }
+    }
+
+    private func pooler() async -> [Finding] {
+        guard let isPooled = await self.pool.isPooled() else { return [] }
+        return [Finding(name: "pooler", value: isPooled ? "yes; locks keep no state in sessions" : "none")]
+    }
+
+    private func notifications() async -> Finding {
+        let listener = PostgresListener(to: "holdfast_" + Hex.text(of: UInt64.random(in: 0 ... .max)), in: self.pool)
+        for _ in 0..<20 where !listener.isListening { await listener.wait(isUrgent: true) }
+        guard !listener.isListening else { return Finding(name: "notifications", value: "arrive") }
+        return Finding(
+            name: "notifications",
+            value: self.pool.settings.listens ? "do not arrive" : "turned off",
+            severity: self.pool.settings.listens ? .warning : .ok,
+            advice: "Waiters poll every 25 ms; add listen=URL with a direct connection, percent-encoded."
+        )
+    }
+}

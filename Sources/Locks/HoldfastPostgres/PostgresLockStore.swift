@@ -1,0 +1,274 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import HoldfastCore
+public import HoldfastPostgresClient
+import Synchronization
+
+/// A store that keeps locks in tables of PostgreSQL 13 or later, also behind a transaction pooler.
+///
+/// ```swift
+/// try await withLockService(store: PostgresLockStore(url: "postgres://shop@db.internal/shop")) { locks in … }
+/// ```
+///
+/// - Functions in the database follow the rules of `LockTable`, by the clock of the server. The first command installs
+///   them, unless a migration has done so with ``installationSQL(schema:)``.
+/// - A command takes one round trip, and is on the disk before its reply. Commands of many tasks share a transaction.
+/// - A transaction of yours that runs `SELECT holdfast.check(NAME, TOKEN)` fails unless that grant holds the lock.
+///   Otherwise the lock passes to nobody else before the transaction has ended.
+/// - A failover to an asynchronous standby can lose the most recent grants. Fencing tokens still grow, because they
+///   follow the clock.
+public final class PostgresLockStore: LockStore {
+    private static let script = PostgresScript(
+        function: "lock_run_v1",
+        files: [
+            PackageResources.tables_sql, PackageResources.rules_sql, PackageResources.reads_sql,
+            PackageResources.commands_sql, PackageResources.fence_sql,
+        ]
+    )
+
+    /// The abilities of the store: every mode, for all machines that reach the database.
+    public let capabilities = StoreCapabilities(
+        name: "postgres",
+        scope: .network,
+        modes: Set(LockMode.Kind.allCases),
+        converts: true,
+        showsWaits: true
+    )
+    /// The connections.
+    public let pool: PostgresPool
+
+    private let mailbox: Mailbox
+    private let commands: PostgresBatcher
+    /// Renewals and reads do not queue behind other commands.
+    private let renewals: PostgresBatcher
+    private let reads: PostgresBatcher
+
+    /// Creates a store without connecting yet.
+    ///
+    /// - Parameter pool: The connections to the database.
+    public init(_ pool: PostgresPool) {
+        let mailbox = Mailbox()
+        // The server gives up on a locked row before the client gives up on the connection.
+        let patience = max(1, pool.settings.timeout.millisecondsRoundedUp * 4 / 5)
+        let run: PostgresBatcher.Run = { lines, count throws(PostgresFailure) in
+            let arguments = "'\(mailbox.name)', \(mailbox.highestToken), '\(patience)', \(lines)"
+            do throws(PostgresFailure) {
+                // A program that only looks at locks creates no tables.
+                let rows = try await pool.call("lock_run_v1(\(arguments))", of: Self.script, installs: count > 0)
+                mailbox.deliver(rows.last ?? "")
+                return rows
+            } catch {
+                if !error.isNotInstalled { mailbox.noteFailure() }
+                throw error
+            }
+        }
+        (self.pool, self.mailbox) = (pool, mailbox)
+        (self.commands, self.renewals) = (PostgresBatcher(run), PostgresBatcher(run))
+        self.reads = PostgresBatcher { lines, count throws(PostgresFailure) in
+            do throws(PostgresFailure) {
+                return try await pool.call("lock_read_v1(\(lines))", of: Self.script, installs: false)
+            } catch {
+                guard error.isNotInstalled, pool.settings.installs else { throw error }
+                return Array(repeating: "", count: count)
+            }
+        }
+    }
+
+    /// Creates a store from a URL; see `PostgresPool.init(url:)`.
+    ///
+    /// - Parameter url: The URL, such as `postgres://shop@db.internal/shop`. Errors never quote it.
+    /// - Throws: `LockError` with code `invalidArgument` if the URL is invalid.
+    public convenience init(url: String) throws(LockError) { self.init(try PostgresPool(url: url)) }
+
+    /// Returns one statement that creates the tables and functions of locks unless they exist, for a migration.
+    ///
+    /// - Parameter schema: The schema, which is created if it is missing.
+    /// - Returns: The statement.
+    /// - Throws: `LockError` with code `invalidArgument` if the name of the schema is invalid.
+    public static func installationSQL(schema: String = "holdfast") throws(LockError) -> String {
+        try Self.script.statement(for: schema)
+    }
+
+    // MARK: - Requests
+
+    /// Acquires a lock or joins its queue; see `LockStore`.
+    ///
+    /// - Throws: `LockError`.
+    public func acquire(_ request: LockRequest) async throws -> AcquireReply {
+        try self.capabilities.check(request)
+        let reply = try await self.send(LockCommand.acquire(request)).acquired(request.resource)
+        switch reply {
+        case .granted(let token): self.mailbox.note(token: token, for: request.id)
+        case .waiting(let waiting): self.mailbox.note(waiting, for: request.id)
+        case .busy, .finished: self.mailbox.forget(request.id)
+        }
+        return reply
+    }
+
+    /// Renews grants in one transaction; see `LockStore`.
+    ///
+    /// - Throws: `LockError`.
+    public func renew(_ renewals: [Renewal]) async throws -> [RenewReply] {
+        guard renewals.count <= Limits.maximumRenewalBatch else {
+            let limit = Limits.maximumRenewalBatch
+            throw LockError(.invalidArgument, "\(renewals.count) renewals in one call; the limit is \(limit)")
+        }
+        guard !renewals.isEmpty else { return [] }
+        return try await self.send(renewals.map(LockCommand.renew), by: self.renewals).map { try $0.renewed() }
+    }
+
+    /// Releases a lock and hands it to the next waiters; see `LockStore`.
+    ///
+    /// If an open transaction has checked the grant, the lock passes on when that transaction has ended.
+    ///
+    /// - Throws: `LockError`.
+    public func release(_ grant: GrantKey) async throws -> ReleaseReply {
+        self.mailbox.forget(grant.id)
+        // A request that was made meanwhile then does not have to queue.
+        return try await self.send(LockCommand.release(grant), goesFirst: true).ended() == .released
+            ? .released : .alreadyLost
+    }
+
+    /// Withdraws a request, whether it waits or was granted; see `LockStore`.
+    ///
+    /// - Throws: `LockError`.
+    public func withdraw(_ request: GrantKey) async throws -> WithdrawReply {
+        self.mailbox.forget(request.id)
+        return try await self.send(LockCommand.withdraw(request)).ended()
+    }
+
+    /// Changes the mode of a grant; see `LockStore`.
+    ///
+    /// - Throws: `LockError`; with code `storeRefused` for a downgrade while an open transaction has checked the grant.
+    public func convert(_ conversion: Conversion) async throws -> ConvertReply {
+        let reply = try await self.send(LockCommand.convert(conversion)).converted(conversion.key.resource)
+        switch reply {
+        case .converted(let token): self.mailbox.note(token: token, for: conversion.key.id)
+        case .waiting(let waiting): self.mailbox.note(waiting, for: conversion.key.id)
+        case .busy, .lost: self.mailbox.forget(conversion.key.id)
+        }
+        return reply
+    }
+
+    // MARK: - Operators
+
+    /// Asks the holders of a resource to release it; see `LockStore`.
+    ///
+    /// - Throws: `LockError`.
+    public func revoke(_ resource: Resource) async throws -> RevokeReply {
+        RevokeReply(asked: try await self.send(LockCommand.revoke(resource)).holders(), reached: 0)
+    }
+
+    /// Ends all grants of a resource; see `LockStore`.
+    ///
+    /// If an open transaction has checked a grant, the lock passes on when that transaction has ended.
+    ///
+    /// - Throws: `LockError`.
+    public func forceRelease(_ resource: Resource) async throws -> [Holder] {
+        try await self.send(LockCommand.force(resource)).holders()
+    }
+
+    /// Returns the holders and waiters of a resource; see `LockStore`.
+    ///
+    /// - Throws: `LockError`.
+    public func status(of resource: Resource) async throws -> ResourceStatus {
+        try await self.read(LockCommand.status(resource)).statuses().first
+            ?? ResourceStatus(resource: resource, holders: [], waiters: [])
+    }
+
+    /// Returns the status of resources that are not free, ordered by name; see `LockStore`.
+    ///
+    /// - Throws: `LockError`.
+    public func survey(_ pattern: ResourcePattern, after cursor: SurveyPage.Cursor?) async throws -> SurveyPage {
+        let reply = try await self.read(LockCommand.survey(pattern, after: cursor))
+        return SurveyPage(
+            resources: try reply.statuses().filter { !$0.isFree && pattern.matches($0.resource) },
+            next: reply.verdict.isEmpty ? nil : SurveyPage.Cursor(rawValue: reply.verdict)
+        )
+    }
+
+    /// Returns the status of all resources that the requests of an owner depend on, at one moment; see `LockStore`.
+    ///
+    /// - Throws: `LockError`.
+    public func waits(of owner: OwnerID, for resource: Resource) async throws -> [ResourceStatus] {
+        try await self.read(LockCommand.waits(of: owner)).statuses()
+    }
+
+    // MARK: - Signals
+
+    /// Registers a handler for signals; see `LockStore`.
+    public func subscribe(_ handler: @escaping @Sendable (StoreSignal) -> Void) -> SignalSubscription {
+        self.mailbox.handlers.add(handler)
+    }
+
+    /// Fetches signals and removes rows that nobody needs, until the task is cancelled.
+    ///
+    /// - Throws: `LockError` with code `storeRefused` if the first answer of the server is a refusal, for example of
+    ///   the password. A server that cannot be reached is no error.
+    public func run() async throws {
+        let listener = PostgresListener(to: self.mailbox.name, in: self.pool)
+        self.mailbox.attach(listener)
+        defer { self.mailbox.detach(listener) }
+        var hasAnswered = false
+        while !Task.isCancelled {
+            do {
+                _ = try await self.commands.send([])
+                hasAnswered = true
+            } catch {
+                let isFatal = error.isNotInstalled ? !self.pool.settings.installs : error.isRefusal
+                if isFatal, !hasAnswered { throw self.error(for: error) }
+                // Requests report the outage.
+                if !error.isNotInstalled { try? await Task.sleep(for: .milliseconds(250)) }
+            }
+            if self.mailbox.hasMore {
+                try? await Task.sleep(for: .milliseconds(10))
+            } else {
+                await listener.wait(isUrgent: self.mailbox.hasWaiting)
+            }
+        }
+    }
+
+    // MARK: - Sending
+
+    func send(_ command: String, goesFirst: Bool = false) async throws -> LockReply {
+        try await self.send([command], by: self.commands, goesFirst: goesFirst)[0]
+    }
+
+    private func read(_ command: String) async throws -> LockReply { try await self.send([command], by: self.reads)[0] }
+
+    private func send(_ commands: [String], by batcher: PostgresBatcher, goesFirst: Bool = false) async throws
+        -> [LockReply]
+    {
+        do { return try await batcher.send(commands, goesFirst: goesFirst).map(LockReply.init) } catch {
+            throw self.error(for: error)
+        }
+    }
+
+    func error(for failure: PostgresFailure) -> LockError {
+        LockError(
+            failure.isRefusal ? .storeRefused : .storeUnavailable,
+            self.pool.message(for: failure),
+            underlying: failure
+        )
+    }
+}
+
+extension PostgresLockStore: RateLimitingStore {
+    /// Takes permits of a rate limit by the clock of the server; see `RateLimitingStore`.
+    ///
+    /// - Parameters:
+    ///   - permits: The number of permits, 0 to the capacity of the limit.
+    ///   - resource: The name.
+    ///   - limit: The limit.
+    /// - Returns: The decision.
+    /// - Throws: `LockError`.
+    public func takePermits(
+        _ permits: Int,
+        of resource: Resource,
+        within limit: RateLimit
+    ) async throws -> RateLimitDecision {
+        try limit.check(permits)
+        let reply = try await self.send(LockCommand.permits(permits, of: resource, within: limit))
+        return limit.decision(on: permits, isAllowed: reply.verdict == "allowed", used: try reply.number())
+    }
+}

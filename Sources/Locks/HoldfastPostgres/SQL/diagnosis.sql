@@ -1,0 +1,58 @@
+-- SPDX-License-Identifier: Apache-2.0
+-- What `holdfast doctor` shows: rows of a name, a value, a severity and advice, with tabs between them.
+WITH facts AS (
+    SELECT
+        (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname = 'holdfast') AS schema,
+        current_setting('synchronous_standby_names') AS standbys,
+        current_setting('max_connections')::integer AS most_connections,
+        (SELECT count(*) FROM pg_catalog.pg_stat_activity WHERE datid IS NOT NULL) AS connections,
+        (SELECT count(*) FROM pg_catalog.pg_stat_replication) AS replicas,
+        (SELECT coalesce(max(age(coalesce(backend_xmin, backend_xid))), 0) FROM pg_catalog.pg_stat_activity
+            WHERE datname = current_database()) AS horizon
+), rights AS (
+    SELECT
+        EXISTS (SELECT FROM pg_catalog.pg_proc WHERE pronamespace = schema AND proname = 'lock_run_v1') AS has_locks,
+        EXISTS (SELECT FROM pg_catalog.pg_proc WHERE pronamespace = schema AND proname = 'cache_swap_v1') AS has_caches,
+        coalesce(
+            has_schema_privilege(schema, 'CREATE') AND has_schema_privilege(schema, 'USAGE'),
+            has_database_privilege(current_database(), 'CREATE')
+        ) AS may_install,
+        has_schema_privilege(schema, 'USAGE') AND NOT EXISTS (
+            SELECT FROM pg_catalog.pg_class, unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) AS privilege
+            WHERE relnamespace = schema AND relkind = 'r'
+                AND relname ~ '^(lock_(resources|requests|ended|signals|state)|cache_(entries|messages|state))$'
+                AND NOT has_table_privilege(oid, privilege)
+        ) AS may_use
+    FROM facts
+)
+SELECT concat_ws(E'\t', name, value, CASE WHEN is_well THEN 'ok' ELSE severity END, CASE WHEN is_well THEN '' ELSE advice END)
+FROM facts, rights, LATERAL (VALUES
+    ('server', 'PostgreSQL ' || current_setting('server_version'),
+        current_setting('server_version_num')::integer >= 130000, 'problem', 'Use PostgreSQL 13 or later.'),
+    ('accepts writes', CASE WHEN current_setting('transaction_read_only')::boolean THEN 'no' ELSE 'yes' END,
+        NOT current_setting('transaction_read_only')::boolean, 'problem', 'Use the primary server.'),
+    ('encoding', current_setting('server_encoding'),
+        current_setting('server_encoding') IN ('UTF8', 'SQL_ASCII'), 'problem', 'Use a database with the encoding UTF8.'),
+    ('tables of locks', CASE WHEN has_locks THEN 'installed' WHEN may_install AND @INSTALLS@ THEN 'the first lock installs them'
+        ELSE 'missing' END,
+        has_locks OR may_install AND @INSTALLS@, 'problem',
+        format('Run the output of `holdfast sql --schema %s --grant %s` as a role that may create them.', 'holdfast', current_user)),
+    ('tables of caches', CASE WHEN has_caches THEN 'installed' ELSE 'not installed' END, true, '', ''),
+    ('rights of the role ' || current_user, CASE WHEN NOT (has_locks OR has_caches) THEN 'none needed yet'
+        WHEN may_use THEN 'sufficient' ELSE 'missing' END,
+        NOT (has_locks OR has_caches) OR may_use, 'problem',
+        format('Run the output of `holdfast sql --schema %s --grant %s` as the owner of the tables.', 'holdfast', current_user)),
+    ('fsync', current_setting('fsync'),
+        current_setting('fsync')::boolean, 'warning', 'A crash of the machine can lose grants; set fsync = on.'),
+    ('standbys', format('%s connected; synchronous: %s', replicas, coalesce(nullif(standbys, ''), 'none')),
+        (replicas = 0) = (standbys = ''), 'warning',
+        CASE WHEN replicas = 0 THEN 'Commits wait for a standby that is not connected, and so do locks.'
+        ELSE 'A failover can lose the most recent grants; set synchronous_standby_names, or check fencing tokens.' END),
+    ('connections', format('%s of %s', connections, most_connections),
+        connections < 0.8 * most_connections, 'warning', 'Raise max_connections, or use a pooler.'),
+    ('oldest open transaction', format('%s transactions ago', horizon),
+        horizon < 50000, 'warning',
+        'It keeps dead rows, which slows locks down; find it by backend_xmin in pg_stat_activity.'),
+    ('autovacuum', current_setting('autovacuum'),
+        current_setting('autovacuum')::boolean, 'warning', 'The tables grow without it; set autovacuum = on.')
+) AS checks (name, value, is_well, severity, advice)

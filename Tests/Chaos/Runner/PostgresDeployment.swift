@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastTesting
+import PostgresTestSupport
+
+/// A primary and an asynchronous standby, each with or without a PgBouncer in transaction mode. Clients know both.
+final class PostgresDeployment: Deployment {
+    let title: String
+    let ports: [UInt16]
+    private var primary: PostgresServer
+    private var standby: PostgresServer
+    private let poolers: [TestServer]
+
+    init(isPooled: Bool) async throws {
+        self.title = isPooled ? "PostgreSQL behind PgBouncer" : "PostgreSQL with a standby"
+        // The store must not rely on this default.
+        let settings = ["synchronous_commit=off"]
+        self.primary = try await PostgresServer(settings: settings)
+        self.standby = try await PostgresServer(settings: settings, following: self.primary)
+        self.poolers = isPooled ? [try await self.primary.pooler(), try await self.standby.pooler()] : []
+        self.ports = isPooled ? self.poolers.map(\.port) : [self.primary.port, self.standby.port]
+    }
+
+    var logs: [String] {
+        ([self.primary.process, self.standby.process] + self.poolers).map { "\($0.directory)/output.log" }
+    }
+
+    var faults: [ServerFault] {
+        let ofPoolers = ServerFault(name: "the poolers are killed") { duration, _ in
+            for pooler in self.poolers { pooler.kill() }
+            try await Task.sleep(for: duration / 2)
+            for pooler in self.poolers { try await pooler.start() }
+        }
+        return (self.poolers.isEmpty ? [] : [ofPoolers]) + [
+            ServerFault(name: "the primary is paused") { duration, _ in
+                try await self.primary.pause()
+                try await Task.sleep(for: duration)
+                self.primary.resume()
+            },
+            ServerFault(name: "the primary crashes") { duration, _ in
+                self.primary.process.kill()
+                try await Task.sleep(for: duration / 2)
+                try await self.primary.process.start()
+            },
+            ServerFault(name: "the primary restarts") { _, _ in try await self.primary.restart() },
+            ServerFault(name: "the primary ends all sessions") { _, _ in
+                try await self.primary.execute(
+                    "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app'"
+                )
+            },
+            ServerFault(name: "a standby that is behind takes over", loss: .recentWrites) { duration, _ in
+                self.standby.process.kill()
+                try await Task.sleep(for: duration / 4)
+                self.primary.process.kill()
+                try await self.standby.process.start()
+                try await self.standby.promote()
+                swap(&self.primary, &self.standby)
+                try await self.standby.start(following: self.primary)
+            },
+        ]
+    }
+
+    func url(through ports: [UInt16]) -> String? { self.primary.url(through: ports, timeout: "1s") }
+    func tier(through ports: [UInt16]) -> String? { self.url(through: ports) }
+
+    func settle() async throws -> Set<UInt16> {
+        try await self.require("the standby follows the primary") {
+            try await self.primary.execute("SELECT state FROM pg_stat_replication") == ["streaming"]
+        }
+        return [self.primary.port]
+    }
+
+    /// Finds sums that differ from the requests, and rows that stay for more than ten minutes, besides records of jobs.
+    func leftovers(of order: Order) async throws -> [String] {
+        let wrong = try await self.primary.execute(
+            """
+            SELECT name FROM holdfast.lock_resources AS r WHERE (holders, waiters)
+                <> (SELECT count(token), count(rank) FROM holdfast.lock_requests WHERE name = r.name)
+            """
+        )
+        let lasting = try await self.primary.execute(
+            "SELECT name FROM holdfast.lock_resources WHERE sweep_at > now() + '10 minutes'"
+        )
+        return wrong.map { "the sums of \($0) are wrong" }
+            + lasting.filter { !order.isRecord($0) }.map { "the row \($0) stays" }
+    }
+}

@@ -1,0 +1,295 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+import HoldfastCore
+import HoldfastPostgres
+import HoldfastPostgresClient
+import HoldfastSystem
+import HoldfastTestSupport
+import HoldfastTesting
+import PostgresTestSupport
+import Synchronization
+import Testing
+
+/// Names in brackets are public reports about other libraries.
+@Suite("Faults of PostgreSQL", .timeLimit(.minutes(10)))
+struct ServerFaultTests {
+    private final class Leaders: Sendable { let state = Mutex((now: 0, terms: 0)) }
+
+    private let clock = ContinuousClock()
+
+    /// Runs an election with a lease of 3 s, and counts its leaders.
+    private static func campaign(at url: String, counting counter: Leaders) async throws {
+        var configuration = LockServiceConfiguration()
+        configuration.lease = .seconds(3)
+        try await withLockService(store: PostgresLockStore(url: url), configuration: configuration) { locks in
+            try await LeaderElection("leader", on: locks).campaign { _ in
+                #expect(
+                    counter.state.withLock {
+                        $0 = ($0.now + 1, $0.terms + 1)
+                        return $0.now
+                    } == 1
+                )
+                defer { counter.state.withLock { $0.now -= 1 } }
+                try await Task.sleep(for: .seconds(600))
+            }
+        }
+    }
+
+    @Test("a crash keeps grants although the role commits asynchronously, and tokens grow", .row("P1"))
+    func crash() async throws {
+        let server = try await PostgresServer(settings: ["synchronous_commit=off", "wal_writer_delay=10s"])
+        let store = try PostgresLockStore(url: server.url())
+        let held = Make.request("x")
+        let token = try #require(try await store.acquire(held).token)
+        server.process.kill()
+        try await server.process.start()
+        #expect(try await PostgresLockStore(url: server.url()).acquire(Make.request("x", contention: .fail)).isBusy)
+        #expect(try await store.release(held.key) == .released)
+        #expect(try await store.acquire(Make.request("x")).token ?? .zero > token)
+    }
+
+    @Test("a restart under an election never gives two leaders (prometheus-postgresql-adapter 89)", .row("P1"))
+    func restart() async throws {
+        let server = try await PostgresServer()
+        let leaders = Leaders()
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for _ in 0..<3 {
+                group.addTask { @Sendable in try await Self.campaign(at: server.url(timeout: "1s"), counting: leaders) }
+            }
+            for outage in [Duration.zero, .seconds(2), .seconds(5)] {
+                try await eventually { leaders.state.withLock { $0.now } == 1 }
+                server.process.kill()
+                try await Task.sleep(for: outage)
+                try await server.process.start()
+                try await Task.sleep(for: .seconds(2))
+            }
+            try await eventually { leaders.state.withLock { $0.now == 1 && $0.terms > 1 } }
+            group.cancelAll()
+        }
+    }
+
+    @Test("behind a pooler, a term ends in time when renewals roll back (oban 1488)", .row("P2"))
+    func rolledBackRenewals() async throws {
+        let server = try await PostgresServer()
+        let pooler = try await server.pooler()
+        let leaders = Leaders()
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask { @Sendable in
+                try await Self.campaign(at: server.url(through: [pooler.port]), counting: leaders)
+            }
+            try await eventually { leaders.state.withLock { $0.now } == 1 }
+            try await server.execute(
+                """
+                CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE serialization_failure; END';
+                CREATE CONSTRAINT TRIGGER fail AFTER UPDATE ON holdfast.lock_requests INITIALLY DEFERRED
+                    FOR EACH ROW EXECUTE FUNCTION public.fail()
+                """
+            )
+            try await eventually { leaders.state.withLock { $0.now } == 0 }
+            #expect(
+                try await server.execute("SELECT max(expires) > clock_timestamp() FROM holdfast.lock_requests") == ["t"]
+            )
+            group.cancelAll()
+        }
+    }
+
+    @Test("connections leave a server that has become read-only (river 1225)", .row("P3"))
+    func readOnly() async throws {
+        let old = try await PostgresServer()
+        let new = try await PostgresServer(following: old)
+        let store = try PostgresLockStore(url: old.url(through: [old.port, new.port]))
+        let held = Make.request("x")
+        _ = try await store.acquire(held)
+        try await eventually { (try? await new.execute("TABLE holdfast.lock_requests")) == ["x"] }
+        let error = await #expect(throws: LockError.self) { try await PostgresLockStore(url: new.url()).acquire(held) }
+        #expect(error?.message.contains("read-only") == true)
+
+        try await old.set("default_transaction_read_only", to: "on")
+        try await new.promote()
+        try await eventually { (try? await store.release(held.key)) == .released }
+        #expect(try await new.execute("TABLE holdfast.lock_requests") == [])
+    }
+
+    @Test("tokens grow when a standby that was behind takes over, and the holder learns of its loss", .row("P3"))
+    func failover() async throws {
+        let old = try await PostgresServer()
+        try await old.execute(PostgresLockStore.installationSQL(), as: PostgresServer.role)
+        let new = try await PostgresServer(following: old)
+        let store = try PostgresLockStore(url: old.url(through: [old.port, new.port]))
+        new.process.kill()
+        // The clock of the old primary is years ahead.
+        try await old.execute("INSERT INTO holdfast.lock_state VALUES (true, \(1 << 52), now())")
+        let held = Make.request("x")
+        let token = try #require(try await store.acquire(held).token)
+        old.process.kill()
+        try await new.process.start()
+        try await new.promote()
+        #expect(try await store.renew([Renewal(key: held.key, lease: held.lease)]) == [.lost(.expired)])
+        #expect(try await store.acquire(Make.request("x")).token ?? .zero > token)
+    }
+
+    @Test("no grant is reported while the synchronous standby is missing", .row("P3"))
+    func missingStandby() async throws {
+        let server = try await PostgresServer()
+        try await server.execute(PostgresLockStore.installationSQL(), as: PostgresServer.role)
+        try await server.set("synchronous_standby_names", to: "absent")
+        // The checkpointer tells the sessions.
+        try await Task.sleep(for: .seconds(1))
+        let request = Make.request("x")
+        let store = try PostgresLockStore(url: server.url())
+        async let cancelled = try? await store.acquire(request)
+        try await eventually {
+            try await server.execute("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
+                == ["t"]
+        }
+        #expect(await cancelled == nil)
+        // The grant is visible now, and a repetition must still wait for the standby.
+        #expect(try await server.execute("TABLE holdfast.lock_requests") == ["x"])
+        let impatient = try PostgresLockStore(url: server.url(timeout: "1s"))
+        let error = await #expect(throws: LockError.self) { try await impatient.acquire(request) }
+        #expect(error?.code == .storeUnavailable)
+        #expect(await impatient.diagnose().contains { $0.name == "standbys" && $0.severity == .warning })
+    }
+
+    @Test("nothing stays held when the reply is lost at the wait limit (DistributedLock 147)", .row("P4"))
+    func lostReply() async throws {
+        let server = try await PostgresServer()
+        let proxy = try FaultProxy(to: server.port, isFramed: false)
+        let direct = try PostgresLockStore(url: server.url())
+        try await withLockService(store: PostgresLockStore(url: server.url(through: [proxy.port], timeout: "2s"))) {
+            locks in
+            try await locks.withLock("first") { _ in }
+            proxy.dropReplies()
+            await #expect(throws: LockError.self) {
+                try await locks.acquire("x", lease: .seconds(600), waitingAtMost: .milliseconds(500))
+            }
+            #expect(try await direct.status(of: "x").holders.count == 1)
+            proxy.refuse()
+            proxy.cut()
+            proxy.pass()
+            try await eventually(within: .seconds(30)) { try await direct.status(of: "x").isFree }
+        }
+    }
+
+    @Test("waiters go on while the listener is half open, and it connects again (pg-boss 850)", .row("P4"))
+    func halfOpenListener() async throws {
+        let server = try await PostgresServer()
+        let proxy = try FaultProxy(to: server.port, isFramed: false)
+        let listen = "postgres://app:app-secret%40127.0.0.1:\(proxy.port)/shop"
+        let other = try PostgresLockStore(url: server.url())
+        let listeners = "SELECT pid FROM pg_stat_activity WHERE query LIKE 'LISTEN%'"
+        try await withLockService(store: PostgresLockStore(url: server.url(timeout: "2s") + "&listen=\(listen)")) {
+            locks in
+            try await eventually { try await server.execute(listeners).count == 1 }
+            let first = try await server.execute(listeners)
+            proxy.holdPresent()
+            try await measure("hand-over to a waiter whose listener is deaf", within: .milliseconds(1200)) {
+                let held = Make.request("x")
+                _ = try await other.acquire(held)
+                async let end = locks.withLock("x") { _ in self.clock.now }
+                try await eventually { try await other.status(of: "x").waiters.count == 1 }
+                let start = self.clock.now
+                _ = try await other.release(held.key)
+                return start.duration(to: try await end)
+            }
+            try await eventually(within: .seconds(30)) {
+                try await server.execute(listeners).contains { !first.contains($0) }
+            }
+        }
+    }
+
+    @Test("a full disk refuses new locks and keeps those that are held", .row("P5"), .enabled(if: geteuid() == 0))
+    func fullDisk() async throws {
+        let server = try await PostgresServer()
+        let disk = "\(server.process.directory)/disk"
+        try await Self.shell("mkdir \(disk) && mount -t tmpfs -o size=2m,uid=65534,mode=700 none \(disk)")
+        do {
+            try await server.execute("CREATE TABLESPACE small OWNER app LOCATION '\(disk)'")
+            try await server.execute(
+                "SET default_tablespace = small; " + PostgresLockStore.installationSQL(),
+                as: PostgresServer.role
+            )
+            let store = try PostgresLockStore(url: server.url())
+            let held = Make.request("x", lease: .seconds(600))
+            _ = try await store.acquire(held)
+            try await Self.shell("cat /dev/zero >\(disk)/filling; true")
+            let error = await #expect(throws: LockError.self) {
+                for number in 0..<10_000 {
+                    _ = try await store.acquire(Make.request("\(number)", lease: .seconds(600)))
+                }
+            }
+            #expect(error?.message.contains("No space left") == true)
+            #expect((try? await store.acquire(Make.request("x", contention: .fail)))?.token == nil)
+            try await Self.shell("rm \(disk)/filling")
+            #expect(try await store.release(held.key) == .released)
+        } catch {
+            Issue.record(error)
+        }
+        try await Self.shell("umount -l \(disk)")
+    }
+
+    @Test("TLS checks the certificate of the server as libpq does", .row("P5"))
+    func tls() async throws {
+        let certificates = try await TestCertificates()
+        let server = try await PostgresServer()
+        let (data, files) = ("\(server.process.directory)/data", ["server.crt", "server.key"].map(certificates.path))
+        try await Self.shell(
+            "cp \(files[0]) \(files[1]) \(data); chown --reference=\(data) \(data)/server.*; chmod 600 \(data)/server.key"
+        )
+        try await server.set("ssl", to: "on")
+        let url = server.url() + "&sslmode=verify-full&sslrootcert="
+        let store = try PostgresLockStore(url: url + certificates.path("ca.crt"))
+        let requests = try (0..<1000).map { Make.request(try Resource(String(repeating: "x", count: 500) + "\($0)")) }
+        for request in requests { _ = try await store.acquire(request) }
+        #expect(try await store.survey(.all, after: nil).resources.count == 1000)
+        #expect(try await store.renew(requests.map { Renewal(key: $0.key, lease: $0.lease) }).count == 1000)
+        let error = await #expect(throws: LockError.self) {
+            try await PostgresLockStore(url: url + certificates.path("other-ca.crt")).run()
+        }
+        #expect(error?.code == .storeRefused && error?.message.contains("certificate") == true)
+    }
+
+    @Test("a release reaches a waiter on other connections", .row("P6"), arguments: PostgresRoute.allCases)
+    func handOver(_ route: PostgresRoute) async throws {
+        let server = try await PostgresServer()
+        let pooler = route == .pooled ? try await server.pooler() : nil
+        let url = server.url(through: pooler.map { [$0.port] })
+        let other = try PostgresLockStore(url: url)
+        try await withLockService(store: PostgresLockStore(url: url)) { locks in
+            _ = try await measure(
+                "from the call of release, \(route)",
+                within: .milliseconds(route == .pooled ? 40 : 5)
+            ) {
+                var times: [Duration] = []
+                for _ in 0..<101 {
+                    let held = Make.request("x")
+                    _ = try await other.acquire(held)
+                    async let end = locks.withLock("x") { _ in self.clock.now }
+                    try await eventually { try await other.status(of: "x").waiters.count == 1 }
+                    let start = self.clock.now
+                    _ = try await other.release(held.key)
+                    times.append(start.duration(to: try await end))
+                }
+                return times
+            }
+        }
+        withExtendedLifetime(pooler) {}
+    }
+
+    @Test("a silent first host is passed over", .row("P4"))
+    func silentHost() async throws {
+        let server = try await PostgresServer()
+        let silent = try FaultProxy(to: server.port, isFramed: false)
+        silent.hold()
+        let store = try PostgresLockStore(url: server.url(through: [silent.port, server.port], timeout: "1s"))
+        #expect(try await store.acquire(Make.request("x")).token != nil)
+        withExtendedLifetime(silent) {}
+    }
+
+    private static func shell(_ script: String) async throws {
+        let child = try ChildProcess("/bin/sh", arguments: ["-c", script])
+        try await eventually { child.hasExited }
+        try #require(child.report.contains("exit code 0"), "\(script): \(child.report)")
+    }
+}

@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastKit
+import HoldfastPostgresCache
+import HoldfastTestSupport
+import HoldfastTesting
+import PostgresTestSupport
+import Testing
+
+@Suite("Shared caches on PostgreSQL", .timeLimit(.minutes(15)))
+struct CacheTests {
+    private let schema = "s\(UInt64.random(in: 0 ... .max))"
+
+    #if Postgres
+    @Test(arguments: PostgresRoute.allCases)
+    func `one URL gives two services the same locks, jobs and cache`(_ route: PostgresRoute) async throws {
+        let url = try await route.url()
+        try await withHoldfast(url: url) { one in
+            try await withHoldfast(url: url) { other in
+                let caches = try [one, other].map { try $0.caches.sharedCache("c", of: Int.self, keyedBy: String.self) }
+                try await eventually { one.caches.isListening && other.caches.isListening }
+                try await caches[0].set(1, for: "k")
+                #expect(try await caches[1].value(for: "k") { 2 } == 1)
+                try await caches[0].remove("k")
+                try await eventually { try await caches[1].get("k") == nil }
+                var runs = 0
+                for service in [one, other]
+                where try await service.locks.once("job", keptFor: .seconds(600), { _ in true }) == true {
+                    runs += 1
+                }
+                #expect(runs == 1)
+            }
+        }
+    }
+    #else
+    @Test func `the URL names the trait that it needs`() {
+        let error = #expect(throws: LockError.self) { try HoldfastService(url: "postgres://db/shop") }
+        #expect(error?.message.contains(#"traits: ["Postgres"]"#) == true)
+    }
+    #endif
+
+    @Test func `a key beyond the limit of an index and the largest value are kept, and expired rows go`() async throws {
+        let tier = PostgresCacheTier(try PostgresPool(url: await PostgresRoute.direct.url(schema: self.schema)))
+        var generator = SeededGenerator(seed: 1)
+        let start = String(
+            (0..<500).compactMap { _ in
+                Unicode.Scalar(UInt32.random(in: 0x400...0x44F, using: &generator)).map(Character.init)
+            }
+        )
+        let writes = [1, CacheLimits.largestValue].map {
+            TierWrite(key: "\(start)\($0)", payload: Array(repeating: 7, count: $0), timeToLive: .seconds(600))
+        }
+        _ = try await tier.write(writes, in: "n")
+        #expect(
+            try await tier.read(writes.map(\.key), in: "n").entries.map(\.payload?.count) == [
+                1, CacheLimits.largestValue,
+            ]
+        )
+        let server = try await SharedServers.postgres.value
+        let entries = "\(self.schema).cache_entries"
+        try await server.execute("UPDATE \(entries) SET expires = now() WHERE name LIKE 'n.e.%'")
+        _ = try await tier.remove(["other"], in: "n", keepFor: .seconds(600))
+        #expect(try await server.execute("SELECT name FROM \(entries) ORDER BY 1") == ["n.e.other", "n.marks"])
+    }
+
+    @Test(arguments: ["UPDATE @.cache_state SET sweeps = sweeps + 2", "TRUNCATE @.cache_state, @.cache_messages"])
+    func `a bus that may have missed messages says so`(loss: String) async throws {
+        let bus = PostgresCacheBus(try PostgresPool(url: await PostgresRoute.pooled.url(schema: self.schema)))
+        let log = BusLog(bus)
+        let running = Task { try await bus.run() }
+        defer { running.cancel() }
+        try await eventually { log.events == [.listening] }
+        try await SharedServers.postgres.value.execute(loss.replacing("@", with: self.schema))
+        try await eventually { log.events == [.listening, .interrupted, .listening] }
+    }
+}

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCache
+import HoldfastPostgresCache
+import HoldfastPostgresClient
+import HoldfastTestSupport
+import PostgresTestSupport
+import Testing
+
+@Suite("The change feed of PostgreSQL", .timeLimit(.minutes(15)))
+struct ChangeFeedTests {
+    private let schema = "s\(UInt64.random(in: 0 ... .max))"
+    private let server: PostgresServer
+
+    init() async throws {
+        self.server = try await SharedServers.postgres.value
+        try await self.execute(
+            """
+            CREATE SCHEMA \(self.schema);
+            CREATE TABLE product (id integer PRIMARY KEY, price integer);
+            INSERT INTO product SELECT generate_series(1, 100), 1;
+            CREATE TABLE "Odd ' name" (id uuid PRIMARY KEY);
+            CREATE TABLE pair (a integer, b integer, PRIMARY KEY (a, b));
+            CREATE TABLE log (day text PRIMARY KEY) PARTITION BY LIST (day);
+            CREATE TABLE log_a PARTITION OF log FOR VALUES IN (E'a\\n');
+            """
+        )
+    }
+
+    private func execute(_ statements: String, as role: String = PostgresServer.role) async throws {
+        try await self.server.execute("SET search_path = \(self.schema); \(statements)", as: role)
+    }
+
+    private func feed(_ route: PostgresRoute = .direct) async throws -> PostgresChangeFeed {
+        let tables = ["product", #""Odd ' name""#, "pair", "log"].map { "\(self.schema).\($0)" }
+        return PostgresChangeFeed(try PostgresPool(url: await route.url(schema: self.schema)), watching: tables)
+    }
+
+    @Test(arguments: PostgresRoute.allCases)
+    func `each kind of statement is reported with its rows, or with its table`(_ route: PostgresRoute) async throws {
+        let uuid = "0a0a0a0a-0000-0000-0000-00000000000b"
+        let cases: [(String, TableChanges)] = [
+            ("INSERT INTO product VALUES (101, 1)", TableChanges(table: "product", rows: ["101"])),
+            ("UPDATE product SET id = 102 WHERE id = 101", TableChanges(table: "product", rows: ["101", "102"])),
+            ("DELETE FROM log; DELETE FROM product WHERE id > 101", TableChanges(table: "product", rows: ["102"])),
+            (
+                "UPDATE product SET price = 2 WHERE id <= 64",
+                TableChanges(table: "product", rows: Set((1...64).map { "\($0)" }))
+            ),
+            ("UPDATE product SET price = 3 WHERE id <= 65", TableChanges(table: "product")),
+            (
+                "ALTER TABLE product RENAME id TO key; DELETE FROM product WHERE key = 1",
+                TableChanges(table: "product", rows: ["1"])
+            ),
+            ("TRUNCATE product", TableChanges(table: "product")),
+            (
+                #"INSERT INTO "Odd ' name" VALUES ('\#(uuid)')"#,
+                TableChanges(table: "Odd ' name", rows: [uuid, uuid.uppercased()])
+            ),
+            ("INSERT INTO pair VALUES (1, 2)", TableChanges(table: "pair")),
+            ("INSERT INTO log_a VALUES (E'a\\n')", TableChanges(table: "log", rows: ["a\n"])),
+        ]
+        var changes = try await self.feed(route).changes().makeAsyncIterator()
+        for (statement, expected) in cases {
+            try await self.execute(statement)
+            #expect(try await changes.next() == expected, "\(statement)")
+        }
+    }
+
+    @Test func `a commit after a later transaction is reported, and a rollback is not`() async throws {
+        var changes = try await self.feed().changes().makeAsyncIterator()
+        let slow = try await self.server.session()
+        defer { slow.close() }
+        _ = try await slow.send("BEGIN ISOLATION LEVEL SERIALIZABLE; DELETE FROM \(self.schema).product WHERE id = 1")
+        try await self.execute(
+            "BEGIN; SAVEPOINT s; DELETE FROM product WHERE id = 2; ROLLBACK TO s; DELETE FROM product WHERE id = 3; COMMIT"
+        )
+        #expect(try await changes.next() == TableChanges(table: "product", rows: ["3"]))
+        _ = try await slow.send("COMMIT")
+        #expect(try await changes.next() == TableChanges(table: "product", rows: ["1"]))
+    }
+
+    @Test func `a write of a role without rights to our tables invalidates an entry`() async throws {
+        let role = "orm\(UInt32.random(in: 0 ... .max))"
+        try await self.server.addRole(role)
+        try await self.execute("GRANT USAGE ON SCHEMA \(self.schema) TO \(role); GRANT ALL ON product TO \(role)")
+        let service = try CacheService()
+        let cache = try service.cache("prices", of: Int.self, keyedBy: Int.self)
+        let feed = try await self.feed()
+        _ = try await feed.changes()
+        let running = Task { await ChangeFeedInvalidator(feed, invalidating: [cache]).run() }
+        defer { running.cancel() }
+        try await withCacheService(service) { _ in
+            // The first round may end by the invalidation with which a feed begins.
+            for _ in 0..<2 {
+                _ = try await cache.value(for: 1) { context in
+                    context.tags.formUnion(TableTags().row(1, of: "product"))
+                    return 1
+                }
+                try await self.execute("UPDATE product SET price = price + 1 WHERE id = 1", as: role)
+                try await eventually { cache.cached(1) == nil }
+            }
+        }
+    }
+
+    @Test func `messages do not pile up while nobody reads, and end with unwatch_table`() async throws {
+        var changes = try await self.feed().changes().makeAsyncIterator()
+        try await self.execute("UPDATE cache_state SET swept_at = now() - interval '1 hour'")
+        for _ in 0..<20 { try await self.execute("UPDATE product SET price = 2 WHERE id = 1") }
+        let count = "SELECT count(*) FROM \(self.schema).cache_messages"
+        #expect(try await self.server.execute(count) == ["1"])
+        #expect(try await changes.next() == .unknown)
+        try await self.execute("SELECT unwatch_table('product'); TRUNCATE cache_messages; DELETE FROM product")
+        #expect(try await self.server.execute(count) == ["0"])
+    }
+
+    @Test func `a missing table is named`() async throws {
+        let feed = PostgresChangeFeed(try PostgresPool(url: await PostgresRoute.direct.url()), watching: ["nothing"])
+        let error = await #expect(throws: CacheError.self) { try await feed.changes() }
+        #expect(error?.message.contains("nothing") == true)
+    }
+}
