@@ -38,7 +38,7 @@ LINUX = f"{MACHINE}-unknown-linux-gnu"
 POSIX = """arpa/inet dirent dlfcn errno fcntl grp limits math netdb netinet/in netinet/tcp poll pthread pwd sched semaphore signal
     spawn stdio stdlib string sys/file sys/ioctl sys/mman sys/mount sys/resource sys/socket sys/stat sys/statvfs sys/time sys/uio
     sys/un sys/utsname sys/wait syslog termios time unistd"""
-LIBRARY_HEADERS = "hiredis zookeeper sqlite3.h zlib.h zconf.h lz4*.h snappy-c.h zstd*.h zdict.h"
+LIBRARY_HEADERS = "hiredis postgresql zookeeper sqlite3.h zlib.h zconf.h lz4*.h snappy-c.h zstd*.h zdict.h"
 # What the module Darwin adds to its headers in Swift, where Glibc has no such name or another type.
 MODES = "IFMT IFDIR IFREG IFLNK IFIFO IFSOCK IFCHR ISUID ISGID ISVTX IRWXU IRWXG IRWXO IRUSR IWUSR IXUSR IRGRP IWGRP IROTH IWOTH"
 DARWIN_OVERLAY = "".join(

@@ -5,7 +5,9 @@ import HoldfastCore
 import HoldfastKeyValue
 import HoldfastPostgresClient
 
-/// The table `cache_entries`. The revision of an item is a random UUID, so none comes back after the table was emptied.
+/// The table `cache_entries`.
+///
+/// The revision of an item is a random UUID, so none comes back after the table was emptied.
 struct EntryTable: KeyValueStore {
     /// The size of the commands from which a call is split, far below the 1 GB of a statement.
     private static let mostBytes = 16 << 20

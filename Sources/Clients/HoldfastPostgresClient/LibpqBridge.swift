@@ -4,7 +4,9 @@ import CPostgres
 import HoldfastCore
 import Synchronization
 
-/// A connection of libpq, which one thread at a time may use. Only ``init(_:)`` blocks.
+/// A connection of libpq, which one thread at a time may use.
+///
+/// Only ``init(_:)`` blocks.
 package final class Libpq: @unchecked Sendable {
     /// Set by a warning that a commit has not waited for its standby.
     private final class Warnings: Sendable { let isUnconfirmed = Atomic(false) }
@@ -39,7 +41,9 @@ package final class Libpq: @unchecked Sendable {
         return values
     }
 
-    /// Connects, which blocks: only then does libpq pass over silent hosts. Later values replace earlier ones.
+    /// Connects, which blocks: only then does libpq pass over silent hosts.
+    ///
+    /// Later values replace earlier ones.
     init(_ values: KeyValuePairs<String, String>) throws(PostgresFailure) {
         let texts = values.flatMap { [$0.key, $0.value] }
         let bytes = texts.flatMap(\.utf8CString)

@@ -80,7 +80,9 @@ package final class PostgresBatcher: Sendable {
         return own
     }
 
-    /// Lets the next caller send. In an outage all that wait fail too, so that none waits for several timeouts.
+    /// Lets the next caller send.
+    ///
+    /// In an outage all that wait fail too, so that none waits for several timeouts.
     private func passOn(after outcome: Outcome) {
         let isOutage = if case .failure(let failure) = outcome { failure.endsSession } else { false }
         let next = self.state.withLock { state in

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// One connection to PostgreSQL. Implement it to use another driver than libpq; see ``PostgresPool``.
+/// One connection to PostgreSQL.
+///
+/// Implement it to use another driver than libpq; see ``PostgresPool``.
 ///
 /// Holdfast makes one call at a time, and closes a session whose call takes too long.
 public protocol PostgresSession: Sendable {
@@ -54,6 +56,8 @@ public struct PostgresFailure: Error, Sendable, CustomStringConvertible {
     /// Whether the same call fails again until somebody changes a password, a right or an object.
     package var isRefusal: Bool { ["0A", "22", "23", "28", "2B", "3D", "3F", "42"].contains(self.state.prefix(2)) }
 
-    /// Whether the session is of no more use. A server that has become read-only is no longer the one to talk to.
+    /// Whether the session is of no more use.
+    ///
+    /// A server that has become read-only is no longer the one to talk to.
     var endsSession: Bool { self.state.hasPrefix("08") || self.state.hasPrefix("57P") || self.state == "25006" }
 }

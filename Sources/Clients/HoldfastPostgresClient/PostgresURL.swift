@@ -22,7 +22,9 @@ package struct PostgresURL: Sendable, Hashable, CustomStringConvertible {
         self.address + (self.settings.schema == PostgresSettings().schema ? "" : "?schema=\(self.settings.schema)")
     }
 
-    /// Reads a URL. Errors never quote it.
+    /// Reads a URL.
+    ///
+    /// Errors never quote it.
     package init(_ text: String) throws(LockError) {
         self.text = URLText.trimmed(text)
         let url = try ServerURL(self.text, invalid: Self.invalid)

@@ -11,7 +11,9 @@ import Synchronization
 final class TimedSession: Sendable {
     private struct State {
         var deadline: ContinuousClock.Instant?
-        /// When the next timer fires. A deadline that moves later needs no new timer.
+        /// When the next timer fires.
+        ///
+        /// A deadline that moves later needs no new timer.
         var timer: ContinuousClock.Instant?
         var hasTimedOut = false
     }

@@ -22,7 +22,7 @@ public final class PostgresLockStore: LockStore {
         function: "lock_run_v1",
         files: [
             PackageResources.tables_sql, PackageResources.rules_sql, PackageResources.reads_sql,
-            PackageResources.commands_sql, PackageResources.fence_sql,
+            PackageResources.commands_sql, PackageResources.run_sql, PackageResources.fence_sql,
         ]
     )
 

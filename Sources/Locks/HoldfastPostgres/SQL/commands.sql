@@ -170,91 +170,41 @@ BEGIN
     IF f[1] = 'force' THEN r := holdfast.lock_settle_v1(r); END IF;
 END $$;
 
--- Runs commands, one on each line, and returns a row for each. A last row begins with `more` if work is left for a call
--- without commands, and has a line for each signal to the sender.
---
--- `lowest` is the highest token that the sender has seen, and `patience` how long to wait for a row, in milliseconds.
--- The tables are often small when plans are made and large later, so the plans must use the indexes.
-CREATE FUNCTION holdfast.lock_run_v1(sender text, lowest bigint, patience text, commands text) RETURNS SETOF text
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$
+-- Applies any command to its locked row. `lowest` is a token that new ones must exceed.
+CREATE FUNCTION holdfast.lock_apply_v1(f text[], sender text, lowest bigint, most integer, OUT reply text)
+LANGUAGE plpgsql AS $$
 DECLARE
-    lines text[] := string_to_array(commands, E'\n');
-    command text;
-    f text[];
     r holdfast.lock_resources;
-    state holdfast.lock_state;
     outcome record;
-    reply text;
-    sent integer := 0;
-    most integer;
     used bigint;
-    has_more boolean;
 BEGIN
-    IF current_setting('transaction_isolation') <> 'read committed' THEN
-        RAISE feature_not_supported USING MESSAGE = 'Holdfast needs the isolation level READ COMMITTED';
-    END IF;
-    reply := set_config('lock_timeout', patience, true);
-    -- A grant must be on the disk before its reply. Signals and sweeps can be repeated.
-    IF commands = '' THEN
-        reply := set_config('synchronous_commit', 'off', true);
-    ELSIF current_setting('synchronous_commit') IN ('off', 'local') THEN
-        reply := set_config('synchronous_commit', 'on', true);
-    END IF;
-    -- Locks the rows of all names, also of new ones, in one order. Each command reads the clock after that.
-    INSERT INTO holdfast.lock_resources (name, sweep_at)
-    SELECT DISTINCT split_part(line, E'\t', 2) COLLATE "C", now() + interval '10 seconds' FROM unnest(lines) AS line
-    ORDER BY 1 ON CONFLICT (name) DO UPDATE SET token = 0 WHERE false;
-    SELECT * INTO state FROM holdfast.lock_state WHERE id;
-
-    FOREACH command IN ARRAY lines LOOP
-        f := string_to_array(command, E'\t');
-        SELECT * INTO r FROM holdfast.lock_resources WHERE name = f[2];
-        r.now := clock_timestamp();
-        r.client := sender;
-        r.token := greatest(r.token, lowest, state.token);
-        IF r.due <= r.now THEN r := holdfast.lock_settle_v1(r); END IF;
-        -- Rows stay locked until the reply is sent, so it must fit into the buffers of a client that has stopped.
-        most := CASE WHEN sent < 32768 THEN 100 ELSE 1 END;
+    SELECT * INTO r FROM holdfast.lock_resources WHERE name = f[2];
+    r.now := clock_timestamp();
+    r.client := sender;
+    r.token := greatest(r.token, lowest);
+    IF r.due <= r.now THEN r := holdfast.lock_settle_v1(r); END IF;
+    CASE f[1]
+    WHEN 'renew' THEN -- renew NAME ID LEASE
+        UPDATE holdfast.lock_requests
+        SET expires = r.now + holdfast.lock_interval_v1(f[4]), claimed = true, client = sender
+        WHERE name = r.name AND id = f[3]::uuid AND token IS NOT NULL AND expires > r.now
+        RETURNING CASE WHEN revoked THEN 'revoked' ELSE 'renewed' END INTO reply;
+        IF FOUND THEN r.due := least(r.due, r.now + holdfast.lock_interval_v1(f[4])); ELSE reply := 'lost'; END IF;
+    WHEN 'permits' THEN -- permits NAME WANTED ALL, as the nanoseconds in which they become free
+        used := least(greatest(0, r.arrival - (date_part('epoch', r.now) * 1e6)::bigint * 1000), f[4]::bigint);
+        reply := CASE WHEN used + f[3]::bigint <= f[4]::bigint THEN 'allowed' ELSE 'refused' END;
+        IF reply = 'allowed' THEN used := used + f[3]::bigint; END IF;
+        r.arrival := (date_part('epoch', r.now) * 1e6)::bigint * 1000 + nullif(used, 0);
+        reply := reply || E'\t' || used;
+    ELSE
         CASE f[1]
-        WHEN 'renew' THEN -- renew NAME ID LEASE
-            UPDATE holdfast.lock_requests
-            SET expires = r.now + holdfast.lock_interval_v1(f[4]), claimed = true, client = sender
-            WHERE name = r.name AND id = f[3]::uuid AND token IS NOT NULL AND expires > r.now
-            RETURNING CASE WHEN revoked THEN 'revoked' ELSE 'renewed' END INTO reply;
-            IF FOUND THEN r.due := least(r.due, r.now + holdfast.lock_interval_v1(f[4])); ELSE reply := 'lost'; END IF;
-        WHEN 'permits' THEN -- permits NAME WANTED ALL, as the nanoseconds in which they become free
-            used := least(greatest(0, r.arrival - (date_part('epoch', r.now) * 1e6)::bigint * 1000), f[4]::bigint);
-            reply := CASE WHEN used + f[3]::bigint <= f[4]::bigint THEN 'allowed' ELSE 'refused' END;
-            IF reply = 'allowed' THEN used := used + f[3]::bigint; END IF;
-            r.arrival := (date_part('epoch', r.now) * 1e6)::bigint * 1000 + nullif(used, 0);
-            reply := reply || E'\t' || used;
-        ELSE
-            CASE f[1]
-            WHEN 'acquire' THEN outcome := holdfast.lock_acquire_v1(r, f, most);
-            WHEN 'release', 'withdraw' THEN outcome := holdfast.lock_end_v1(r, f);
-            WHEN 'convert' THEN outcome := holdfast.lock_convert_v1(r, f, most);
-            WHEN 'revoke', 'force' THEN outcome := holdfast.lock_revoke_v1(r, f);
-            END CASE;
-            r := outcome.r;
-            reply := outcome.reply;
+        WHEN 'acquire' THEN outcome := holdfast.lock_acquire_v1(r, f, most);
+        WHEN 'release', 'withdraw' THEN outcome := holdfast.lock_end_v1(r, f);
+        WHEN 'convert' THEN outcome := holdfast.lock_convert_v1(r, f, most);
+        WHEN 'revoke', 'force' THEN outcome := holdfast.lock_revoke_v1(r, f);
         END CASE;
-        has_more := holdfast.lock_save_v1(r);
-        sent := sent + octet_length(reply);
-        RETURN NEXT reply;
-    END LOOP;
-
-    has_more := false;
-    -- The second condition holds after the clock was set back.
-    IF state.id IS NULL OR state.sweep_at NOT BETWEEN now() AND now() + interval '1 minute' THEN
-        has_more := holdfast.lock_sweep_v1(commands = '');
-    END IF;
-    WITH taken AS (
-        DELETE FROM holdfast.lock_signals WHERE ctid = ANY (ARRAY(
-            SELECT ctid FROM holdfast.lock_signals WHERE client = sender ORDER BY number LIMIT 500 FOR UPDATE SKIP LOCKED
-        )) RETURNING *
-    )
-    SELECT concat(CASE WHEN has_more OR count(*) = 500 THEN 'more' END, string_agg(E'\n' || signal, '' ORDER BY number))
-    INTO reply FROM taken;
-    RETURN NEXT reply;
+        r := outcome.r;
+        reply := outcome.reply;
+    END CASE;
+    PERFORM holdfast.lock_save_v1(r);
 END $$;

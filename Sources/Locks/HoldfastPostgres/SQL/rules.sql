@@ -124,7 +124,7 @@ BEGIN
     END IF;
 END $$;
 
-CREATE FUNCTION holdfast.lock_save_v1(r holdfast.lock_resources) RETURNS boolean LANGUAGE plpgsql AS $$
+CREATE FUNCTION holdfast.lock_save_v1(r holdfast.lock_resources) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     IF r.holders + r.waiters = 0 THEN r.due := r.delay_end; END IF;
     UPDATE holdfast.lock_resources SET token = r.token, holders = r.holders, readers = r.readers, updaters = r.updaters,
@@ -135,7 +135,6 @@ BEGIN
             r.sweep_at, greatest(r.now, least(r.due, to_timestamp(r.arrival / 1e9::float8))) + interval '10 seconds'
         )
     WHERE name = r.name;
-    RETURN FOUND;
 END $$;
 
 -- Removes some rows that nobody needs, unless another session does. It never waits for a row.

@@ -18,7 +18,7 @@ CREATE TABLE holdfast.lock_resources (
     now timestamptz, -- the time of the last command
     client text, -- who sent it
     sweep_at timestamptz NOT NULL
-) WITH (fillfactor = 50, vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0.02);
+) WITH (fillfactor = 70, vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0.02);
 CREATE INDEX ON holdfast.lock_resources (sweep_at);
 
 -- Grants, which have a token, and queued requests, which have a rank. The expiry has no index, so that a renewal
@@ -43,8 +43,8 @@ CREATE TABLE holdfast.lock_requests (
     owner_id text COLLATE "C" NOT NULL,
     owner text NOT NULL,
     PRIMARY KEY (name, id)
-) WITH (fillfactor = 50, vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0.02);
-CREATE INDEX ON holdfast.lock_requests (name, rank);
+) WITH (fillfactor = 70, vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0.02);
+CREATE INDEX ON holdfast.lock_requests (name, rank) WHERE rank IS NOT NULL;
 CREATE INDEX ON holdfast.lock_requests (owner_id) WHERE waiting_since IS NOT NULL;
 
 -- Requests that have ended, so that a late copy of one is not granted.
