@@ -67,7 +67,7 @@ demo: ## Show workers, a crash and a late writer on one lock (2 minutes the firs
 	@.build-demo/debug/holdfast-demo
 
 examples: ## Build and run the programs in Examples (10 minutes the first time)
-	@.ci/bootstrap $(LIBRARIES) redis-server python3-redis
+	@.ci/bootstrap $(LIBRARIES) redis-server postgresql python3-redis
 	@Examples/run
 
 test: ## Run the unit and integration tests (ONLY=redis,… or FILTER=name for some; 12 minutes the first time, then 4)
@@ -78,12 +78,12 @@ test: ## Run the unit and integration tests (ONLY=redis,… or FILTER=name for s
 	@HOLDFAST_TESTS=unit,integration .ci/test $(SWIFT) test $(TESTS) --skip-build
 
 check-examples: ## Run the examples that need no further packages, after `make test` (1 minute)
-	@.ci/bootstrap redis-server python3-redis
+	@.ci/bootstrap redis-server postgresql python3-redis
 	@HOLDFAST_TESTS=unit,integration,example $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) --build-tests
 	@PROGRAMS="$(abspath $(BUILD))/debug" Examples/run
 
 traits: ## Test what needs further packages: macros, Hummingbird, encryption, … (ONLY=macros,…; 15 minutes the first time)
-	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) redis-server nats-server openssl libfaketime prometheus python3-venv curl nginx-light \
+	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) redis-server postgresql nats-server openssl libfaketime prometheus python3-venv curl nginx-light \
 		libzookeeper-java libslf4j-java openjdk-17-jre-headless
 	@.ci/say "$(TRAITS_BUILD)" "compiling with swift-syntax, hummingbird, swift-crypto and others" "15 minutes"
 	@Tests/Traits/Values/Python/Partners/install
@@ -115,7 +115,7 @@ CHAOS_PAGE := $(if $(filter yes,$(WRITE)),Docs/Reliability.md)
 # The URL can contain a password, so it is not an argument, and `make` must not expand a `$` in it.
 unexport STORE
 chaos: export HOLDFAST_CHAOS_STORE := $(value STORE)
-chaos: ## Check processes under random faults for 10 minutes (ONLY=redis,…, SEED=, DURATION=, WRITE=yes; STORE=URL: your server, no faults)
+chaos: ## Check processes under random faults for 15 minutes (ONLY=redis,…, SEED=, DURATION=, WRITE=yes; STORE=URL: your server, no faults)
 	@.ci/bootstrap $(LIBRARIES) $(if $(value STORE),,$(CHAOS_SERVERS))
 	@.ci/say "$(BUILD)" "compiling the workers" "4 minutes"
 	@HOLDFAST_TESTS=fault $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) --product HoldfastChaos

@@ -57,6 +57,7 @@ OPENINGS = {
     ".c": rf"""{C_COMMENT}|'\\?.'|(?P<open>")""",
     ".js": rf"""{C_COMMENT}|/"[^\n]*/g|(?P<open>["'`])""",  # the scripts of the dashboard
     ".lua": r"""--[^\n]*|(?P<open>["'])""",
+    ".sql": r"--[^\n]*|(?P<open>')",
 }
 CONCATENATION = re.compile(r"\s*(?:\+|\.\.)?\s*")
 

@@ -41,10 +41,11 @@ jobs:
           - { runner: macos-26, xcode: "26.5" } # Swift 6.3
     env:
       DEVELOPER_DIR: /Applications/Xcode_${{ matrix.xcode }}.app
+      HOLDFAST_POSTGRES_BIN: /opt/homebrew/opt/postgresql@18/bin
       # ZooKeeper's library has no file for pkg-config.
       HOMEBREW_PATHS: -Xcc -I/opt/homebrew/include -Xlinker -L/opt/homebrew/lib
     steps:
       - uses: actions/checkout@v5
-      - run: brew install hiredis zookeeper redis memcached nats-server
+      - run: brew install hiredis libpq zookeeper redis postgresql@18 pgbouncer memcached nats-server
       - run: swift build --build-tests $HOMEBREW_PATHS
       - run: ulimit -n 8192 && swift test --skip-build --disable-xctest --experimental-maximum-parallelization-width 4 $HOMEBREW_PATHS

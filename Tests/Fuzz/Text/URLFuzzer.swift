@@ -32,6 +32,7 @@ extension Fuzzer {
                 "nats://u:*@a,b?subject=a.b&bucket=b&size=2GB&replicas=3&storage=file", "tls://u:*@a?ca=/c&timeout=1",
                 "hazelcasts://u:*@a:5701?cluster=c&map=m&sni=s", "memcacheds://u:*@a?verify=none",
                 "nats://u:*@a?creds=/c&discover=off&keepalive=5s",
+                "postgres://u:*@a:5432,[::1]:1/db?schema=s&timeout=1s&install=no&listen=no&sslmode=require",
             ].map(\.bytes)
         },
         check: { input in

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Reports which tables of a database have changed, such as `LISTEN` of PostgreSQL with triggers, or Debezium.
+/// Reports which tables of a database have changed, such as `PostgresChangeFeed` or a reader of Debezium.
 ///
 /// ```swift
 /// struct ProductFeed: ChangeFeed {
-///     let postgres: PostgresClient
+///     let broker: Broker
 ///
 ///     func changes() async throws -> some AsyncSequence<TableChanges, any Error> {
-///         try await postgres.listen("product").map { TableChanges(table: "product", rows: [$0.payload]) }
+///         try await broker.subscribe(to: "product").map { TableChanges(table: "product", rows: [$0.key]) }
 ///     }
 /// }
 /// ```

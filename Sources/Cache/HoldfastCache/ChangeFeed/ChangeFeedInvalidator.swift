@@ -9,7 +9,7 @@ public import ServiceLifecycle
 /// Follows a ``ChangeFeed`` and invalidates cache entries that are made from changed tables.
 ///
 /// ```swift
-/// let invalidator = ChangeFeedInvalidator(ProductFeed(postgres: postgres), invalidating: [products])
+/// let invalidator = ChangeFeedInvalidator(ProductFeed(broker: broker), invalidating: [products])
 /// group.addTask { await invalidator.run() }
 /// ```
 ///

@@ -144,7 +144,8 @@ struct CommandTests {
     func `--version prints the versions of the libraries`() async throws {
         let result = try await self.run(["--version"])
         #expect(result.status == 0)
-        let expected = /holdfast [0-9.]+ \(hiredis [0-9.]+, SQLite 3\.[0-9.]+, ZooKeeper client [0-9.]+\)\n/
+        let expected =
+            /holdfast [0-9.]+ \(hiredis [0-9.]+, SQLite 3\.[0-9.]+, libpq [0-9.]+, ZooKeeper client [0-9.]+\)\n/
         #expect(try expected.wholeMatch(in: result.output) != nil)
     }
 

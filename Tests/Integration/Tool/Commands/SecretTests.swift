@@ -48,6 +48,7 @@ struct SecretTests {
             "redis+sentinel://:\(Self.canary)@\(nobody[0])/name", "zookeepers://u:\(Self.canary)@\(nobody[0])",
             "zookeeper://\(Self.canary):\(Self.canary)@\(nobody[0])/x",
             "zookeeper://u:\(Self.canary)@\(nobody[0])/x?layout=none",
+            "postgres://u:\(Self.canary)@\(nobody[0])/x", "postgres://u@\(nobody[0])/x?password=\(Self.canary)&no=1",
         ]
         let commands = [
             ["ls"], ["ls", "--format", "json"], ["show", "held"], ["show", "held", "--format", "json"], ["doctor"],

@@ -43,6 +43,10 @@ struct ClientTableTests {
         try await Self.run(on: servers.url, named: "Cluster")
     }
 
+    @Test func postgres() async throws {
+        try await Self.run(on: try await TestStore.postgres.url(in: TestDirectory()), named: "PostgreSQL")
+    }
+
     @Test func zooKeeper() async throws {
         try await Self.run(on: try await SharedServers.zooKeeper.value.url + "/clients", named: "ZooKeeper")
     }

@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CommandTestSupport
+import HoldfastTestSupport
+import HoldfastTesting
+import PostgresTestSupport
+import Testing
+
+/// `holdfast sql`.
+@Suite(.timeLimit(.minutes(15)))
+struct SQLCommandTests {
+    @Test
+    func `its output gives a role without CREATE locks and caches, also when it runs twice`() async throws {
+        let (server, directory) = (try await SharedServers.postgres.value, try TestDirectory())
+        let (role, schema) = ("granted\(UInt32.random(in: 0 ... .max))", SharedServers.uniqueName())
+        try await server.addRole(role)
+        let sql = try await HoldfastProcess.run(["sql", "--schema", schema, "--grant", role], in: directory)
+        for _ in 0..<2 { try await server.execute(sql.output, as: PostgresServer.role) }
+
+        let variables = ["HOLDFAST_STORE": server.url(as: role) + "&schema=\(schema)&install=no"]
+        for arguments in [["doctor"], ["run", "x", "--", "true"], ["cache", "set", "c", "k", "1", "--ttl", "1m"]] {
+            let result = try await HoldfastProcess.run(arguments, in: directory, variables: variables)
+            #expect(result.status == 0, "\(arguments): \(result.errors)")
+        }
+    }
+
+    @Test(arguments: [["--schema", "a\"b"], ["--schema", ""], ["--grant", "a\nb"]])
+    func `a name that cannot be used prints no SQL`(arguments: [String]) async throws {
+        let result = try await HoldfastProcess.run(["sql"] + arguments, in: TestDirectory())
+        #expect(result.status != 0)
+        #expect(result.output.isEmpty)
+    }
+}
