@@ -21,9 +21,6 @@ package final class LibpqSession: PostgresSession {
         var onNotification: (@Sendable () -> Void)?
     }
 
-    /// How long to try one of several hosts, in seconds; the least that libpq allows.
-    private static let secondsPerHost: Int64 = 2
-
     private let state = Mutex(State())
     /// A pipe that wakes the thread.
     private let wakeUp: (reading: Int32, writing: Int32)
@@ -39,8 +36,8 @@ package final class LibpqSession: PostgresSession {
         self.isForListening = isForListening && url.listener != nil
         let text = isForListening ? url.listener ?? url.connection : url.connection
         let milliseconds = url.settings.timeout.millisecondsRoundedUp
-        let perHost = url.hosts > 1 ? Self.secondsPerHost : (milliseconds + 999) / 1000
-        let limit = max(milliseconds, url.hosts > 1 ? Int64(url.hosts) * Self.secondsPerHost * 1000 : 0)
+        let perHost = url.hosts > 1 ? url.secondsPerHost : (milliseconds + 999) / 1000
+        let limit = max(milliseconds, url.hosts > 1 ? Int64(url.hosts) * url.secondsPerHost * 1000 : 0)
         let outcome = await withCheckedContinuation { caller in
             self.state.withLock { $0.caller = caller }
             DispatchQueue(label: "holdfast.postgres").async { self.serve(text, secondsPerHost: perHost) }

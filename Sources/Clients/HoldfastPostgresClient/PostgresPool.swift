@@ -126,6 +126,8 @@ public final class PostgresPool: Sendable, CustomStringConvertible {
             switch failure.state {
             case "3F000", "42883", "42501": "; let a role that may create the tables run the output of \(command)"
             case "42P07", "42710", "42723": "; choose another schema with ?schema=NAME"
+            case "42P01" where [".lock_", ".cache_"].contains(where: failure.description.contains):
+                "; stop the programs, drop the schema \(self.settings.schema), and install it again"
             case "25006": "; use the primary server"
             default: ""
             }

@@ -25,13 +25,15 @@ package struct PostgresScript: Sendable {
             .replacing("@DEFINITIONS@", with: self.files.map { Self.text($0, for: schema) }.joined(separator: "\n"))
     }
 
-    /// Returns the statements that let a role use the parts in a valid schema.
-    package static func grant(to role: String, in schema: String) throws(LockError) -> String {
+    /// Returns the statements that let a role use the parts that `definitions` install in a valid schema.
+    package static func grant(_ definitions: String, to role: String, in schema: String) throws(LockError) -> String {
         guard !role.isEmpty, role.withoutControls == role else {
             throw LockError(.invalidArgument, "the name of a role cannot be empty or contain control characters")
         }
         let quoted = role.parts(between: "\"").joined(separator: "\"\"")
+        let functions = definitions.split(separator: "CREATE FUNCTION ").dropFirst().map { $0.prefix { $0 != "(" } }
         return Self.text(PackageResources.grant_sql, for: schema).replacing("@SCHEMA@", with: "\"\(schema)\"")
+            .replacing("@FUNCTIONS@", with: functions.joined(separator: ",\n    "))
             .replacing("@ROLE@", with: "\"\(quoted)\"")
     }
 

@@ -16,6 +16,8 @@ package struct PostgresURL: Sendable, Hashable, CustomStringConvertible {
     private(set) var address = ""
     /// The number of servers to try.
     private(set) var hosts = 1
+    /// How long to try one of several servers; 2 s is the least that libpq allows.
+    private(set) var secondsPerHost: Int64 = 2
 
     /// The URL without the login, with what decides whether two programs share their locks.
     package var description: String {
@@ -68,7 +70,9 @@ package struct PostgresURL: Sendable, Hashable, CustomStringConvertible {
                 + (port.isEmpty ? "" : ":\(port)")
         }
         self.address = "postgres://\(servers.joined(separator: ","))/\(values["dbname"] ?? values["user"] ?? "")"
-        self.hosts = hosts.count
+        // A service file or PGHOST can name several.
+        self.hosts = hosts == [""] ? 3 : hosts.count
+        self.secondsPerHost = max(2, Int64(values["connect_timeout"].flatMap { Int32($0) } ?? 0))
     }
 
     private mutating func set(_ name: Substring, to value: String) throws(LockError) {

@@ -2,8 +2,10 @@
 
 package import HoldfastPostgresClient
 import HoldfastSystem
+import HoldfastTestSupport
 package import HoldfastTesting
 import Synchronization
+import Testing
 
 /// A real PostgreSQL server with the database `shop`, which belongs to an ordinary role with a password.
 ///
@@ -145,7 +147,15 @@ package final class PostgresServer: Sendable {
     }
 
     /// Makes a standby the primary.
-    package func promote() async throws { try await self.execute("SELECT pg_promote()") }
+    package func promote() async throws {
+        // The log that the standby replays can cancel any statement.
+        try await eventually {
+            let promoted = try? await self.execute(
+                "SELECT CASE WHEN pg_is_in_recovery() THEN pg_promote(false) IS NULL ELSE true END"
+            )
+            return promoted == ["t"]
+        }
+    }
 
     /// Starts a stopped server with a new copy of another one, as its standby.
     package func start(following primary: PostgresServer) async throws {

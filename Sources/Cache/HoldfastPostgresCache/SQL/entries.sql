@@ -20,7 +20,8 @@ $$;
 --   get NAME            the item, or nothing
 --   scan PREFIX AFTER   the key after which the next page begins, and a line for each item
 CREATE FUNCTION holdfast.cache_read_v1(commands text) RETURNS SETOF text LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+SET lock_timeout = '5s' AS $$
 DECLARE
     command text;
     f text[];
@@ -56,7 +57,8 @@ END $$;
 -- Replaces items that have not changed: NAME REVISION SECONDS HEXADECIMAL-VALUE on each line, without a revision for a
 -- new item. Returns t or f for each, and then whether expired items are left, some of which each call removes.
 CREATE FUNCTION holdfast.cache_swap_v1(commands text) RETURNS SETOF text LANGUAGE plpgsql
-SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+SET lock_timeout = '5s' AS $$
 DECLARE
     f text[];
     line_number integer;

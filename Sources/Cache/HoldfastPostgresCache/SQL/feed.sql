@@ -7,8 +7,9 @@ DECLARE
     key_name name;
     key_type regtype;
     keys text[];
+    encoding name := getdatabaseencoding(); -- UTF8, or SQL_ASCII, whose bytes a conversion can refuse
     message bytea := convert_to(
-        coalesce((SELECT relname FROM pg_class WHERE oid = pg_partition_root(TG_RELID)), TG_TABLE_NAME), 'UTF8'
+        coalesce((SELECT relname FROM pg_class WHERE oid = pg_partition_root(TG_RELID)), TG_TABLE_NAME), encoding
     );
 BEGIN
     -- Looked up each time, so that no change of the table can make its writers fail. Other types have several spellings.
@@ -25,19 +26,22 @@ BEGIN
         -- Swift writes a UUID in upper case, and most other languages in lower case.
         IF key_type = 'uuid'::regtype THEN keys := keys || ARRAY(SELECT upper(unnest(keys) COLLATE "C")); END IF;
         IF cardinality(keys) <= 64 THEN
-            message := message || (SELECT string_agg(decode('00', 'hex') || convert_to(k, 'UTF8'), '') FROM unnest(keys) AS k);
+            message := message || (SELECT string_agg(decode('00', 'hex') || convert_to(k, encoding), '') FROM unnest(keys) AS k);
         END IF;
     END IF;
     PERFORM holdfast.cache_send_v1('changes', message);
     RETURN NULL;
 END $$;
 
--- Makes the change feed report a table and its present partitions. Its owner calls this, as often as it likes.
-CREATE FUNCTION holdfast.watch_table(target regclass) RETURNS void LANGUAGE plpgsql
+-- Makes the change feed report a table with all its present partitions, and returns whether triggers were missing.
+-- The owner of the table calls this, as often as it likes.
+CREATE FUNCTION holdfast.watch_table(target regclass, OUT has_added boolean) LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     t record;
 BEGIN
+    has_added := false;
+    target := coalesce(pg_partition_root(target), target);
     FOR t IN
         SELECT part, event, transition, 'holdfast' || '_' || event AS name
         FROM (SELECT target UNION SELECT relid FROM pg_partition_tree(target)) AS parts (part), (VALUES
@@ -48,8 +52,17 @@ BEGIN
         CONTINUE WHEN EXISTS (SELECT FROM pg_trigger WHERE tgrelid = t.part AND tgname = t.name);
         EXECUTE format('CREATE TRIGGER %I AFTER %s ON %s %s EXECUTE FUNCTION holdfast.cache_changed_v1()',
             t.name, t.event, t.part, t.transition);
+        has_added := true;
     END LOOP;
 END $$;
+
+-- The same for a running feed. While it waits for the table, all writers wait behind it, so it gives up soon.
+CREATE FUNCTION holdfast.cache_watch_v1(target regclass) RETURNS text LANGUAGE sql
+SET search_path = pg_catalog, pg_temp SET lock_timeout = '200ms' AS $$
+SELECT holdfast.cache_send_v1('changes', convert_to(
+    (SELECT relname FROM pg_class WHERE oid = coalesce(pg_partition_root(target), target)), getdatabaseencoding()
+)) FROM holdfast.watch_table(target) WHERE has_added
+$$;
 
 -- Removes the triggers of watch_table.
 CREATE FUNCTION holdfast.unwatch_table(target regclass) RETURNS void LANGUAGE plpgsql
@@ -57,6 +70,7 @@ SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     t record;
 BEGIN
+    target := coalesce(pg_partition_root(target), target);
     FOR t IN SELECT tgname, tgrelid::regclass FROM pg_trigger WHERE tgfoid = 'holdfast.cache_changed_v1'::regproc
         AND tgrelid IN (SELECT target UNION SELECT relid FROM pg_partition_tree(target))
     LOOP

@@ -37,7 +37,7 @@ END $$;
 
 -- Returns the next cursor, whether no message is missing since the given one, and the messages in hexadecimal digits.
 CREATE FUNCTION holdfast.cache_receive_v1(wanted text, after text) RETURNS SETOF text LANGUAGE plpgsql
-SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off SET lock_timeout = '5s' AS $$
 DECLARE
     state holdfast.cache_state;
     before pg_snapshot := nullif(split_part(after, ' ', 3), '');
@@ -47,6 +47,10 @@ DECLARE
 BEGIN
     INSERT INTO holdfast.cache_state SELECT true, gen_random_uuid(), 0, pg_current_snapshot(), now()
     WHERE NOT EXISTS (SELECT FROM holdfast.cache_state WHERE id) ON CONFLICT DO NOTHING;
+    -- A dump that was restored has the transaction ids of another server, which can lie in the future.
+    DELETE FROM holdfast.cache_messages WHERE xid >= pg_snapshot_xmax(pg_current_snapshot());
+    UPDATE holdfast.cache_state SET epoch = gen_random_uuid(), seen = pg_current_snapshot()
+    WHERE id AND (FOUND OR pg_snapshot_xmax(seen) > pg_snapshot_xmax(pg_current_snapshot()));
     SELECT * INTO state FROM holdfast.cache_state
     WHERE id AND swept_at NOT BETWEEN now() - interval '30 seconds' AND now() + interval '30 seconds' FOR UPDATE SKIP LOCKED;
     IF FOUND THEN

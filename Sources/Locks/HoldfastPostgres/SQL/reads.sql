@@ -45,7 +45,8 @@ END $$;
 --   waits OWNER MOST          what an owner waits for, directly or through others
 --   survey AFTER PREFIX LIKE MOST  a page; its first line is the name after which the next one begins
 CREATE FUNCTION holdfast.lock_read_v1(commands text) RETURNS SETOF text LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+SET lock_timeout = '5s' AS $$
 DECLARE
     moment timestamptz := clock_timestamp();
     command text;

@@ -37,7 +37,7 @@ package struct SQLCommand: ParsableCommand {
             PostgresLockStore.installationSQL(schema: self.schema),
             PostgresCacheTier.installationSQL(schema: self.schema),
         ]
-        let rights = try self.grant.map { try PostgresScript.grant(to: $0, in: self.schema) }
+        let rights = try self.grant.map { try PostgresScript.grant(parts.joined(), to: $0, in: self.schema) }
         try Output.line((parts + rights).joined(separator: "\n"))
     }
 }

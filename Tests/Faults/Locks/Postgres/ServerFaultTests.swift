@@ -277,12 +277,14 @@ struct ServerFaultTests {
         withExtendedLifetime(pooler) {}
     }
 
-    @Test("a silent first host is passed over", .row("P4"))
-    func silentHost() async throws {
+    @Test("a silent first host is passed over", .row("P4"), arguments: ["", "&connect_timeout=5"])
+    func silentHost(setting: String) async throws {
         let server = try await PostgresServer()
         let silent = try FaultProxy(to: server.port, isFramed: false)
         silent.hold()
-        let store = try PostgresLockStore(url: server.url(through: [silent.port, server.port], timeout: "1s"))
+        let store = try PostgresLockStore(
+            url: server.url(through: [silent.port, server.port], timeout: "1s") + setting
+        )
         #expect(try await store.acquire(Make.request("x")).token != nil)
         withExtendedLifetime(silent) {}
     }

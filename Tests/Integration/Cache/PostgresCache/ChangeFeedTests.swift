@@ -114,6 +114,50 @@ struct ChangeFeedTests {
         #expect(try await self.server.execute(count) == ["0"])
     }
 
+    @Test func `an open transaction makes the feed give up on a table before it keeps other writers out`() async throws
+    {
+        let open = try await self.server.session()
+        defer { open.close() }
+        _ = try await open.send("BEGIN; DELETE FROM \(self.schema).product WHERE id = 1")
+        let error = await #expect(throws: CacheError.self) { try await self.feed().changes() }
+        #expect((error?.underlying as? PostgresFailure)?.state == "55P03")
+    }
+
+    @Test func `a table that is created anew is reported, and watched again`() async throws {
+        var changes = try await self.feed().changes().makeAsyncIterator()
+        try await self.execute("DROP TABLE product; CREATE TABLE product (id integer PRIMARY KEY)")
+        #expect(try await changes.next() == TableChanges(table: "product"))
+        try await self.execute("INSERT INTO product VALUES (1)")
+        #expect(try await changes.next() == TableChanges(table: "product", rows: ["1"]))
+    }
+
+    @Test func `a partition is watched with its root`() async throws {
+        let pool = try PostgresPool(url: await PostgresRoute.direct.url(schema: self.schema))
+        var changes = try await PostgresChangeFeed(pool, watching: ["\(self.schema).log_a"]).changes()
+            .makeAsyncIterator()
+        try await self.execute("INSERT INTO log VALUES (E'a\\n')")
+        #expect(try await changes.next() == TableChanges(table: "log", rows: ["a\n"]))
+    }
+
+    @Test func `messages from the dump of another server are not reported again and again`() async throws {
+        var changes = try await self.feed().changes().makeAsyncIterator()
+        try await self.execute(
+            "INSERT INTO cache_messages (xid, topic, payload) VALUES ('9000000000', 'changes', 'pair')"
+        )
+        #expect(try await changes.next() == .unknown)
+        try await self.execute("DELETE FROM product WHERE id = 1")
+        #expect(try await changes.next() == TableChanges(table: "product", rows: ["1"]))
+    }
+
+    @Test func `a key that is not UTF-8 does not make its writer fail`() async throws {
+        try await self.server.execute("CREATE DATABASE \(self.schema) TEMPLATE template0 ENCODING 'SQL_ASCII'")
+        let statements =
+            #"CREATE TABLE t (k text PRIMARY KEY); SELECT holdfast.watch_table('t'); "#
+            + #"INSERT INTO t VALUES (convert_from('\xe9', 'SQL_ASCII')); SELECT payload::text FROM holdfast.cache_messages"#
+        try await self.server.execute(PostgresCacheTier.installationSQL(), in: self.schema)
+        #expect(try await self.server.execute(statements, in: self.schema) == [#"\x7400e9"#])
+    }
+
     @Test func `a missing table is named`() async throws {
         let feed = PostgresChangeFeed(try PostgresPool(url: await PostgresRoute.direct.url()), watching: ["nothing"])
         let error = await #expect(throws: CacheError.self) { try await feed.changes() }

@@ -15,7 +15,9 @@ struct SQLCommandTests {
         let (role, schema) = ("granted\(UInt32.random(in: 0 ... .max))", SharedServers.uniqueName())
         try await server.addRole(role)
         let sql = try await HoldfastProcess.run(["sql", "--schema", schema, "--grant", role], in: directory)
-        for _ in 0..<2 { try await server.execute(sql.output, as: PostgresServer.role) }
+        try await server.execute(sql.output, as: PostgresServer.role)
+        try await server.execute(#"REVOKE ALL ON ALL FUNCTIONS IN SCHEMA "\#(schema)" FROM PUBLIC, \#(role)"#)
+        try await server.execute(sql.output, as: PostgresServer.role)
 
         let variables = ["HOLDFAST_STORE": server.url(as: role) + "&schema=\(schema)&install=no"]
         for arguments in [["doctor"], ["run", "x", "--", "true"], ["cache", "set", "c", "k", "1", "--ttl", "1m"]] {
