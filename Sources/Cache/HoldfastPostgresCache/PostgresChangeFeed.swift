@@ -50,7 +50,9 @@ public struct PostgresChangeFeed: ChangeFeed {
         }
     }
 
-    /// Adds missing triggers. A table that lacked some is reported as changed, since it may have been created anew.
+    /// Adds missing triggers.
+    ///
+    /// A table that lacked some is reported as changed, since it may have been created anew.
     private func watch() async throws {
         for table in self.tables {
             guard !table.utf8.contains(0) else {
