@@ -135,7 +135,7 @@ struct CacheCommandTests {
         _ = try stage.server.execute("SET", "hfc:\(name):foreign", "x")
         #expect(try await explain("foreign").contains("holds data that is not a cache entry"))
         #expect(try await stage.run("set", name, "broken", "[1,2]").status == 0)
-        _ = try stage.server.execute("SETRANGE", "hfc:\(name):broken", "80", "#")
+        _ = try stage.server.execute("BITFIELD", "hfc:\(name):broken", "INCRBY", "u8", "#80", "1")
         #expect(try await explain("broken").contains("is damaged"))
         #expect(try await stage.run("get", name, "broken").status == 1)
         #expect(try await stage.run("invalidate", name, "--all", "--yes").status == 0)
