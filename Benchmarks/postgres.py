@@ -3,7 +3,7 @@
 """Measures `withLock` of an optimised `holdfast` beside pgbench, which inserts and deletes a bare lease row.
 
 HOLDFAST_STORE is the URL of a database that nothing else uses, without settings of Holdfast. The script creates the schema
-holdfast_bench there, and drops it. It prints cycles per second: medians of interleaved rounds.
+holdfast_bench there, and drops it. It prints cycles per second and the time of a hand-over: medians of interleaved rounds.
 """
 
 import argparse
@@ -41,17 +41,18 @@ def main() -> None:
     url = os.environ.get("HOLDFAST_STORE") or sys.exit("set HOLDFAST_STORE")
     os.environ["HOLDFAST_STORE"] = f"{url}{'&' if '?' in url else '?'}schema={SCHEMA}"
 
-    def holdfast(workload: str, processes: int = 1) -> float:
+    def holdfast(workload: str, processes: int = 1, figure: str = "ops_per_s") -> float:
         result = bench([options.program], workload=workload, processes=processes, seconds=options.seconds, scoped=True)[0]
-        return result.get("handoffs_per_s", result["ops_per_s"])
+        return result[figure]
 
     rows = {
         "pgbench, 1 client": lambda: pgbench(url, 1, options.seconds),
         "seq1": lambda: holdfast("seq1"),
         "pgbench, 64 clients": lambda: pgbench(url, 64, options.seconds),
         "par64": lambda: holdfast("par64"),
-        "cont16": lambda: holdfast("cont16"),
-        "cont16, 16 processes": lambda: holdfast("cont16", 16),
+        "cont16": lambda: holdfast("cont16", figure="handoffs_per_s"),
+        "cont16, 16 processes": lambda: holdfast("cont16", processes=16, figure="handoffs_per_s"),
+        "their hand-over in µs": lambda: holdfast("cont16", processes=16, figure="handoff_p50_us"),
     }
     table = "lease (name text PRIMARY KEY, owner text, expires timestamptz)"
     run("psql", url, "--command", f"CREATE SCHEMA {SCHEMA}; CREATE TABLE {SCHEMA}.{table}")

@@ -24,7 +24,9 @@ package struct BenchReport: Sendable {
     }
 
     /// The number of changes of the owner, and how often the lock had more holders than its mode allows.
-    package var handovers: (count: Int, overlaps: Int) {
+    ///
+    /// `gaps` has the times from the last holder's call of release until another worker held the lock, in ascending order.
+    package var handovers: (count: Int, overlaps: Int, gaps: [Int64]) {
         var stays: [(entered: Int64, left: Int64, limit: Int64, worker: Int)] = []
         for log in self.logs {
             for index in 0..<log.count {
@@ -34,15 +36,19 @@ package struct BenchReport: Sendable {
         stays.sort { $0.entered < $1.entered }
         var (count, overlaps) = (0, 0)
         var present: [(left: Int64, limit: Int64)] = []
+        var gaps: [Int64] = []
         var last: Int?
         for stay in stays {
-            if let last, last != stay.worker { count += 1 }
+            if let last, last != stay.worker {
+                count += 1
+                if let freed = present.map(\.left).max(), freed <= stay.entered { gaps.append(stay.entered - freed) }
+            }
             last = stay.worker
             present.removeAll { $0.left <= stay.entered }
             present.append((stay.left, stay.limit))
             if let limit = present.map(\.limit).min(), Int64(present.count) > limit { overlaps += 1 }
         }
-        return (count, overlaps)
+        return (count, overlaps, gaps.sorted())
     }
 
     /// Jain's fairness index of the workers' shares: 1 if all are equal, 1/n if one worker has all (Jain, Chiu, Hawe
@@ -95,11 +101,12 @@ package struct BenchReport: Sendable {
     }
 
     private func contention(seconds: Double) -> JSONObject {
-        let (count, overlaps) = self.handovers
+        let (count, overlaps, gaps) = self.handovers
         let shares = self.logs.map(\.count)
         let longestWait = self.logs.flatMap { log in zip(log.asked, log.entered).map { $1 - $0 } }.max()
         return [
             "handoffs_per_s": .decimal(Double(count) / seconds, places: 1),
+            "handoff_p50_us": Self.micros(Self.quantile(0.5, of: gaps)),
             "jain": self.jain.map { .decimal($0, places: 3) } ?? .null,
             "min_share": .integer(Int64(shares.min() ?? 0)),
             "max_share": .integer(Int64(shares.max() ?? 0)),

@@ -80,6 +80,7 @@ struct RuleTests {
         let report = BenchReport(.cont16, logs: [first, second], started: 0, cpu: 30)
         #expect(report.handovers.count == 2)
         #expect(report.handovers.overlaps == 1)
+        #expect(report.handovers.gaps == [10])
         #expect(report.jain == 0.9)
         var words = (first.words + second.words)[...]
         #expect(BenchLog(words: &words)?.ended == first.ended)

@@ -45,8 +45,8 @@ package struct BenchCommand: AsyncParsableCommand {
               stampede  all getters ask for one key, whose load takes --load-time; once, or
                         again and again with --expiry
 
-            If workers share a lock, handoffs_per_s counts changes of the owner, jain is the fairness index of the \
-            workers' shares, and overlaps must be 0.
+            If workers share a lock, handoffs_per_s counts changes of the owner, handoff_p50_us is the median time \
+            from a release to the next holder, jain is the fairness index of the workers' shares, and overlaps must be 0.
             """,
         subcommands: [HitRatioCommand.self, CodecBenchCommand.self, TierBenchCommand.self]
     )
