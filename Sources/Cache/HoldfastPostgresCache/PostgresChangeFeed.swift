@@ -29,48 +29,60 @@ public struct PostgresChangeFeed: ChangeFeed {
 
     /// Subscribes to the changes; see `ChangeFeed`.
     ///
-    /// - Returns: The changes, which fail when the database cannot be reached.
-    /// - Throws: `CacheError`, for example if a table is missing or the role may not create its triggers.
+    /// - Returns: The changes. They fail when the database cannot be reached, and after 5 to 10 s if a table is missing
+    ///   or cannot get its triggers.
+    /// - Throws: `CacheError` if the database cannot be used.
     public func changes() async throws -> AsyncThrowingStream<TableChanges, any Error> {
-        try await self.watch()
-        let watchedAt = Mutex(ContinuousClock.now)
+        guard !self.tables.contains(where: { $0.utf8.contains(0) }) else {
+            throw CacheError(.invalidArgument, "the name of a table contains NUL")
+        }
+        // One table must not keep the others from being followed, so only the next look reports its failure.
+        let first = try await self.watch(skippingFailures: true)
+        let last = Mutex((layouts: first, time: ContinuousClock.now))
         let reader = MessageReader(of: "changes", in: self.pool)
         _ = try await reader.fetch()
         return AsyncThrowingStream {
             while !Task.isCancelled {
                 await reader.listener.wait(isUrgent: true)
-                if watchedAt.withLock({ $0 + .seconds(5) <= .now }) {
-                    try await self.watch()
-                    watchedAt.withLock { $0 = .now }
+                var changes = TableChanges()
+                if last.withLock({ $0.time + .seconds(5) <= .now }) {
+                    let layouts = try await self.watch(skippingFailures: false)
+                    for layout in layouts.subtracting(last.withLock { $0.layouts }) {
+                        changes.insert(table: layout.parts(between: "\t", most: 2).last ?? "")
+                    }
+                    last.withLock { $0 = (layouts, .now) }
                 }
                 guard let messages = try await reader.fetch() else { return .unknown }
-                if !messages.isEmpty { return Self.changes(in: messages) }
+                for message in messages { changes.insert(message: message) }
+                if !changes.isEmpty { return changes }
             }
             return nil
         }
     }
 
-    /// Adds missing triggers.
-    ///
-    /// A table that lacked some is reported as changed, since it may have been created anew.
-    private func watch() async throws {
-        for table in self.tables {
-            guard !table.utf8.contains(0) else {
-                throw CacheError(.invalidArgument, "the name of a table contains NUL")
+    /// Adds missing triggers, and returns for each table a digest of its partitions, a tab and its name.
+    private func watch(skippingFailures: Bool) async throws -> Set<String> {
+        try await self.pool.reporting {
+            var layouts: Set<String> = []
+            for table in self.tables {
+                do throws(PostgresFailure) {
+                    layouts.formUnion(try await self.pool.call("cache_watch_v1(\(table.sqlLiteral))"))
+                } catch {
+                    guard skippingFailures, !error.endsSession else { throw error }
+                }
             }
-            _ = try await self.pool.reporting { try await self.pool.call("cache_watch_v1(\(table.sqlLiteral))") }
+            return layouts
         }
     }
+}
 
-    private static func changes(in messages: [[UInt8]]) -> TableChanges {
-        var changes = TableChanges()
-        for message in messages {
-            let fields = message.split(separator: 0, omittingEmptySubsequences: false).map {
-                String(decoding: $0, as: UTF8.self)
-            }
-            if fields.count == 1 { changes.insert(table: fields[0]) }
-            for row in fields.dropFirst() { changes.insert(row: row, of: fields[0]) }
+extension TableChanges {
+    /// Adds the message of a trigger.
+    fileprivate mutating func insert(message: [UInt8]) {
+        let fields = message.split(separator: 0, omittingEmptySubsequences: false).map {
+            String(decoding: $0, as: UTF8.self)
         }
-        return changes
+        if fields.count == 1 { self.insert(table: fields[0]) }
+        for row in fields.dropFirst() { self.insert(row: row, of: fields[0]) }
     }
 }

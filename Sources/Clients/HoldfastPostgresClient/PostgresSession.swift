@@ -59,5 +59,5 @@ public struct PostgresFailure: Error, Sendable, CustomStringConvertible {
     /// Whether the session is of no more use.
     ///
     /// A server that has become read-only is no longer the one to talk to.
-    var endsSession: Bool { self.state.hasPrefix("08") || self.state.hasPrefix("57P") || self.state == "25006" }
+    package var endsSession: Bool { self.state.hasPrefix("08") || self.state.hasPrefix("57P") || self.state == "25006" }
 }

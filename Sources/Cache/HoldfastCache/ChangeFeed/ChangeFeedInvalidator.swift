@@ -81,6 +81,9 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
             var failure: (any Error)?
             do {
                 let changes = try await self.feed.changes()
+                // A feed of tables that seldom change has worked too.
+                let start = self.clock.now
+                defer { if start.duration(to: self.clock.now) >= .seconds(1) { pauses.reset() } }
                 // What was committed before the subscription.
                 self.invalidator.invalidate(.unknown)
                 for try await change in changes {

@@ -52,6 +52,13 @@ public struct TableChanges: Sendable, Hashable {
     /// Whether nothing has changed.
     public var isEmpty: Bool { self.tables.isEmpty && !self.mayBeIncomplete }
 
+    /// The same changes without their rows.
+    var ofWholeTables: TableChanges {
+        var changes = self
+        changes.tables = self.tables.mapValues { _ in .unknown }
+        return changes
+    }
+
     /// Adds a change of unknown rows of a table.
     ///
     /// - Parameter table: The name of the table.

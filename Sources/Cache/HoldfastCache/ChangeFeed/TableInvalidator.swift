@@ -27,7 +27,10 @@ package final class TableInvalidator: Sendable {
     package func invalidate(_ changes: TableChanges) {
         guard !changes.isEmpty else { return }
         let tags = self.tags.invalidated(by: changes)
-        for target in self.targets { target.invalidate(tags, orAll: self.tags.anyChange) }
+        for target in self.targets {
+            let own = target.isBehind ? self.tags.invalidated(by: changes.ofWholeTables) : tags
+            target.invalidate(own, orAll: self.tags.anyChange)
+        }
         for tag in tags { self.dependents.invalidate(tag: tag, from: .thisProcess) }
     }
 
@@ -43,6 +46,13 @@ package final class TableInvalidator: Sendable {
     }
 }
 
+/// A cache that sends invalidations to its tier one by one.
+private protocol TieredCache { var unsentInvalidations: Int { get } }
+
+extension SharedCache: TieredCache {
+    fileprivate var unsentInvalidations: Int { self.tierClient.recovery.pending.unsent.scopes.count }
+}
+
 /// A cache, and its invalidations that have not begun.
 ///
 /// A cache may return invalidations that begin later. One invalidation of a tag is enough for any number of commits
@@ -50,11 +60,16 @@ package final class TableInvalidator: Sendable {
 private final class Target: Sendable {
     /// The maximum number of tags that wait.
     private static let maximumWaiting = 256
+    /// The number of invalidations on their way to a tier from which rows are not kept apart.
+    private static let maximumUnsent = 128
 
     let cache: any TaggedCache
     private let waiting = Mutex<[String: ScheduledInvalidation]>([:])
 
     init(_ cache: any TaggedCache) { self.cache = cache }
+
+    /// Whether rows change faster than the tier takes their invalidations.
+    var isBehind: Bool { (self.cache as? any TieredCache)?.unsentInvalidations ?? 0 >= Self.maximumUnsent }
 
     /// Invalidates tags.
     ///

@@ -31,8 +31,11 @@ struct ChangeFeedTests {
         try await self.server.execute("SET search_path = \(self.schema); \(statements)", as: role)
     }
 
-    private func feed(_ route: PostgresRoute = .direct) async throws -> PostgresChangeFeed {
-        let tables = ["product", #""Odd ' name""#, "pair", "log"].map { "\(self.schema).\($0)" }
+    private func feed(
+        _ route: PostgresRoute = .direct,
+        watching names: [String] = ["product", #""Odd ' name""#, "pair", "log"]
+    ) async throws -> PostgresChangeFeed {
+        let tables = names.map { "\(self.schema).\($0)" }
         return PostgresChangeFeed(try PostgresPool(url: await route.url(schema: self.schema)), watching: tables)
     }
 
@@ -119,7 +122,7 @@ struct ChangeFeedTests {
         let open = try await self.server.session()
         defer { open.close() }
         _ = try await open.send("BEGIN; DELETE FROM \(self.schema).product WHERE id = 1")
-        let error = await #expect(throws: CacheError.self) { try await self.feed().changes() }
+        let error = await #expect(throws: CacheError.self) { for try await _ in try await self.feed().changes() {} }
         #expect((error?.underlying as? PostgresFailure)?.state == "55P03")
     }
 
@@ -132,9 +135,7 @@ struct ChangeFeedTests {
     }
 
     @Test func `a partition is watched with its root`() async throws {
-        let pool = try PostgresPool(url: await PostgresRoute.direct.url(schema: self.schema))
-        var changes = try await PostgresChangeFeed(pool, watching: ["\(self.schema).log_a"]).changes()
-            .makeAsyncIterator()
+        var changes = try await self.feed(watching: ["log_a"]).changes().makeAsyncIterator()
         try await self.execute("INSERT INTO log VALUES (E'a\\n')")
         #expect(try await changes.next() == TableChanges(table: "log", rows: ["a\n"]))
     }
@@ -158,9 +159,54 @@ struct ChangeFeedTests {
         #expect(try await self.server.execute(statements, in: self.schema) == [#"\x7400e9"#])
     }
 
-    @Test func `a missing table is named`() async throws {
-        let feed = PostgresChangeFeed(try PostgresPool(url: await PostgresRoute.direct.url()), watching: ["nothing"])
-        let error = await #expect(throws: CacheError.self) { try await feed.changes() }
-        #expect(error?.message.contains("nothing") == true)
+    @Test(arguments: ["nothing", "cheap"])
+    func `a missing table or a view is named, and the other tables are followed`(name: String) async throws {
+        try await self.execute("CREATE VIEW cheap AS TABLE product")
+        let feed = try await self.feed(watching: [name, "product"])
+        // A busy machine can need the whole time of a subscription for the statement.
+        try await eventually {
+            var changes = try await feed.changes().makeAsyncIterator()
+            try await self.execute("UPDATE product SET price = 2 WHERE id = 1")
+            return (try? await changes.next()) == TableChanges(table: "product", rows: ["1"])
+        }
+        let error = await #expect(throws: CacheError.self) { for try await _ in try await feed.changes() {} }
+        #expect(error?.message.contains(name) == true)
+    }
+
+    @Test func `a dropped partition is reported, also while another one is locked`() async throws {
+        try await self.execute("CREATE TABLE log_b PARTITION OF log FOR VALUES IN ('b')")
+        var changes = try await self.feed().changes().makeAsyncIterator()
+        try await self.execute("DROP TABLE log_b")
+        let open = try await self.server.session()
+        defer { open.close() }
+        _ = try await open.send("BEGIN; LOCK \(self.schema).log_a")
+        #expect(try await changes.next() == TableChanges(table: "log"))
+    }
+
+    @Test(arguments: [("product", "book"), ("book", "product")])
+    func `a write through inheritance is reported`(watched: String, written: String) async throws {
+        try await self.execute("CREATE TABLE book () INHERITS (product); INSERT INTO book VALUES (200, 1)")
+        var changes = try await self.feed(watching: [watched]).changes().makeAsyncIterator()
+        try await self.execute("UPDATE \(written) SET price = 2 WHERE id = 200")
+        #expect(try await changes.next()?.tables[watched] == .unknown)
+    }
+
+    @Test func `a foreign child does not make writers fail`() async throws {
+        _ = try await self.feed().changes()
+        try await self.execute(
+            """
+            CREATE EXTENSION postgres_fdw;
+            CREATE SERVER archive FOREIGN DATA WRAPPER postgres_fdw
+                OPTIONS (host '127.0.0.1', port '\(self.server.port)', dbname 'shop');
+            CREATE USER MAPPING FOR PUBLIC SERVER archive OPTIONS (user 'app', password 'app-secret');
+            CREATE TABLE sold AS SELECT 200 AS id, 1 AS price;
+            CREATE FOREIGN TABLE remote () INHERITS (product) SERVER archive OPTIONS (table_name 'sold');
+            GRANT ALL ON sold, remote TO app;
+            """,
+            as: "postgres"
+        )
+        var changes = try await self.feed().changes().makeAsyncIterator()
+        try await self.execute("UPDATE product SET price = 2 WHERE id = 200")
+        #expect(try await changes.next()?.tables["product"] == .unknown)
     }
 }
