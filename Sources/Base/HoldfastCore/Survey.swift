@@ -21,6 +21,7 @@ public struct Holder: Sendable, Hashable, Codable {
     /// A description of a holder that uses another library, if that library writes one.
     ///
     /// It can be an address or a name of at most 64 characters. The text comes from outside; do not trust it.
+    /// For a holder with an ``owner``, it says why the lock outlasts its lease.
     public var note: String?
 
     /// Creates a description of a holder.

@@ -35,16 +35,15 @@ package final class LibpqSession: PostgresSession {
         self.wakeUp = (ends[0], ends[1])
         self.isForListening = isForListening && url.listener != nil
         let text = isForListening ? url.listener ?? url.connection : url.connection
-        let milliseconds = url.settings.timeout.millisecondsRoundedUp
-        let perHost = url.hosts > 1 ? url.secondsPerHost : (milliseconds + 999) / 1000
-        let limit = max(milliseconds, url.hosts > 1 ? Int64(url.hosts) * url.secondsPerHost * 1000 : 0)
+        // A name can have a second address.
+        let limit = Int64(url.hosts + 1) * url.secondsPerHost
         let outcome = await withCheckedContinuation { caller in
             self.state.withLock { $0.caller = caller }
-            DispatchQueue(label: "holdfast.postgres").async { self.serve(text, secondsPerHost: perHost) }
+            DispatchQueue(label: "holdfast.postgres").async { self.serve(text, secondsPerHost: url.secondsPerHost) }
             // libpq has no limit for looking up a name.
-            DispatchQueue.global().asyncAfter(deadline: .now() + .milliseconds(Int(limit))) { [weak self] in
+            DispatchQueue.global().asyncAfter(deadline: .now() + .seconds(Int(limit))) { [weak self] in
                 guard self?.state.withLock({ $0.connection == nil }) == true else { return }
-                self?.end(PostgresFailure("there is no connection after \(Duration.milliseconds(limit).brief)"))
+                self?.end(PostgresFailure("there is no connection after \(Duration.seconds(limit).brief)"))
             }
         }
         _ = try outcome.get()

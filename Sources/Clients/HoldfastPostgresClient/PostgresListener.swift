@@ -15,6 +15,7 @@ package final class PostgresListener: Sendable {
         var heardAt: ContinuousClock.Instant?
         /// When a notification was sent that has not arrived.
         var probedAt: ContinuousClock.Instant?
+        var failure: PostgresFailure?
         var isWoken = false
         var sleeper: AsyncStream<Void>.Continuation?
     }
@@ -35,6 +36,9 @@ package final class PostgresListener: Sendable {
     package var isListening: Bool {
         self.state.withLock { $0.session != nil && $0.heardAt != nil && $0.probedAt == nil }
     }
+
+    /// Why the last attempt to listen has failed.
+    package var failure: PostgresFailure? { self.state.withLock { $0.failure } }
 
     /// Ends the present or the next ``wait(isUrgent:)``.
     package func wake() {
@@ -85,9 +89,10 @@ package final class PostgresListener: Sendable {
                 try await session.call(within: self.pool.settings.timeout) {
                     try await $0.listen(to: self.channel) { [weak self] in self?.hear() }
                 }
-                self.state.withLock { ($0.session, $0.heardAt) = (session, nil) }
+                self.state.withLock { ($0.session, $0.heardAt, $0.failure) = (session, nil, nil) }
                 state.heardAt = nil
             } catch {
+                self.state.withLock { $0.failure = error }
                 return self.disconnect()
             }
         }

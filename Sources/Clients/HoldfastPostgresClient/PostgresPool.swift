@@ -124,10 +124,12 @@ public final class PostgresPool: Sendable, CustomStringConvertible {
         let command = "`holdfast sql --schema \(self.settings.schema) --grant ROLE`"
         let advice =
             switch failure.state {
-            case "3F000", "42883", "42501": "; let a role that may create the tables run the output of \(command)"
+            case "3F000":
+                "; the first write creates them unless the URL has install=no, or run the output of \(command)"
+            case "42883", "42501": "; let a role that may create the tables run the output of \(command)"
             case "42P07", "42710", "42723": "; choose another schema with ?schema=NAME"
             case "42P01" where [".lock_", ".cache_"].contains(where: failure.description.contains):
-                "; stop the programs, drop the schema \(self.settings.schema), and install it again"
+                "; stop all programs, and give them a new schema with ?schema=NAME"
             case "25006": "; use the primary server"
             default: ""
             }

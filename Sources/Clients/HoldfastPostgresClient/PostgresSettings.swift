@@ -9,8 +9,11 @@ public struct PostgresSettings: Sendable, Hashable {
     /// It has 1 to 48 ASCII letters, digits, underscores and dashes, and is case-sensitive. Programs share locks and
     /// caches if they use the same schema.
     public var schema = "holdfast"
-    /// How long a statement may take, 5 s by default, and from 1 ms to 24 h; `timeout=` in a URL.
-    public var timeout: Duration = .seconds(5)
+    /// How long a statement may take, 2 s by default, and from 1 ms to 24 h; `timeout=` in a URL.
+    ///
+    /// A connection that falls silent is replaced after this time, so keep it below half of the lease and of the lock
+    /// service's `outageTimeout`.
+    public var timeout: Duration = .seconds(2)
     /// Whether missing tables and functions are created at their first use; `install=no` in a URL.
     public var installs = true
     /// Whether to listen for notifications, on a further connection; `listen=no` in a URL.

@@ -2,6 +2,7 @@
 
 package import HoldfastCore
 import HoldfastSupport
+import HoldfastSystem
 
 /// A URL of libpq, with the settings of Holdfast in its query.
 package struct PostgresURL: Sendable, Hashable, CustomStringConvertible {
@@ -16,7 +17,7 @@ package struct PostgresURL: Sendable, Hashable, CustomStringConvertible {
     private(set) var address = ""
     /// The number of servers to try.
     private(set) var hosts = 1
-    /// How long to try one of several servers; 2 s is the least that libpq allows.
+    /// How long to try each server; 2 s is the least that libpq allows.
     private(set) var secondsPerHost: Int64 = 2
 
     /// The URL without the login, with what decides whether two programs share their locks.
@@ -72,7 +73,10 @@ package struct PostgresURL: Sendable, Hashable, CustomStringConvertible {
         self.address = "postgres://\(servers.joined(separator: ","))/\(values["dbname"] ?? values["user"] ?? "")"
         // A service file or PGHOST can name several.
         self.hosts = hosts == [""] ? 3 : hosts.count
-        self.secondsPerHost = max(2, Int64(values["connect_timeout"].flatMap { Int32($0) } ?? 0))
+        let chosen = unsafe values["connect_timeout"] ?? getenv("PGCONNECT_TIMEOUT").map { unsafe String(cString: $0) }
+        // libpq counts whole seconds, and so gives up as much as one too early.
+        let usual = hosts.count > 1 ? 2 : (self.settings.timeout.millisecondsRoundedUp + 1999) / 1000
+        self.secondsPerHost = max(2, chosen.flatMap { Int32($0) }.map(Int64.init) ?? usual)
     }
 
     private mutating func set(_ name: Substring, to value: String) throws(LockError) {

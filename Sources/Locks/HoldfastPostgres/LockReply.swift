@@ -122,7 +122,9 @@ struct LockReply {
             fencingToken: try Self.token(fields[4]),
             heldFor: try Self.duration(fields[3]),
             remaining: try Self.duration(fields[5]),
-            isAccepting: fields[6] != "t"
+            isAccepting: fields[6] != "t",
+            // Only a fence keeps a grant that is over.
+            note: fields[5] == "0" ? "an open transaction has checked the lock, and keeps it until it ends" : nil
         )
     }
 

@@ -32,18 +32,21 @@ extension PostgresLockStore: DiagnosableStore {
 
     private func pooler() async -> [Finding] {
         guard let isPooled = await self.pool.isPooled() else { return [] }
-        return [Finding(name: "pooler", value: isPooled ? "yes; locks keep no state in sessions" : "none")]
+        guard isPooled else { return [Finding(name: "pooler", value: "none")] }
+        let advice = "In PgBouncer, set server_login_retry = 1, or a short restart of the server is an outage of 15 s."
+        return [Finding(name: "pooler", value: "yes; locks keep no state in sessions", advice: advice)]
     }
 
     private func notifications() async -> Finding {
         let listener = PostgresListener(to: "holdfast_" + Hex.text(of: UInt64.random(in: 0 ... .max)), in: self.pool)
         for _ in 0..<20 where !listener.isListening { await listener.wait(isUrgent: true) }
         guard !listener.isListening else { return Finding(name: "notifications", value: "arrive") }
+        let cause = listener.failure.map { " (\($0))" } ?? ""
         return Finding(
             name: "notifications",
             value: self.pool.settings.listens ? "do not arrive" : "turned off",
             severity: self.pool.settings.listens ? .warning : .ok,
-            advice: "Waiters poll every 25 ms; add listen=URL with a direct connection, percent-encoded."
+            advice: "Waiters poll every 25 ms\(cause); listen=URL needs a direct connection, percent-encoded."
         )
     }
 }

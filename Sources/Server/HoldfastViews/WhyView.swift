@@ -122,6 +122,7 @@ package struct WhyView: Sendable {
     /// Explains a lock that is meant to outlive its process, or returns `nil` for any other lock.
     package static func purpose(of holder: Holder, on resource: Resource, hasEnded: Bool) -> String? {
         guard let owner = holder.owner else { return nil }
+        if let note = holder.note { return "Its lease is over, but \(TerminalText.escaped(note))." }
         let end = holder.remaining.map { "in \(DurationText.short($0))" } ?? "with its lease"
         if owner.label == "done", resource.name.contains("/") {
             return

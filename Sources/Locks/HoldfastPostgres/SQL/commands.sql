@@ -158,10 +158,15 @@ CREATE FUNCTION holdfast.lock_revoke_v1(INOUT r holdfast.lock_resources, f text[
 DECLARE
     q holdfast.lock_requests;
 BEGIN
+    -- The reply shows the grants that a fence will keep as over.
+    UPDATE holdfast.lock_requests SET expires = r.now
+    WHERE f[1] = 'force' AND name = r.name AND rank IS NULL AND expires > r.now AND id NOT IN (
+        SELECT id FROM holdfast.lock_requests WHERE name = r.name AND rank IS NULL FOR UPDATE SKIP LOCKED
+    );
     reply := 'holders' || holdfast.lock_holders_v1(r, NULL, NULL);
     FOR q IN
         UPDATE holdfast.lock_requests SET revoked = true, expires = CASE f[1] WHEN 'force' THEN r.now ELSE expires END
-        WHERE name = r.name AND rank IS NULL AND expires > r.now RETURNING *
+        WHERE name = r.name AND rank IS NULL AND expires >= r.now RETURNING *
     LOOP
         PERFORM holdfast.lock_signal_v1(r, q, f[1]);
         INSERT INTO holdfast.lock_ended SELECT q.id, r.now + interval '1 minute' WHERE f[1] = 'force'

@@ -13,6 +13,9 @@ WITH facts AS (
     SELECT
         EXISTS (SELECT FROM pg_catalog.pg_proc WHERE pronamespace = schema AND proname = 'lock_run_v1') AS has_locks,
         EXISTS (SELECT FROM pg_catalog.pg_proc WHERE pronamespace = schema AND proname = 'cache_swap_v1') AS has_caches,
+        ARRAY(SELECT relname FROM pg_catalog.pg_class
+            WHERE relnamespace = schema AND relname ~ '^lock_(resources|requests|ended|signals|state)$') AS tables,
+        EXISTS (SELECT FROM pg_catalog.pg_proc WHERE pronamespace = schema AND proname = 'check') AS has_fence,
         coalesce(
             has_schema_privilege(schema, 'CREATE') AND has_schema_privilege(schema, 'USAGE'),
             has_database_privilege(current_database(), 'CREATE')
@@ -26,13 +29,18 @@ WITH facts AS (
     FROM facts
 )
 SELECT concat_ws(E'\t', name, value, CASE WHEN is_well THEN 'ok' ELSE severity END, CASE WHEN is_well THEN '' ELSE advice END)
-FROM facts, rights, LATERAL (VALUES
+FROM facts, rights, LATERAL (SELECT CASE
+    WHEN NOT has_locks THEN 'has another table named ' || tables[1]
+    WHEN cardinality(tables) < 5 OR NOT has_fence THEN 'has lost a table of locks, or the function check'
+END AS defect) AS defects, LATERAL (VALUES
     ('server', 'PostgreSQL ' || current_setting('server_version'),
         current_setting('server_version_num')::integer >= 130000, 'problem', 'Use PostgreSQL 13 or later.'),
     ('accepts writes', CASE WHEN current_setting('transaction_read_only')::boolean THEN 'no' ELSE 'yes' END,
         NOT current_setting('transaction_read_only')::boolean, 'problem', 'Use the primary server.'),
     ('encoding', current_setting('server_encoding'),
         current_setting('server_encoding') IN ('UTF8', 'SQL_ASCII'), 'problem', 'Use a database with the encoding UTF8.'),
+    ('schema ' || 'holdfast', coalesce(defect, 'usable'),
+        defect IS NULL, 'problem', 'Stop all programs, and give them a new schema with ?schema=NAME.'),
     ('tables of locks', CASE WHEN has_locks THEN 'installed' WHEN may_install AND @INSTALLS@ THEN 'the first lock installs them'
         ELSE 'missing' END,
         has_locks OR may_install AND @INSTALLS@, 'problem',

@@ -655,7 +655,7 @@ components:
         held_for_s: { type: [number, "null"] }
         lease_left_s: { type: [number, "null"] }
         handing_over: { type: boolean }
-        note: { type: [string, "null"], description: What another library wrote about the holder. }
+        note: { type: [string, "null"], description: "What another library wrote about the holder, or why a lock outlasts its lease." }
     Waiter:
       type: object
       required: [mode]

@@ -5,6 +5,7 @@ import Holdfast
 import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
+import HoldfastPostgres
 import HoldfastSupport
 
 /// `holdfast doctor`.
@@ -66,6 +67,11 @@ package struct DoctorCommand: AsyncParsableCommand {
                 return own + (isKnown ? [] : [latency])
             }
         } catch let error as LockError {
+            // PostgreSQL can refuse locks and still tell why.
+            if error.code == .storeRefused, let own = await (store as? PostgresLockStore)?.diagnose() {
+                let refusal = Finding(name: "usable", value: "no", severity: .problem, advice: error.message)
+                return own.contains { $0.severity == .problem } ? own : own + [refusal]
+            }
             return [Finding(name: "reachable", value: "no", severity: .problem, advice: error.message)]
         }
     }

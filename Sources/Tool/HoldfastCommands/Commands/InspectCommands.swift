@@ -224,6 +224,7 @@ package struct RevokeCommand: AsyncParsableCommand {
         }
         for holder in holders {
             try Output.line("\(force ? "took" : "asked") \(TerminalText.escaped(holder.name))")
+            if force, holder.owner != nil, let note = holder.note { Output.note(TerminalText.escaped(note)) }
             guard !force, let owner = holder.owner, LocalProcess.hasEnded(owner.process) else { continue }
             let end = holder.remaining.map { " in \(DurationText.short($0))" } ?? " with its lease"
             Output.note(

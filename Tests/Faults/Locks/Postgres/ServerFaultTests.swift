@@ -199,6 +199,25 @@ struct ServerFaultTests {
         }
     }
 
+    @Test("with the default timeout, a short lease and a waiter outlast silent connections", .row("P4"))
+    func silentConnections() async throws {
+        let server = try await PostgresServer()
+        let proxy = try FaultProxy(to: server.port, isFramed: false)
+        let url = String(server.url(through: [proxy.port]).prefix { $0 != "?" })
+        let other = try PostgresLockStore(url: server.url())
+        let held = Make.request("x")
+        _ = try await other.acquire(held)
+        try await withLockService(store: PostgresLockStore(url: url)) { locks in
+            try await locks.withLock("y", lease: .seconds(6)) { _ in
+                proxy.holdPresent()
+                async let waiter: Void = locks.withLock("x") { _ in }
+                try await Task.sleep(for: .seconds(7))
+                _ = try await other.release(held.key)
+                try await waiter
+            }
+        }
+    }
+
     @Test("a full disk refuses new locks and keeps those that are held", .row("P5"), .enabled(if: geteuid() == 0))
     func fullDisk() async throws {
         let server = try await PostgresServer()

@@ -60,12 +60,13 @@ final class FenceTests: Sendable {
         let renewal = Renewal(key: self.held.key, lease: end == "expiry" ? .milliseconds(1) : .seconds(600))
         #expect(try await self.store.renew([renewal]) == [.renewed(revokeRequested: false)])
         if end == "release" { #expect(try await self.store.release(self.held.key) == .released) }
-        if end == "force" { #expect(try await self.store.forceRelease("x").count == 1) }
+        if end == "force" { #expect(try await self.store.forceRelease("x").map { $0.note != nil } == [true]) }
         let next = Make.request("x", lease: .seconds(600))
         try await eventually { try await self.store.acquire(next).queued?.blockers.first?.remaining == .zero }
         #expect(try await self.store.acquire(next).queued?.checkAfter ?? .seconds(1) < .seconds(1))
         #expect(try await self.store.renew([renewal]) == [.lost(.expired)])
         #expect(try await self.store.acquire(self.held) == .finished)
+        #expect(try await self.store.acquire(next).queued?.blockers.first?.note?.contains("open transaction") == true)
         try await eventually {
             _ = try await self.store.acquire(next)
             return try await self.store.status(of: "x").holders.map(\.fencingToken) == [self.token]
@@ -73,6 +74,7 @@ final class FenceTests: Sendable {
 
         _ = try await self.user.send("COMMIT")
         #expect(try await self.store.acquire(next).token ?? .zero > self.token)
+        #expect(try await self.store.forceRelease("x").map(\.note) == [nil])
     }
 
     @Test func `a downgrade lets no reader in before the commit`() async throws {

@@ -78,6 +78,17 @@ struct InstallationTests {
         #expect(message.contains("lock_signals") && message.contains("?schema="))
         #expect(try await self.objects == ["lock_signals"])
         #expect(try await self.server.execute("SELECT word FROM \(table)") == ["mine"])
+        let findings = await (try PostgresLockStore(url: self.url())).diagnose()
+        #expect(findings.filter { $0.severity == .problem }.map(\.value) == ["has another table named lock_signals"])
+    }
+
+    @Test func `a lost table is found, and the advice spares the other tables of the schema`() async throws {
+        let migration = try PostgresLockStore.installationSQL(schema: self.schema)
+        try await self.server.execute(migration + #"DROP TABLE "\#(self.schema)".lock_ended"#, as: PostgresServer.role)
+        let message = try await self.refusal(at: self.url())
+        #expect(message.contains("lock_ended") && !message.contains("drop"))
+        let findings = await (try PostgresLockStore(url: self.url())).diagnose()
+        #expect(findings.filter { $0.severity == .problem }.map(\.name) == ["schema \(self.schema)"])
     }
 
     @Test func `reading and diagnosing install nothing, and neither does install=no`() async throws {
@@ -131,5 +142,7 @@ struct InstallationTests {
         let direct = self.url().replacing("?", with: "%3F").replacing("&", with: "%26").replacing("=", with: "%3D")
         let store = try PostgresLockStore(url: url + "&listen=\(direct.replacing("@", with: "%40"))")
         try await eventually { await store.diagnose().last?.value == "arrive" }
+        let refused = try PostgresLockStore(url: url + "&listen=\(direct.replacing("@", with: "-wrong%40"))")
+        #expect(await refused.diagnose().last?.advice?.contains("authentication failed") == true)
     }
 }

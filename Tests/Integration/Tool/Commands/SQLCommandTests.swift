@@ -26,6 +26,14 @@ struct SQLCommandTests {
         }
     }
 
+    @Test
+    func `doctor says when it has to be run`() async throws {
+        let variables = ["HOLDFAST_STORE": try await PostgresRoute.direct.url() + "&install=no"]
+        let result = try await HoldfastProcess.run(["doctor"], in: TestDirectory(), variables: variables)
+        #expect(result.status == 69)
+        #expect(result.output.contains("tables of locks: missing") && result.output.contains("holdfast sql"))
+    }
+
     @Test(arguments: [["--schema", "a\"b"], ["--schema", ""], ["--grant", "a\nb"]])
     func `a name that cannot be used prints no SQL`(arguments: [String]) async throws {
         let result = try await HoldfastProcess.run(["sql"] + arguments, in: TestDirectory())
