@@ -211,6 +211,7 @@ public final class PostgresLockStore: LockStore {
         defer { self.mailbox.detach(listener) }
         var hasAnswered = false
         while !Task.isCancelled {
+            let start = ContinuousClock.now
             do {
                 _ = try await self.commands.send([])
                 hasAnswered = true
@@ -221,7 +222,9 @@ public final class PostgresLockStore: LockStore {
                 if !error.isNotInstalled { try? await Task.sleep(for: .milliseconds(250)) }
             }
             if self.mailbox.hasMore {
-                try? await Task.sleep(for: .milliseconds(10))
+                // The server allows the next sweep after twice the time of the last one, and until then reports no work.
+                let rest = self.mailbox.hasWaiting ? .zero : start.duration(to: .now) * 2
+                try? await Task.sleep(for: rest + .milliseconds(10))
             } else {
                 await listener.wait(isUrgent: self.mailbox.hasWaiting)
             }

@@ -218,6 +218,22 @@ struct ServerFaultTests {
         }
     }
 
+    @Test("the rows of a burst go soon after it, also if sweeps are slow", .row("P5"))
+    func slowSweeps() async throws {
+        let server = try await PostgresServer()
+        let burst = """
+            INSERT INTO holdfast.lock_resources (name, sweep_at) SELECT generate_series(1, 10000), now();
+            CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.03); RETURN NULL; END';
+            CREATE TRIGGER slow AFTER DELETE ON holdfast.lock_resources EXECUTE FUNCTION public.slow()
+            """
+        try await server.execute(PostgresLockStore.installationSQL() + burst, as: PostgresServer.role)
+        try await withLockService(store: PostgresLockStore(url: server.url())) { _ in
+            try await eventually(within: .seconds(30)) {
+                try await server.execute("SELECT count(*) FROM holdfast.lock_resources") == ["0"]
+            }
+        }
+    }
+
     @Test("a full disk refuses new locks and keeps those that are held", .row("P5"), .enabled(if: geteuid() == 0))
     func fullDisk() async throws {
         let server = try await PostgresServer()
