@@ -29,8 +29,10 @@ package final class Libpq: @unchecked Sendable {
     package static var version: String { "\(PQlibVersion() / 10_000).\(PQlibVersion() % 10_000)" }
 
     /// Returns the values in a URL by their names; `nil` if it is invalid.
-    static func parse(_ url: String) -> [String: String]? {
-        guard let first = unsafe PQconninfoParse(url, nil) else { return nil }
+    static func parse(_ url: String) -> [String: String]? { unsafe Self.take(PQconninfoParse(url, nil)) }
+
+    private static func take(_ options: UnsafeMutablePointer<PQconninfoOption>?) -> [String: String]? {
+        guard let first = unsafe options else { return nil }
         defer { unsafe PQconninfoFree(first) }
         var option = unsafe first
         var values: [String: String] = [:]
@@ -43,7 +45,7 @@ package final class Libpq: @unchecked Sendable {
 
     /// Connects, which blocks: only then does libpq pass over silent hosts.
     ///
-    /// Later values replace earlier ones.
+    /// Later values replace earlier ones, unless they are empty.
     init(_ values: KeyValuePairs<String, String>) throws(PostgresFailure) {
         let texts = values.flatMap { [$0.key, $0.value] }
         let bytes = texts.flatMap(\.utf8CString)
@@ -83,6 +85,9 @@ package final class Libpq: @unchecked Sendable {
     }
 
     deinit { unsafe PQfinish(self.handle.pointer) }
+
+    /// The values of the URL, with those of the environment and the service file.
+    var options: [String: String] { unsafe Self.take(PQconninfo(self.handle.pointer)) ?? [:] }
 
     var socket: Int32 { unsafe PQsocket(self.handle.pointer) }
 

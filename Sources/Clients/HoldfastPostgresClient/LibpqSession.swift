@@ -108,10 +108,7 @@ package final class LibpqSession: PostgresSession {
 
     private func serve(_ url: String, secondsPerHost: Int64) {
         do throws(PostgresFailure) {
-            let connection = try Libpq([
-                "fallback_application_name": "holdfast", "connect_timeout": "\(secondsPerHost)",
-                "target_session_attrs": "read-write", "keepalives_idle": "30", "dbname": url, "client_encoding": "UTF8",
-            ])
+            let connection = try PrimarySearch(url: url, secondsPerHost: secondsPerHost).connection()
             defer { withExtendedLifetime(connection) {} }
             let socket = connection.socket
             let caller = self.state.withLock { state in

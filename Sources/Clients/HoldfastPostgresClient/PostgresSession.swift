@@ -58,6 +58,8 @@ public struct PostgresFailure: Error, Sendable, CustomStringConvertible {
 
     /// Whether the session is of no more use.
     ///
-    /// A server that has become read-only is no longer the one to talk to.
-    package var endsSession: Bool { self.state.hasPrefix("08") || self.state.hasPrefix("57P") || self.state == "25006" }
+    /// A server that has become read-only is no longer the one to talk to. A standby refuses unlogged tables with `0A000`.
+    package var endsSession: Bool {
+        self.state.hasPrefix("08") || self.state.hasPrefix("57P") || ["25006", "0A000"].contains(self.state)
+    }
 }

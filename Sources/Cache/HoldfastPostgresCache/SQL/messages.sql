@@ -2,12 +2,13 @@
 -- The messages of the bus and of the change feed. A reader remembers a snapshot and asks for what was committed since,
 -- so that writers need no common counter. Every role can send and read a NOTIFY, so that only says to look here.
 CREATE UNLOGGED TABLE holdfast.cache_messages (
-    xid xid8 DEFAULT pg_current_xact_id(),
-    number bigint GENERATED ALWAYS AS IDENTITY,
+    xid xid8 NOT NULL DEFAULT pg_current_xact_id(),
+    -- No identity: its sequence would be unlogged too, and can be unreadable on a standby that has taken over.
+    sent_at timestamptz NOT NULL DEFAULT clock_timestamp(),
     topic text NOT NULL,
-    payload bytea NOT NULL,
-    PRIMARY KEY (xid, number)
+    payload bytea NOT NULL
 ) WITH (vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0.05);
+CREATE INDEX ON holdfast.cache_messages (xid);
 
 -- One row. A sweep removes the messages that the sweep before it saw, so a reader that has missed two has lost some.
 -- The row goes with the messages in a crash or a failover, and the next one has another epoch.
@@ -27,7 +28,7 @@ BEGIN
         DELETE FROM holdfast.cache_messages WHERE ctid = ANY (ARRAY(
             SELECT ctid FROM holdfast.cache_messages
             WHERE NOT EXISTS (SELECT FROM holdfast.cache_state WHERE id AND swept_at > now() - interval '10 minutes')
-            ORDER BY xid, number LIMIT 4 FOR UPDATE SKIP LOCKED
+            ORDER BY xid LIMIT 4 FOR UPDATE SKIP LOCKED
         ));
     END IF;
     INSERT INTO holdfast.cache_messages (topic, payload) VALUES ($1, $2);
@@ -69,7 +70,7 @@ BEGIN
             SELECT * FROM holdfast.cache_messages WHERE xid >= pg_snapshot_xmax(before)
             UNION ALL
             SELECT * FROM holdfast.cache_messages WHERE xid = ANY (ARRAY(SELECT pg_snapshot_xip(before)))
-        ) AS m WHERE topic = wanted ORDER BY number LIMIT 10001
+        ) AS m WHERE topic = wanted ORDER BY xid, sent_at LIMIT 10001
     ) INTO present, state.epoch, state.sweeps, messages FROM holdfast.cache_state AS s WHERE id;
     is_complete := state.epoch::text = split_part(after, ' ', 1) AND cardinality(messages) <= 10000
         AND state.sweeps <= nullif(split_part(after, ' ', 2), '')::bigint + 1;

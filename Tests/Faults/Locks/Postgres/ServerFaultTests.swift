@@ -129,6 +129,25 @@ struct ServerFaultTests {
         #expect(try await store.acquire(Make.request("x")).token ?? .zero > token)
     }
 
+    @Test("the new primary is found behind poolers that remember the former roles", .row("P3"))
+    func pooledFailover() async throws {
+        let old = try await PostgresServer()
+        let new = try await PostgresServer(following: old)
+        let poolers = [try await old.pooler(), try await new.pooler()]
+        func isGranted(through ports: [UInt16]) async -> Bool {
+            let url = old.url(through: ports, timeout: "2s")
+            return (try? await PostgresLockStore(url: url).acquire(Make.request("x", mode: .shared)).token) != nil
+        }
+        #expect(await isGranted(through: poolers.reversed().map(\.port)))
+        old.process.kill()
+        try await new.promote()
+        try await eventually { await isGranted(through: [poolers[1].port]) }
+        try await eventually { await isGranted(through: poolers.map(\.port)) }
+        try await old.start(following: new)
+        try await Task.sleep(for: .seconds(2))
+        #expect(await isGranted(through: poolers.map(\.port)))
+    }
+
     @Test("no grant is reported while the synchronous standby is missing", .row("P3"))
     func missingStandby() async throws {
         let server = try await PostgresServer()

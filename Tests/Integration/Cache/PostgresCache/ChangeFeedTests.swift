@@ -4,6 +4,7 @@ import HoldfastCache
 import HoldfastPostgresCache
 import HoldfastPostgresClient
 import HoldfastTestSupport
+import HoldfastTesting
 import PostgresTestSupport
 import Testing
 
@@ -189,6 +190,19 @@ struct ChangeFeedTests {
         var changes = try await self.feed(watching: [watched]).changes().makeAsyncIterator()
         try await self.execute("UPDATE \(written) SET price = 2 WHERE id = 200")
         #expect(try await changes.next()?.tables[watched] == .unknown)
+    }
+
+    @Test func `a watched table can be written after a failover`() async throws {
+        let old = try await PostgresServer(settings: ["fsync=off"])
+        let new = try await PostgresServer(settings: ["fsync=off"], following: old)
+        let table = "CREATE TABLE t (id integer PRIMARY KEY); SELECT holdfast.watch_table('t')"
+        try await old.execute(PostgresCacheTier.installationSQL() + table, as: PostgresServer.role)
+        try await eventually { (try? await new.execute("TABLE t")) == [] }
+        old.process.kill()
+        try await new.promote()
+        var changes = try await PostgresChangeFeed(PostgresPool(url: new.url())).changes().makeAsyncIterator()
+        try await new.execute("INSERT INTO t VALUES (1)")
+        #expect(try await changes.next() == TableChanges(table: "t", rows: ["1"]))
     }
 
     @Test func `a foreign child does not make writers fail`() async throws {
