@@ -24,7 +24,7 @@ public struct LockRequest: Sendable, Hashable, Identifiable {
     /// The id of the request and of its grant.
     ///
     /// A repeated request keeps its id. An id is never used for another request.
-    public let id: RequestID
+    public private(set) var id: RequestID
     /// The resource to lock.
     public var resource: Resource
     /// The lock mode.
@@ -70,6 +70,10 @@ public struct LockRequest: Sendable, Hashable, Identifiable {
     /// They are not secret. Deadlock detection uses them: a request that waits for one of these grants also waits for
     /// this request. At most ``Limits/maximumHolding`` are kept, the innermost first.
     public var holding: [String]
+    /// Whether the loss of the lock would only repeat work, as with the load of a cache.
+    ///
+    /// The store then does not wait for its replicas. Otherwise all processes would load while a replica is missing.
+    package var isExpendable = false
 
     /// Creates a request.
     ///
@@ -189,7 +193,7 @@ public struct Conversion: Sendable, Hashable {
 /// The key with which a store finds a grant or a waiting request.
 public struct GrantKey: Sendable, Hashable, Codable {
     /// The id of the request and of its grant.
-    public let id: RequestID
+    public private(set) var id: RequestID
     /// The locked resource.
     public let resource: Resource
 
@@ -208,7 +212,7 @@ public struct GrantKey: Sendable, Hashable, Codable {
 /// machine. Resuming a grant asks the store for its state.
 public struct Grant: Sendable, Hashable, Codable, Identifiable {
     /// The id of the request that acquired the lock.
-    public let id: RequestID
+    public private(set) var id: RequestID
     /// The locked resource.
     public let resource: Resource
     /// The lock mode.
@@ -252,4 +256,13 @@ public struct Grant: Sendable, Hashable, Codable, Identifiable {
 
     /// The key with which a store finds this grant.
     public var key: GrantKey { GrantKey(id: self.id, resource: self.resource) }
+}
+
+extension LockRequest {
+    /// Returns the same request with another id.
+    package func renamed(_ id: RequestID) -> LockRequest {
+        var request = self
+        request.id = id
+        return request
+    }
 }

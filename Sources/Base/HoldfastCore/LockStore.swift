@@ -238,6 +238,15 @@ public struct StoreCapabilities: Sendable, Hashable, Codable {
     public var minimumLease: Duration
     /// The longest supported lease.
     public var maximumLease: Duration
+    /// Whether fencing tokens are microseconds since 1970; `nil` if the store does not say.
+    package private(set) var hasTimesAsTokens: Bool?
+
+    /// The same description, of a store whose fencing tokens are microseconds since 1970.
+    package var withTimesAsTokens: StoreCapabilities {
+        var capabilities = self
+        capabilities.hasTimesAsTokens = true
+        return capabilities
+    }
 
     /// Creates a description of a store.
     ///

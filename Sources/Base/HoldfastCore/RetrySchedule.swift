@@ -43,3 +43,33 @@ public struct RetrySchedule: Sendable, Hashable {
     /// Call it after a success.
     public mutating func reset() { self.last = self.base }
 }
+
+extension RetrySchedule {
+    /// Repeats a call after each transient error, with these pauses.
+    ///
+    /// - Parameters:
+    ///   - attempts: The largest number of calls.
+    ///   - isTransient: Whether to try again after an error.
+    ///   - sleep: Waits for a pause.
+    ///   - call: The call.
+    /// - Returns: The result of the first call that succeeds.
+    /// - Throws: The error of the last call, or that of `sleep`.
+    package func retrying<Result>(
+        attempts: Int = .max,
+        while isTransient: (any Error) -> Bool = { _ in true },
+        sleep: (Duration) async throws -> Void,
+        _ call: () async throws -> Result
+    ) async throws -> Result {
+        var (pauses, left) = (self, attempts)
+        var generator = SystemRandomNumberGenerator()
+        while true {
+            do {
+                return try await call()
+            } catch {
+                left -= 1
+                guard left > 0, isTransient(error) else { throw error }
+                try await sleep(pauses.next(using: &generator))
+            }
+        }
+    }
+}

@@ -29,12 +29,12 @@ public final class CacheService: Sendable {
     struct State: Sendable {
         var phase = Phase.idle
         var caches: [String: any ServedCache] = [:]
-        var starting: [UInt64: OneShotEvent] = [:]
+        var starting: [UInt64: Wakeup] = [:]
         var nextStart: UInt64 = 0
         /// Loads in progress, except abandoned ones.
         var loads = 0
         /// Woken when all loads have ended.
-        var drained: OneShotEvent?
+        var drained: Wakeup?
         /// The error that ends the service.
         var failure: (any Error)?
         /// The parts whose failure was reported to the observer.
@@ -59,11 +59,11 @@ public final class CacheService: Sendable {
     let timers: CacheTimers
     let graph = LoadGraph()
     let observer: (any CacheObserver)?
-    let stopRequest = OneShotEvent()
+    let stopRequest = Wakeup()
     /// Woken when an error ends the service.
-    let failed = OneShotEvent()
+    let failed = Wakeup()
     /// Woken when the service has cancelled its loads and writes, which `run()` then waits for.
-    let stopped = OneShotEvent()
+    let stopped = Wakeup()
     let state = Mutex(State())
     let jobs: (stream: AsyncStream<Job>, input: AsyncStream<Job>.Continuation)
     /// Counted for all services together, because a loader may read the caches of another one.
@@ -120,11 +120,13 @@ public final class CacheService: Sendable {
         self.responder =
             configuration.answersOperators
             ? tier.flatMap { OperatorResponder(tier: $0, origin: origin, clock: time) } : nil
-        tier?.fallback?.watch { [weak self] in self?.tierSwitched($0, named: tier?.name ?? "") }
+        for fallback in self.tier?.traits.fallbacks ?? [] {
+            fallback.watch { [weak self] in self?.tierSwitched($0, named: tier?.name ?? "") }
+        }
     }
 
     /// Handles a switch of a fallback tier, whose versions cannot be compared with those from before.
-    private func tierSwitched(_ change: FallbackTier.Switch, named name: String) {
+    private func tierSwitched(_ change: TierSwitch, named name: String) {
         if case .failed(let error) = change { return self.observe(.tierReturnFailed(tier: name, error: error)) }
         if case .replayed = change { return self.messagesWereLost() }
         for cache in self.caches { cache.forgetVersions() }
@@ -279,9 +281,9 @@ public final class CacheService: Sendable {
     ///
     /// - Throws: ``CacheError`` with code ``CacheError/Code/notRunning``, or `CancellationError`.
     func awaitStart() async throws {
-        let waiting = self.state.withLock { state -> (OneShotEvent, UInt64)? in
+        let waiting = self.state.withLock { state -> (Wakeup, UInt64)? in
             guard state.phase == .idle else { return nil }
-            let slot = OneShotEvent()
+            let slot = Wakeup()
             state.nextStart += 1
             state.starting[state.nextStart] = slot
             return (slot, state.nextStart)
@@ -386,7 +388,7 @@ extension CacheService {
 
     private func work() async throws {
         let start = self.clock.now
-        let starting = self.state.withLock { state -> [OneShotEvent]? in
+        let starting = self.state.withLock { state -> [Wakeup]? in
             guard state.phase == .idle else { return nil }
             state.phase = .running
             defer { state.starting = [:] }
@@ -459,7 +461,7 @@ extension CacheService {
     /// Runs work that may return early, and then waits until the task is cancelled.
     private func hold(_ work: () async throws -> Void) async throws {
         try await work()
-        _ = await OneShotEvent().wait()
+        _ = await Wakeup().wait()
     }
 
     private func listen(_ bus: BusPort) async {
@@ -482,10 +484,10 @@ extension CacheService {
             let end = self.clock.now.after(self.configuration.drainTimeout)
             return await self.deliverChanges(by: end, isLastAttempt: true)
         }
-        let drained = self.state.withLock { state -> OneShotEvent? in
+        let drained = self.state.withLock { state -> Wakeup? in
             state.phase = .draining
             guard state.loads > 0, reasons.contains(.stopped) else { return nil }
-            let slot = OneShotEvent()
+            let slot = Wakeup()
             state.drained = slot
             return slot
         }
@@ -516,7 +518,7 @@ extension CacheService {
         _ = await self.failed.wait()
         if let error = self.state.withLock({ $0.failure }) { throw error }
         // The task was cancelled.
-        _ = await OneShotEvent().wait()
+        _ = await Wakeup().wait()
     }
 
     private func stop() {

@@ -29,7 +29,7 @@ public final class HoldfastService: Sendable {
         var failure: (any Error)?
         var endedParts = 0
         /// Those who wait for the end.
-        var waiting: [OneShotEvent] = []
+        var waiting: [Wakeup] = []
     }
 
     /// How long cancelled work has to end and to release its locks, and a store that refuses has to end the service.
@@ -119,8 +119,8 @@ public final class HoldfastService: Sendable {
     }
 
     /// Returns an event that is woken when the service has ended.
-    fileprivate func endEvent() -> OneShotEvent {
-        let event = OneShotEvent()
+    fileprivate func endEvent() -> Wakeup {
+        let event = Wakeup()
         let hasEnded = self.state.withLock { state in
             if state.phase != .ended { state.waiting.append(event) }
             return state.phase == .ended

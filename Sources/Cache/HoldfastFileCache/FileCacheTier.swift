@@ -51,6 +51,8 @@ public final class FileCacheTier: CacheTier {
 
     /// `file`.
     public let name = "file"
+    /// Counts its keys for operators.
+    public var traits: TierTraits { TierTraits(counting: self) }
     /// Identifies this machine since its last boot.
     public let keyspace: String
     /// How long a call waits for transactions of other processes.

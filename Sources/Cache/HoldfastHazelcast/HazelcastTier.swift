@@ -25,6 +25,8 @@ public final class HazelcastTier: CacheTier, CountingTier {
 
     /// `hazelcast`.
     public var name: String { "hazelcast" }
+    /// Counts its keys for operators.
+    public var traits: TierTraits { TierTraits(counting: self) }
     /// The cluster and the map.
     public var keyspace: String { "hazelcast/\(self.configuration.cluster)/\(self.configuration.map)" }
     /// The timeout of a round trip.

@@ -54,6 +54,8 @@ public final class MemcachedTier: CacheTier {
 
     /// `memcached`.
     public var name: String { "memcached" }
+    /// Counts its keys for operators.
+    public var traits: TierTraits { TierTraits(counting: self) }
     /// The timeout of the connections.
     public var timeout: Duration? { self.client.configuration.timeout }
     /// `true`: one process loads a key for all, also without a lock service.

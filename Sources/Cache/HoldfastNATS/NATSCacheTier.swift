@@ -20,6 +20,8 @@ public final class NATSCacheTier: CacheTier, CountingTier {
 
     /// `nats`.
     public var name: String { "nats" }
+    /// Counts its keys for operators.
+    public var traits: TierTraits { TierTraits(counting: self) }
     /// The bucket.
     public var keyspace: String { "nats/\(self.configuration.bucket)" }
     /// The timeout of a round trip.

@@ -23,6 +23,8 @@ public final class PostgresCacheTier: CacheTier, CountingTier {
 
     /// `postgres`.
     public var name: String { "postgres" }
+    /// Counts its keys for operators.
+    public var traits: TierTraits { TierTraits(counting: self) }
     /// The schema.
     public var keyspace: String { "postgres/\(self.pool.settings.schema)" }
     /// The timeout of a round trip.

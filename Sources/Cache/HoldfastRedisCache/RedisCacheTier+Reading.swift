@@ -30,10 +30,15 @@ extension RedisCacheTier {
     /// - Returns: An entry for each key, in order, and generations that are not newer than the entries.
     /// - Throws: `CacheError`.
     public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
+        try await self.read(keys, in: namespace, for: .unnamed)
+    }
+
+    /// Reads entries and generations as ``read(_:in:)`` does, and reserves the keys that a load will write.
+    public func read(_ keys: [String], in namespace: String, for purpose: TierReadPurpose) async throws -> TierReading {
         try CacheLimits.check(keys, in: namespace)
         let names = self.keys(namespace)
         let entries = keys.map { names.entry($0) }
-        let isInspection = TierReadPurpose.current == .inspection
+        let isInspection = purpose == .inspection
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             var found = try await self.fetch(entries, names: names)
             if !found.record.lasts(from: found.time) {
@@ -49,15 +54,17 @@ extension RedisCacheTier {
                 if !entries.isEmpty { found = try await self.fetch(entries, names: names) }
                 found.record = try Self.generationRecord(reply)
             }
-            if TierReadPurpose.current?.reservation != nil { await self.decideOnLoadLocks() }
+            if purpose.reservation != nil { await self.decideOnLoadLocks() }
             if !isInspection {
                 self.seen.withLock { seen in
                     if seen.count >= Self.namespaces { seen = [:] }
                     seen[Array(names.generations.utf8)] = found.record.marks.current
                 }
             }
-            var reading = found.record.reading(try await self.entries(found.values, at: entries, time: found.time))
-            reading.entries = try await self.removingRestored(reading.entries, at: entries)
+            var reading = found.record.reading(
+                try await self.entries(found.values, at: entries, time: found.time, for: purpose)
+            )
+            reading.entries = try await self.removingRestored(reading.entries, at: entries, for: purpose)
             return reading
         }
     }
@@ -162,8 +169,7 @@ extension RedisCacheTier {
         guard !tags.isEmpty else { return [] }
         let names = self.keys(namespace)
         let keys = [names.generations, names.index] + tags.flatMap { names.tag($0) }
-        let hasRead =
-            TierReadPurpose.current != .inspection && self.seen.withLock { $0[Array(names.generations.utf8)] != nil }
+        let hasRead = self.seen.withLock { $0[Array(names.generations.utf8)] != nil }
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             let reply = try await self.client.run(CacheScripts.tags, keys: keys, arguments: [hasRead ? "1" : "0"])
             guard let replies = reply.elements, replies.count == tags.count else { throw CacheFailure.unreadable }
@@ -194,13 +200,13 @@ extension RedisCacheTier {
     private func entries(
         _ replies: ArraySlice<RedisReply>,
         at keys: [String],
-        time: UInt64
+        time: UInt64,
+        for purpose: TierReadPurpose
     ) async throws(LockError) -> [TierEntry] {
         guard replies.count == keys.count else { throw CacheFailure.unreadable }
         var entries: [TierEntry] = []
         entries.reserveCapacity(keys.count)
-        let purpose = TierReadPurpose.current
-        let reservation = purpose?.reservation
+        let reservation = purpose.reservation
         var again: [Int] = []
         for (index, reply) in replies.enumerated() {
             let bytes = try Self.bytes(reply)
@@ -209,7 +215,7 @@ extension RedisCacheTier {
             // Only the server can tell whether an entry that was written over a tombstone has ended.
             if record?.kind == .ending {
                 again.append(index)
-            } else if case .load(let timeout)? = purpose,
+            } else if let timeout = purpose.loadTimeout,
                 record?.mayExpire(duringLoadAt: time, timeout: timeout) ?? bytes.isEmpty
             {
                 again.append(index)

@@ -7,13 +7,6 @@ import Synchronization
 
 /// Changes that wait for replicas.
 extension RedisCacheTier {
-    /// Whether a write or an invalidation of this task waits for replicas.
-    ///
-    /// Holdfast's own namespaces have the locks of loads and the reports for operators, which a failover may lose.
-    static func awaitsReplicas(in namespace: String) -> Bool {
-        TierReadPurpose.current != .expendable && !namespace.hasPrefix("holdfast:")
-    }
-
     /// Runs a script that changes a key.
     func change(
         _ key: String,
@@ -81,8 +74,6 @@ extension RedisCacheTier: ReplicaReadingTier {
             }
         return masters.flatMap { $0.replicas?.statuses ?? [] }.sorted { $0.server < $1.server }
     }
-
-    package var readsFromReplicas: Bool { self.connection.configuration.readsFromReplicas }
 
     package func replicaRead(
         of keys: [String],

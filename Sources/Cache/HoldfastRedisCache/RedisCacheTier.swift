@@ -56,6 +56,14 @@ public final class RedisCacheTier: CacheTier {
     /// The connections.
     public let connection: RedisCacheConnection
 
+    /// Counts and measures its keys for operators, and reads replicas if it is configured to.
+    public var traits: TierTraits {
+        var traits = TierTraits(server: self) { ($0.counter, $0.gauge) = (self, self) }
+        traits.replicas = self.connection.configuration.readsFromReplicas ? self : nil
+        traits.decidesOnLoadLocksLate = true
+        return traits
+    }
+
     /// Whether a service without a lock service keeps the locks of its loads in this tier.
     ///
     /// Unless it was set, this is so once a load has found that the server evicts keys, which a lock service refuses.
@@ -192,19 +200,19 @@ public final class RedisCacheTier: CacheTier {
             )
         }
         let keys = self.keys(namespace)
-        let awaitsReplicas = Self.awaitsReplicas(in: namespace)
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             try await self.client.atOnce(writes) { write throws(LockError) in
-                try await self.write(write, at: keys.entry(write.key), awaitsReplicas: awaitsReplicas)
+                try await self.write(write, at: keys.entry(write.key))
             }
         }
     }
 
-    private func write(_ write: TierWrite, at key: String, awaitsReplicas: Bool) async throws(LockError)
-        -> TierWriteReply
-    {
+    private func write(_ write: TierWrite, at key: String) async throws(LockError) -> TierWriteReply {
+        let awaitsReplicas = write.purpose != .expendable
         // The server has restarted since the writer's read, and may have lost a removal.
-        if case .version(let seen) = write.condition, try await self.isRestored(seen, at: key) {
+        if case .version(let seen) = write.condition, write.purpose != .storage,
+            try await self.isRestored(seen, at: key)
+        {
             return .refused(version: seen)
         }
         let condition =
@@ -228,7 +236,7 @@ public final class RedisCacheTier: CacheTier {
         guard let parts = answer.reply.elements, parts.count == 2, let version = parts[1].version else {
             throw CacheFailure.unreadable
         }
-        let needsReplicas = awaitsReplicas && TierReadPurpose.current != .queuedChange
+        let needsReplicas = awaitsReplicas && write.purpose != .queuedChange
         if parts[0] == .integer(1) {
             if needsReplicas { try self.requireConfirmations(of: [answer]) }
             return .written(version: version)
@@ -308,9 +316,9 @@ public final class RedisCacheTier: CacheTier {
             case .tag(let tag): (names.tag(tag), "tag", "")
             }
         let keys = [names.generations, names.index] + tagKeys
-        let (key, awaitsReplicas) = (tagKeys.first ?? names.generations, Self.awaitsReplicas(in: namespace))
+        let key = tagKeys.first ?? names.generations
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
-            let answer = try await self.change(key, awaitsReplicas: awaitsReplicas) { encoder, isKnown in
+            let answer = try await self.change(key, awaitsReplicas: true) { encoder, isKnown in
                 CacheScripts.invalidate.begin(&encoder, keys: keys.count, arguments: 3, isKnown: isKnown)
                 for part in keys + [word, String(ttl), prefix] { encoder.part(part) }
             }
@@ -324,8 +332,6 @@ public final class RedisCacheTier: CacheTier {
         max(1, min(duration, self.longest).millisecondsRoundedUp)
     }
 }
-
-extension RedisCacheTier: LateLoadLockTier {}
 
 extension RedisReply {
     /// The reply as a version or generation.

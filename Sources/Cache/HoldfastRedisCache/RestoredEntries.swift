@@ -52,7 +52,7 @@ extension RedisCacheTier {
     ///
     /// Other users of the tier, such as a store of sessions, cannot load their values again, and keep them.
     func isRestored(_ version: UInt64, at key: String) async throws(LockError) -> Bool {
-        guard version != 0, TierReadPurpose.current != nil else { return false }
+        guard version != 0 else { return false }
         let master: RedisMaster =
             switch self.connection.access.servers {
             case .one(let master): master
@@ -62,11 +62,14 @@ extension RedisCacheTier {
     }
 
     /// Replaces the records of a snapshot by tombstones, whose versions a write can be based on.
-    func removingRestored(_ entries: [TierEntry], at keys: [String]) async throws(LockError) -> [TierEntry] {
+    func removingRestored(_ entries: [TierEntry], at keys: [String], for purpose: TierReadPurpose)
+        async throws(LockError) -> [TierEntry]
+    {
+        guard purpose != .storage else { return entries }
         var entries = entries
         for (index, key) in keys.enumerated() where try await self.isRestored(entries[index].version, at: key) {
             entries[index].payload = nil
-            guard let purpose = TierReadPurpose.current, purpose != .inspection else { continue }
+            guard purpose != .inspection else { continue }
             // If the server accepts no writes, the read still succeeds.
             let answer = try? await self.remove(
                 at: key,

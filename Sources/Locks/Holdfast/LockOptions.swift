@@ -51,6 +51,8 @@ public struct LockOptions: Sendable, Hashable {
     /// not queue waits for the reply first, and so does ``LockService/run()`` before it returns.
     /// Before macOS 26, and with the clock of a test, the setting has no effect.
     public var awaitsRelease = true
+    /// Whether the loss of the lock would only repeat work; see `LockRequest.isExpendable`.
+    package var isExpendable = false
 
     /// Creates options.
     ///

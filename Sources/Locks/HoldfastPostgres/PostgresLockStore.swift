@@ -33,7 +33,7 @@ public final class PostgresLockStore: LockStore {
         modes: Set(LockMode.Kind.allCases),
         converts: true,
         showsWaits: true
-    )
+    ).withTimesAsTokens
     /// The connections.
     public let pool: PostgresPool
 

@@ -42,7 +42,7 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
         modes: Set(LockMode.Kind.allCases),
         converts: true,
         showsWaits: true
-    )
+    ).withTimesAsTokens
 
     /// The interval at which the store checks whether the processes ahead of waiting requests are alive.
     ///

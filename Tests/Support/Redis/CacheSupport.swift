@@ -54,8 +54,10 @@ extension CacheTier {
     }
 
     /// What is there; its age apart.
-    package func get(_ key: String, in namespace: String = "n") async throws -> TierEntry {
-        let entry = try await self.read([key], in: namespace).entries[0]
+    package func get(_ key: String, in namespace: String = "n", for purpose: TierReadPurpose = .storage) async throws
+        -> TierEntry
+    {
+        let entry = try await self.read([key], in: namespace, for: purpose).entries[0]
         return TierEntry(payload: entry.payload, version: entry.version)
     }
 }

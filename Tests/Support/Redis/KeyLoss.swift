@@ -58,9 +58,7 @@ package enum KeyLoss {
                             try await change(caches[1], key)
                             try bench.lose([bench.at("n:\(key)")])
                             if isLoadedAgain {
-                                _ = try await TierReadPurpose.$current.withValue(.load(timeout: .seconds(600))) {
-                                    try await tier.read([key], in: "n")
-                                }
+                                _ = try await tier.read([key], in: "n", for: .load(timeout: .seconds(600)))
                             }
                             return "old"
                         }

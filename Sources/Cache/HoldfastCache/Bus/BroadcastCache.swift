@@ -29,7 +29,7 @@ extension CacheService {
         configure: (inout CacheConfiguration<Key, Value>) -> Void = { _ in }
     ) throws(CacheError) -> Cache<Key, Value> {
         // The URL `memory:` stands for one process, which has nobody to tell.
-        guard self.bus != nil || self.tier?.tier is MemoryTier else {
+        guard self.bus != nil || self.tier?.traits.servers.first?.isInProcess == true else {
             throw CacheError(
                 .invalidArgument,
                 "a broadcast cache needs a bus: CacheService(bus:), or a URL with redis:, file: or memory:"

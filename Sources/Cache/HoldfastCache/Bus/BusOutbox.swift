@@ -31,7 +31,7 @@ package struct BusOutbox: Sendable {
     private let origin: UInt64
     /// The keyspace of the tier; see ``CacheTier/keyspace``.
     package var keyspace = ""
-    private let hasSides: Bool
+    private let hasFallback: Bool
     private var sequence: UInt64 = 0
     private var queue: [Queued] = []
     /// The positions of changes in the queue.
@@ -42,10 +42,10 @@ package struct BusOutbox: Sendable {
     ///
     /// - Parameters:
     ///   - origin: The number of this process on the bus.
-    ///   - hasSides: Whether the lowest bit of versions and generations tells which of two tiers they are from.
-    package init(origin: UInt64, hasSides: Bool = false) {
+    ///   - hasFallback: Whether the lowest bit of versions and generations tells which of two tiers they are from.
+    package init(origin: UInt64, hasFallback: Bool = false) {
         self.origin = origin
-        self.hasSides = hasSides
+        self.hasFallback = hasFallback
     }
 
     /// Whether the queue is empty.
@@ -54,7 +54,7 @@ package struct BusOutbox: Sendable {
     /// Adds a change.
     package mutating func add(_ change: BusMessage.Change, in namespace: String) {
         guard let (kind, number, text) = change.parts else { return }
-        let side = self.hasSides ? number & 1 : 0
+        let side = self.hasFallback ? number & 1 : 0
         let name = Name(namespace: namespace, kind: kind, text: Array(text.utf8), side: side)
         let queued = Queued(namespace: namespace, number: number, change: change)
         if let index = self.indexByName[name] {

@@ -30,7 +30,7 @@ final class BusPort: Sendable {
         /// Why the bus has ended since it last listened.
         var runError: (any Error)?
         /// The tasks that wait until the bus listens.
-        var waiters: [OneShotEvent] = []
+        var waiters: [Wakeup] = []
     }
 
     private let bus: any CacheBus
@@ -40,8 +40,8 @@ final class BusPort: Sendable {
     private let timers: CacheTimers
     private let state: Mutex<State>
     /// Woken when all messages are sent, and after each failure.
-    private let progress = OneShotEvent()
-    private let wake = OneShotEvent()
+    private let progress = Wakeup()
+    private let wake = Wakeup()
     private let listening = Atomic<Bool>(false)
     private let hasDropped = Atomic<Bool>(false)
 
@@ -58,7 +58,7 @@ final class BusPort: Sendable {
         self.timers = host.timers
         self.origin = origin
         self.keyspace = tier?.keyspace ?? ""
-        var outbox = BusOutbox(origin: origin, hasSides: tier?.fallback != nil)
+        var outbox = BusOutbox(origin: origin, hasFallback: tier?.traits.hasFallback ?? false)
         outbox.keyspace = self.keyspace
         self.state = Mutex(State(outbox: outbox))
     }
@@ -114,7 +114,7 @@ final class BusPort: Sendable {
 
     /// Waits until messages arrive, for a limited time or until the task is cancelled.
     func awaitListening(for limit: Duration) async {
-        let event = OneShotEvent()
+        let event = Wakeup()
         self.state.withLock { $0.waiters.append(event) }
         defer { self.state.withLock { $0.waiters.removeAll { $0 === event } } }
         guard !self.isListening else { return }

@@ -46,7 +46,7 @@ final class KeyWatches: Sendable {
 /// The watch of one operation.
 final class KeyWatch: Sendable {
     /// Woken by each report.
-    let slot = OneShotEvent()
+    let slot = Wakeup()
     /// The highest versions that were reported, by their lowest bit; 0 for none.
     private let changed = Mutex<(even: UInt64, odd: UInt64)>((0, 0))
 
@@ -54,12 +54,12 @@ final class KeyWatch: Sendable {
     ///
     /// - Parameters:
     ///   - version: The version.
-    ///   - hasSides: Whether versions with different lowest bits cannot be compared.
+    ///   - hasFallback: Whether versions with different lowest bits cannot be compared.
     /// - Returns: Whether it is.
-    func admits(_ version: UInt64, hasSides: Bool) -> Bool {
+    func admits(_ version: UInt64, hasFallback: Bool) -> Bool {
         let newest = self.changed.withLock { $0 }
         guard max(newest.even, newest.odd) <= version else { return false }
-        return !hasSides || [newest.even, newest.odd].allSatisfy { TierSide.areComparable($0, to: version) }
+        return !hasFallback || [newest.even, newest.odd].allSatisfy { TierSide.areComparable($0, to: version) }
     }
 
     fileprivate func notify(version: UInt64, isChange: Bool) {

@@ -264,7 +264,7 @@ extension TierClient {
             return CacheExplanation.Tier(name: name, standing: .unshareable)
         }
         do {
-            return try await self.tier.tier.steadily {
+            return try await self.tier.tier.retryingOnFailover {
                 let reading = try await self.tier.ask(.read) { try await $0.read([text], in: self.namespace) }
                 let entry = reading.entries.first ?? .absent
                 return try await self.describe(entry, for: text, generations: reading.marks)

@@ -56,18 +56,6 @@ public final class FallbackTier: CacheTier {
         public var refusedWrites = 0
     }
 
-    /// A change of the tier in use.
-    enum Switch: Sendable {
-        case toSecondary(any Error)
-        case toPrimary
-        /// The primary has got changes that a process had recorded.
-        case replayed
-        /// The primary could not be used again.
-        ///
-        /// The secondary stays in use.
-        case failed(any Error)
-    }
-
     struct State: Sendable {
         var breaker = CircuitBreaker()
         /// Whether the secondary is in use.
@@ -94,7 +82,7 @@ public final class FallbackTier: CacheTier {
         /// The namespaces whose entries in the secondary are from an earlier outage.
         var staleNamespaces: Set<String> = []
         var counts = Counts()
-        var listeners: [@Sendable (Switch) -> Void] = []
+        var listeners: [@Sendable (TierSwitch) -> Void] = []
     }
 
     /// The maximum TTL of an entry in the secondary.
@@ -131,6 +119,17 @@ public final class FallbackTier: CacheTier {
     /// The names of both tiers, such as `redis+disk`.
     public var name: String { "\(self.primary.name)+\(self.secondary.name)" }
 
+    /// The primary and the secondary.
+    public var wrapped: [any CacheTier] { [self.primary, self.secondary] }
+
+    /// Those of the primary, with a secondary store.
+    public var traits: TierTraits {
+        var traits = TierTraits(of: [self.primary])
+        traits.fallbacks.append(self)
+        traits.decidesOnLoadLocksLate = false
+        return traits
+    }
+
     /// The keyspace of the primary.
     public var keyspace: String { self.primary.keyspace }
 
@@ -138,7 +137,7 @@ public final class FallbackTier: CacheTier {
     public var timeout: Duration? { self.primary.timeout }
 
     /// The larger uncertainty of the two tiers.
-    public var timeUncertainty: Duration { max(self.primary.timeUncertainty, self.secondary.timeUncertainty) }
+    public var timeUncertainty: Duration { self.wrapped.timeUncertainty }
 
     /// Whether the secondary is in use.
     public var isOut: Bool { self.state.withLock { $0.isOut } }
@@ -150,11 +149,11 @@ public final class FallbackTier: CacheTier {
     public var counts: Counts { self.state.withLock { $0.counts } }
 
     /// Reports each change of the tier in use, outside of all locks.
-    func watch(_ listener: @escaping @Sendable (Switch) -> Void) {
+    func watch(_ listener: @escaping @Sendable (TierSwitch) -> Void) {
         self.state.withLock { $0.listeners.append(listener) }
     }
 
-    func notify(_ change: Switch) {
+    func notify(_ change: TierSwitch) {
         for listener in self.state.withLock({ $0.listeners }) { listener(change) }
     }
 
@@ -172,10 +171,16 @@ public final class FallbackTier: CacheTier {
 
     /// See ``CacheTier``.
     public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
+        try await self.read(keys, in: namespace, for: .unnamed)
+    }
+
+    /// See ``CacheTier``.
+    public func read(_ keys: [String], in namespace: String, for purpose: TierReadPurpose) async throws -> TierReading {
         try CacheLimits.check(keys, in: namespace)
         return try await self.ask(namespace) { tier, side in
             let maximumAge = side == .primary ? self.maximumVerifiedAge : nil
-            var reading = try await tier.read(keys, in: namespace)
+            var reading = try await tier.read(keys, in: namespace, for: purpose)
+            if side == .secondary { reading.isOfSecondary = true }
             for index in reading.entries.indices {
                 if let maximumAge, reading.entries[index].age >= maximumAge { reading.entries[index].payload = nil }
                 reading.entries[index].version = side.outward(reading.entries[index].version)
@@ -537,7 +542,7 @@ extension FallbackTier {
         /// Whether an attempt is in progress.
         var isRunning = false
         /// Callers that wait for the end of the first attempt.
-        var waiting: [OneShotEvent] = []
+        var waiting: [Wakeup] = []
 
         /// Whether no attempt has failed.
         var isFirst: Bool { self.at == 0 }
@@ -663,7 +668,7 @@ extension FallbackTier {
 
     private enum ReplayRole {
         case none, leads
-        case waits(OneShotEvent)
+        case waits(Wakeup)
     }
 
     /// Replays the records of earlier outages to the primary, which the processes of that time may have left.
@@ -672,7 +677,7 @@ extension FallbackTier {
             guard state.unverifiedBefore != nil, state.earlierOutages.at <= self.clock.now else { return .none }
             if state.earlierOutages.isRunning {
                 guard state.earlierOutages.isFirst else { return .none }
-                let slot = OneShotEvent()
+                let slot = Wakeup()
                 state.earlierOutages.waiting.append(slot)
                 return .waits(slot)
             }
@@ -708,10 +713,7 @@ extension FallbackTier {
     }
 }
 
-extension CacheTier {
-    /// This tier, if it has a secondary one, so that its versions can be from two tiers.
-    var fallback: FallbackTier? { self as? FallbackTier }
-}
+extension FallbackTier: SwitchingTier {}
 
 extension CacheError {
     /// Whether the tier works and rejects the request.

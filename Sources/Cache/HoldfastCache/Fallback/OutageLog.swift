@@ -116,30 +116,3 @@ struct OutageLog: Sendable, Hashable {
         return logs
     }
 }
-
-/// Which of two tiers a version or a generation is from.
-///
-/// Its lowest bit is that of the tier.
-enum TierSide: UInt64, Sendable {
-    case primary = 0
-    case secondary = 1
-
-    /// Adds the tier to a version or generation; 0 stays 0.
-    func outward(_ number: UInt64) -> UInt64 { number == 0 ? 0 : number << 1 | self.rawValue }
-
-    /// Adds the tier to the current generation of a namespace.
-    ///
-    /// Unlike other numbers, 0 gets the bit of the tier too, so that the generations of both tiers always differ.
-    func outwardGeneration(_ generation: UInt64) -> UInt64 { generation << 1 | self.rawValue }
-
-    /// Removes the tier from a number.
-    func inward(_ number: UInt64) -> UInt64 { number >> 1 }
-
-    /// Whether a number is from this tier, or 0.
-    func owns(_ number: UInt64) -> Bool { number == 0 || number & 1 == self.rawValue }
-
-    /// Whether two numbers can be compared: they are from the same tier, or one is 0.
-    static func areComparable(_ one: UInt64, to other: UInt64) -> Bool {
-        one == 0 || other == 0 || one & 1 == other & 1
-    }
-}

@@ -25,8 +25,8 @@ final class InvalidationRecovery: Sendable {
     private let clock: CacheClock
     private let state = Mutex(State())
     /// Woken with `signal` by new work, and with `timer` at the end of a pause.
-    private let wake = OneShotEvent()
-    private let attemptEnded = OneShotEvent()
+    private let wake = Wakeup()
+    private let attemptEnded = Wakeup()
 
     init(_ namespace: String, tier: GuardedTier, service: CacheService) {
         self.namespace = namespace

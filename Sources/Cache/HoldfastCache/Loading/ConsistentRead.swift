@@ -56,7 +56,7 @@ struct ConsistentRead<Key: Hashable & Sendable, Value: Sendable> {
             let key = asked[index]
             cache.count(lookup)
             if case .unavailable(let error) = lookup { throw error }
-            guard !tierClient.isOfSecondary(lookup) else {
+            guard lookup.keyState?.isOfSecondary != true else {
                 throw CacheError(
                     .tierUnavailable,
                     "the primary of the \(tierClient.tier.name) tier is down, and its secondary cannot confirm a value"
@@ -112,13 +112,5 @@ extension Cache {
     func countMiss(of key: Key) {
         self.locked(Self.hash(key)) { $0.counts.misses &+= 1 }
         self.groups?.countMiss(key)
-    }
-}
-
-extension TierClient {
-    /// Whether the secondary of a ``FallbackTier`` has answered, which lacks the changes of processes that reach the
-    /// primary.
-    func isOfSecondary(_ lookup: Lookup) -> Bool {
-        self.tier.hasSides && lookup.keyState.map { $0.generation & 1 == TierSide.secondary.rawValue } ?? false
     }
 }

@@ -67,7 +67,7 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     /// The level of the read that began the load, and when it began.
     let requirement: Requirement
     /// Woken when the load has ended, was abandoned, or must not be stored any more.
-    let stop = OneShotEvent()
+    let stop = Wakeup()
     /// Whether the loader was called, so that the load no longer waits for the tier or another process.
     let isCallingLoader = Atomic(false)
     /// The locks for which the load has had to wait.

@@ -177,9 +177,12 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// - Returns: The other keys.
     private func readTier(for items: [Item], in tierClient: Client, mayUseReplica: Bool = false) async -> [Item] {
         guard !items.isEmpty else { return [] }
-        let lookups = await TierReadPurpose.$current.withValue(.load(timeout: self.options.hardTimeout)) {
-            await tierClient.lookUp(items.compactMap(\.name), by: self.budget, mayUseReplica: mayUseReplica)
-        }
+        let lookups = await tierClient.lookUp(
+            items.compactMap(\.name),
+            for: .load(timeout: self.options.hardTimeout),
+            by: self.budget,
+            mayUseReplica: mayUseReplica
+        )
         return zip(items, lookups).compactMap { item, found in
             let lookup = self.limitingAge(found, of: item, in: tierClient)
             self.cache.count(lookup)
@@ -225,7 +228,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             defer { span?.end() }
             do {
                 let resource = tierClient.resource(item.name ?? "")
-                let lease = try await locks.tryAcquire(resource, lease: tierClient.loadLease, by: self.lockBudget)
+                let lease = try await locks.tryAcquire(resource, options: tierClient.loadLock, by: self.lockBudget)
                 return lease.map { .lease($0) } ?? .heldElsewhere
             } catch {
                 return .unknown(error)
@@ -431,7 +434,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             group.addTask {
                 do {
                     let resource = tierClient.resource(item.name ?? "")
-                    return .lease(try await locks.wait(for: resource, lease: tierClient.loadLease, by: budget))
+                    return .lease(try await locks.wait(for: resource, options: tierClient.loadLock, by: budget))
                 } catch {
                     return .unknown(error)
                 }
@@ -537,7 +540,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     /// Whether the level of the load allows a value of the tier.
     private func mayUse(_ lookup: Client.Lookup) -> Bool {
-        self.level == .memory || self.level == .confirmed && self.cache.tierClient?.isOfSecondary(lookup) == false
+        self.level == .memory || self.level == .confirmed && lookup.keyState?.isOfSecondary == false
     }
 
     /// Whether a fresh entry of the tier ends a load.
@@ -678,7 +681,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             )
         {
             write.token = item.lease?.fencingToken.rawValue ?? 0
-            return write
+            return write.expendable
         }
         self.cache.counts.withLock { $0.unshared &+= 1 }
         self.cache.service.observe(.unshared(cache: self.cache.name))

@@ -16,7 +16,7 @@ extension KeyRead {
     func end(of load: Load, for caller: Int) async -> Load.WaitEnd {
         let (held, outer) = (HeldLocks.current, LockWait.observer)
         guard held != nil || outer != nil else { return await load.wait(caller) }
-        let isElsewhere = OneShotEvent()
+        let isElsewhere = Wakeup()
         load.lockWaits.observe(as: caller) { wait in
             if held?.block(wait) ?? false { return load.release(caller, with: .blocked) }
             if wait == .unknown { isElsewhere.wake(.signal) }

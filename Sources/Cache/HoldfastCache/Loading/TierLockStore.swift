@@ -3,9 +3,6 @@
 import Holdfast
 package import HoldfastCore
 
-/// A tier whose ``CacheTier/keepsLoadLocks`` can become true with the first read of a load.
-package protocol LateLoadLockTier: CacheTier {}
-
 /// Keeps the locks of loads in the tier itself, for services without a lock service.
 ///
 /// A lock is an entry whose TTL is the lease. It is taken by a conditional write, whose version is the fencing token.
@@ -47,7 +44,7 @@ package struct TierLockStore: LockStore {
 
     /// Returns a lock service on a tier; `nil` unless the tier may keep the locks of loads.
     static func service(on tier: (any CacheTier)?, clock: any LeaseClock) throws(CacheError) -> LockService? {
-        guard let tier, tier.keepsLoadLocks || tier is any LateLoadLockTier else { return nil }
+        guard let tier, tier.keepsLoadLocks || tier.traits.decidesOnLoadLocksLate else { return nil }
         do {
             return try LockService(store: TierLockStore(tier), clock: clock)
         } catch {
@@ -105,7 +102,7 @@ package struct TierLockStore: LockStore {
     }
 
     package func status(of resource: Resource) async throws -> ResourceStatus {
-        let holder = try await self.read(resource).claim.map { claim in
+        let holder = try await self.read(resource, for: .inspection).claim.map { claim in
             Holder(
                 reference: claim.id.reference,
                 owner: claim.owner,
@@ -128,12 +125,16 @@ package struct TierLockStore: LockStore {
     }
 
     /// Waits until the task is cancelled; the cache service runs the tier.
-    package func run() async { _ = await OneShotEvent().wait() }
+    package func run() async { _ = await Wakeup().wait() }
 
     // MARK: - Entries
 
-    private func read(_ resource: Resource) async throws -> (claim: Claim?, version: UInt64) {
-        let reading = try await self.call { try await self.tier.read([resource.name], in: Self.namespace) }
+    private func read(_ resource: Resource, for purpose: TierReadPurpose = .lookup) async throws -> (
+        claim: Claim?, version: UInt64
+    ) {
+        let reading = try await self.call {
+            try await self.tier.read([resource.name], in: Self.namespace, for: purpose)
+        }
         let entry = reading.entries.first ?? .absent
         var claim = entry.payload.flatMap { try? JSONCacheCodec<Claim>().decode($0[...]) }
         if claim?.token == nil { claim?.token = entry.version }
@@ -150,7 +151,7 @@ package struct TierLockStore: LockStore {
             timeToLive: max(ttl, Self.minimumTTL),
             condition: .version(seen)
         )
-        let replies = try await self.call { try await self.tier.write([write], in: Self.namespace) }
+        let replies = try await self.call { try await self.tier.write([write.expendable], in: Self.namespace) }
         return if case .written(let version)? = replies.first { version } else { nil }
     }
 

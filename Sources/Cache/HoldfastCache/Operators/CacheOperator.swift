@@ -91,7 +91,7 @@ public final class CacheOperator: Sendable {
             var (watchProblem, memory, processes): (String?, TierMemory?, [ProcessReport]) = (nil, nil, [])
             // One shard that is down must not hide the reports, which are on the first one.
             do { memory = try await self.tierMemory() } catch let error as CacheError
-                where !error.isTierOutage || self.tier.servers.count > 1
+                where !error.isTierOutage || self.tier.traits.servers.count > 1
             {
                 overview.problems.append("the memory of the tier is unknown: \(error.message)")
             }
@@ -137,7 +137,7 @@ public final class CacheOperator: Sendable {
     /// - Throws: ``CacheError``.
     package func tierMemory() async throws -> TierMemory? {
         var servers: [TierMemory] = []
-        for case let tier as any MeasuredTier in self.tier.servers { servers += try await tier.memory() }
+        for tier in self.tier.traits.servers.compactMap(\.gauge) { servers += try await tier.memory() }
         guard !servers.isEmpty else { return nil }
         let limits = servers.compactMap(\.maximum)
         return TierMemory(

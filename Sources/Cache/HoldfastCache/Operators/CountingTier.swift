@@ -67,7 +67,7 @@ package struct TierCensus: Sendable {
     /// Creates a count of one namespace, which has numbers even if it is empty, or of all.
     package init(of namespace: String?, in tier: any CacheTier) {
         self.namespace = namespace
-        self.servers = tier.servers.compactMap { $0 as? any CountingTier }[...]
+        self.servers = tier.traits.servers.compactMap(\.counter)[...]
         if let namespace { self.counts[Array(namespace.utf8)] = KeyCounts() }
     }
 

@@ -8,7 +8,7 @@ import Synchronization
 /// The first caller runs the query in its own task. If that is cancelled, the next one takes over.
 final class SharedQuery<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private enum State {
-        case running(waiting: [OneShotEvent])
+        case running(waiting: [Wakeup])
         case ended(Result<Value, any Error>, until: Int64)
     }
 
@@ -24,7 +24,7 @@ final class SharedQuery<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Returns the result of the query for a key, and runs it unless another caller does or just did.
     func value(for key: Key, query: () async throws -> Value) async throws -> Value {
         while true {
-            let (event, now) = (OneShotEvent(), self.clock.now)
+            let (event, now) = (Wakeup(), self.clock.now)
             let state = self.states.withLock { states in
                 states = states.filter { if case .ended(_, let until) = $0.value { now < until } else { true } }
                 let state = states[key]

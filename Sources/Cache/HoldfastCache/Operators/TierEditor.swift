@@ -100,7 +100,7 @@ package actor TierEditor {
         self.clock = clock
         let origin = UInt64.random(in: 1...UInt64.max)
         self.writer = ProcessIdentity.current(instance: origin).name
-        self.outbox = BusOutbox(origin: origin, hasSides: inspector.tier.fallback != nil)
+        self.outbox = BusOutbox(origin: origin, hasFallback: inspector.tier.traits.hasFallback)
         self.outbox.keyspace = inspector.tier.keyspace
     }
 
@@ -350,8 +350,8 @@ package actor TierEditor {
     private static func made(_ failure: CacheError) -> CacheError {
         CacheError(
             failure.code,
-            "\(CacheError.afterChange) running services were not notified: \(failure.message)",
-            underlying: failure
+            "the change was made, but running services were not notified: \(failure.message)",
+            underlying: UnpublishedChange(cause: failure)
         )
     }
 
@@ -371,9 +371,12 @@ package actor TierEditor {
     }
 }
 
-extension CacheError {
-    fileprivate static let afterChange = "the change was made, but"
+/// The cause of an error of a ``TierEditor`` that has made its change, and could not notify services.
+private struct UnpublishedChange: Error {
+    let cause: CacheError
+}
 
+extension CacheError {
     /// Whether a ``TierEditor`` has made its change, and only failed to notify services.
-    package var isAfterChange: Bool { self.message.hasPrefix(Self.afterChange) }
+    package var isAfterChange: Bool { self.underlying is UnpublishedChange }
 }

@@ -136,9 +136,7 @@ package struct TierInspector: Sendable {
     /// - Returns: The entry of each key, in order.
     /// - Throws: ``CacheError``.
     package func inspect(_ keys: [String]) async throws -> [Inspection] {
-        try await TierReadPurpose.$current.withValue(.inspection) {
-            try await self.tier.steadily { try await self.inspectOnce(keys) }
-        }
+        try await self.tier.retryingOnFailover { try await self.inspectOnce(keys) }
     }
 
     /// Reads a key that a person has typed: its common Unicode form, or the form as typed if only that has an entry.
@@ -176,20 +174,20 @@ package struct TierInspector: Sendable {
 
     /// How long the server keeps a key; `nil` if it does not tell, or does not have the key.
     package func remainder(of key: String) async throws -> KeyRemainder? {
-        try await (self.tier as? any MeasuredTier)?.lifetime(of: key, in: self.namespace)
+        let servers = self.tier.traits.servers
+        guard servers.count == 1, !self.tier.traits.hasFallback else { return nil }
+        return try await servers[0].gauge?.lifetime(of: key, in: self.namespace)
     }
 
     /// The lock under which services load a key; `nil` if they may keep it in a lock service.
     package func lockInTier(of key: String) async throws -> ResourceStatus? {
-        guard self.tier.keepsLoadLocks || self.tier is any LateLoadLockTier else { return nil }
-        let status = try await TierReadPurpose.$current.withValue(.inspection) {
-            try await TierLockStore(self.tier).status(of: Self.resource(key, in: self.namespace))
-        }
+        guard self.tier.keepsLoadLocks || self.tier.traits.decidesOnLoadLocksLate else { return nil }
+        let status = try await TierLockStore(self.tier).status(of: Self.resource(key, in: self.namespace))
         return self.tier.keepsLoadLocks || !status.holders.isEmpty ? status : nil
     }
 
     private func inspectOnce(_ keys: [String]) async throws -> [Inspection] {
-        let reading = try await self.tier.read(keys, in: self.namespace)
+        let reading = try await self.tier.read(keys, in: self.namespace, for: .inspection)
         let opened = zip(reading.entries, keys).map { self.open($0, for: $1) }
         let envelopes = opened.compactMap { try? $0?.get() }
         let tags = try await TagGenerations(of: envelopes) { try await self.tier.marks(of: $0, in: self.namespace) }

@@ -5,9 +5,6 @@ import Synchronization
 
 /// A tier that can read copies of its entries which follow with a delay.
 package protocol ReplicaReadingTier: CacheTier {
-    /// Whether the tier was configured to read replicas.
-    var readsFromReplicas: Bool { get }
-
     /// Prepares a read from replicas that have all changes up to a time, and all that were made through this tier.
     ///
     /// The replicas may lack invalidations of tags, which ``CacheTier/marks(of:in:)`` reports.
@@ -72,11 +69,11 @@ extension TierClient {
     /// Takes the fresh entries of keys from replicas, and reads all others on the master.
     ///
     /// - Returns: An entry for each key, in order; `nil` if no replica may be read.
-    func lookUpOnReplicas(_ names: [String], by budget: TimeoutBudget?) async throws -> [Lookup]? {
+    func lookUpOnReplicas(_ names: [String], for purpose: TierReadPurpose, by budget: TimeoutBudget?) async throws
+        -> [Lookup]?
+    {
         // A process that gets no messages does not know what a replica must have.
-        guard let tier = self.tier.tier as? any ReplicaReadingTier, tier.readsFromReplicas,
-            self.bus?.isListening != false
-        else { return nil }
+        guard let tier = self.tier.traits.replicas, self.bus?.isListening != false else { return nil }
         // Read before the time of the last change, because a pending removal may end in between.
         let pending = self.recovery.pending
         guard let read = tier.replicaRead(of: names, in: self.namespace, withChangesUpTo: self.heard.last(of: names))
@@ -92,7 +89,7 @@ extension TierClient {
             return value.freshness != .fresh || value.metadata.tags.contains(CacheLimits.anyTag)
         }
         guard !misses.isEmpty else { return lookups }
-        for (index, lookup) in zip(misses, await self.lookUp(misses.map { names[$0] }, by: budget)) {
+        for (index, lookup) in zip(misses, await self.lookUp(misses.map { names[$0] }, for: purpose, by: budget)) {
             lookups[index] = lookup
         }
         return lookups

@@ -46,22 +46,21 @@ final class GuardedLocks: Sendable {
     var hasLastingTokens: Bool { self.locks.capabilities.scope != .process }
 
     /// Whether the store is known to use microseconds since 1970 as fencing tokens.
-    var hasTimesAsTokens: Bool {
-        ["postgres", "redis", "redis quorum", "sqlite"].contains(self.locks.capabilities.name)
-    }
+    var hasTimesAsTokens: Bool { self.locks.capabilities.hasTimesAsTokens == true }
 
     /// Acquires a lock if it is free.
     ///
     /// - Parameters:
     ///   - resource: The resource.
-    ///   - lease: The lease.
+    ///   - options: The lease and the label.
     ///   - budget: The timeout budget of the load; `nil` for other callers, who wait for the response. A lock that is
     ///     acquired after the load has stopped waiting is released.
     /// - Returns: The lock; `nil` if another owner has it.
     /// - Throws: `LockError`, or `CancellationError`.
-    func tryAcquire(_ resource: Resource, lease: Duration, by budget: TimeoutBudget? = nil) async throws -> Lease? {
+    func tryAcquire(_ resource: Resource, options: LockOptions, by budget: TimeoutBudget? = nil) async throws -> Lease?
+    {
         try await self.gate.ask(by: budget, within: self.limit) {
-            try await self.locks.tryAcquire(resource, lease: lease, label: Self.label)
+            try await self.locks.tryAcquire(resource, options: options)
         } late: {
             _ = await $0?.release()
         }
@@ -74,23 +73,23 @@ final class GuardedLocks: Sendable {
     ///
     /// - Parameters:
     ///   - resource: The resource.
-    ///   - lease: The lease.
-    ///   - budget: As for ``tryAcquire(_:lease:by:)``. A cancelled load does not wait until its request is withdrawn.
+    ///   - options: The lease and the label.
+    ///   - budget: As for ``tryAcquire(_:options:by:)``. A cancelled load does not wait until its request is withdrawn.
     /// - Returns: The lock.
     /// - Throws: `LockError`, or `CancellationError`.
-    func acquire(_ resource: Resource, lease: Duration, by budget: TimeoutBudget? = nil) async throws -> Lease {
-        if let lease = try await self.tryAcquire(resource, lease: lease, by: budget) { return lease }
-        return try await self.wait(for: resource, lease: lease, by: budget)
+    func acquire(_ resource: Resource, options: LockOptions, by budget: TimeoutBudget? = nil) async throws -> Lease {
+        if let lease = try await self.tryAcquire(resource, options: options, by: budget) { return lease }
+        return try await self.wait(for: resource, options: options, by: budget)
     }
 
     /// Waits for a lock that another owner has.
     ///
-    /// - Parameters: As for ``acquire(_:lease:by:)``.
+    /// - Parameters: As for ``acquire(_:options:by:)``.
     /// - Returns: The lock.
     /// - Throws: `LockError`, or `CancellationError`.
-    func wait(for resource: Resource, lease: Duration, by budget: TimeoutBudget? = nil) async throws -> Lease {
+    func wait(for resource: Resource, options: LockOptions, by budget: TimeoutBudget? = nil) async throws -> Lease {
         try await self.gate.wait(by: budget) {
-            try await self.locks.acquire(resource, lease: lease, label: Self.label)
+            try await self.locks.acquire(resource, options: options)
         } late: {
             _ = await $0.release()
         }
@@ -109,7 +108,4 @@ final class GuardedLocks: Sendable {
         guard let code = (error as? LockError)?.code else { return false }
         return code == .storeUnavailable || code == .notRunning
     }
-
-    /// The label of the locks for operators.
-    private static var label: String { "cache fill" }
 }

@@ -203,8 +203,8 @@ private final class DetachedCall<Answer: Sendable>: Sendable {
     }
 
     private let state = Mutex(State.inFlight)
-    private let ended = OneShotEvent()
-    private let stop = OneShotEvent()
+    private let ended = Wakeup()
+    private let stop = Wakeup()
 
     /// Makes the call.
     ///

@@ -23,8 +23,8 @@ final class GuardedTier: Sendable {
 
     /// The tier.
     let tier: any CacheTier
-    /// Whether versions may be from one of two tiers.
-    let hasSides: Bool
+    /// What the tier offers.
+    let traits: TierTraits
     /// The profiler of the service.
     let profiler: TimeProfiler
     private let clock: CacheClock
@@ -32,7 +32,7 @@ final class GuardedTier: Sendable {
     private let gate: GuardedService
     private let errors = Mutex(Errors())
     /// Woken when the breaker opens.
-    private let opened: OneShotEvent
+    private let opened: Wakeup
 
     /// Creates the breaker of a tier.
     ///
@@ -48,11 +48,11 @@ final class GuardedTier: Sendable {
         onOutage: @escaping @Sendable (any Error) -> Void
     ) {
         self.tier = tier
-        self.hasSides = tier.fallback != nil
+        self.traits = tier.traits
         self.profiler = host.timers.profiler
         self.clock = host.clock
         self.retries = retries
-        let (name, opened) = (tier.name, OneShotEvent())
+        let (name, opened) = (tier.name, Wakeup())
         self.opened = opened
         self.gate = GuardedService(
             host,
@@ -83,7 +83,7 @@ final class GuardedTier: Sendable {
     var error: (any Error)? {
         let errors = self.errors.withLock { $0 }
         if let other = errors.other, self.clock.now < other.until { return other.error }
-        if self.tier.fallback?.isOut == true {
+        if self.traits.usesSecondary {
             return CacheError(
                 .tierUnavailable,
                 "the primary of the \(self.name) tier is down, and its secondary is in use"

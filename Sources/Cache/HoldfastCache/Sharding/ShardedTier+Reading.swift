@@ -44,12 +44,17 @@ extension ShardedTier {
     ///   that is down or refuses the call have no entry, if other keys do.
     /// - Throws: ``CacheError`` if the first shard is down, or all those with the keys.
     public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
+        try await self.read(keys, in: namespace, for: .unnamed)
+    }
+
+    /// Reads entries and generations, and passes the purpose on to the shards; see ``CacheTier/read(_:in:for:)``.
+    public func read(_ keys: [String], in namespace: String, for purpose: TierReadPurpose) async throws -> TierReading {
         try CacheLimits.check(keys, in: namespace)
         let name = Array(namespace.utf8)
         let before = self.known.withLock { $0[name] }
         let positions = self.positions(of: keys, in: namespace)
         let ask = { @Sendable (tier: any CacheTier, index: Int) in
-            try await tier.read((positions[index] ?? []).map { keys[$0] }, in: namespace)
+            try await tier.read((positions[index] ?? []).map { keys[$0] }, in: namespace, for: purpose)
         }
         let others = positions.keys.filter { $0 > 0 }
         var readings = await self.callAll([0] + others, ask)
@@ -64,10 +69,12 @@ extension ShardedTier {
             readings.merge(await self.callAll(others, ask)) { $1 }
         }
         generations.current = max(generations.current, known.current)
-        return TierReading(
+        var reading = TierReading(
             entries: try self.entries(readings, at: positions, since: known.start, count: keys.count),
             marks: generations
         )
+        reading.isOfSecondary = readings.values.contains { (try? $0.get())?.isOfSecondary == true }
+        return reading
     }
 
     /// Makes sure that an operator changes entries in the shards where the services have them.
@@ -105,12 +112,17 @@ extension ShardedTier {
                 "the services use another list of servers for this cache; name the same ones"
             )
         }
-        // This is part of a read, which must not need replicas. A start that a failover loses is set again.
-        return try await TierReadPurpose.$current.withValue(.expendable) {
-            let start = try await tier.invalidate(.tag(tags[0]), in: namespace, keepFor: Self.year)
-            let current = try await tier.invalidate(.tag(tags[1]), in: namespace, keepFor: Self.year)
-            return KnownGenerations(current: current, start: start)
+        func invalidate(_ tag: String) async throws -> UInt64 {
+            do {
+                return try await tier.invalidate(.tag(tag), in: namespace, keepFor: Self.year)
+            } catch let error as CacheError where error.unconfirmed != nil {
+                // This is part of a read, which must not fail without replicas. A start that a failover loses is set again.
+                guard let generation = try await tier.marks(of: [tag], in: namespace).first else { throw error }
+                return generation
+            }
         }
+        let start = try await invalidate(tags[0])
+        return KnownGenerations(current: try await invalidate(tags[1]), start: start)
     }
 
     private func entries(

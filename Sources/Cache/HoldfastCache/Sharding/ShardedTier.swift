@@ -105,23 +105,20 @@ public final class ShardedTier: CacheTier {
     /// The name of the first shard's tier, such as `redis`.
     public var name: String { self.shards[0].tier.name }
 
+    /// The tiers of the shards.
+    public var wrapped: [any CacheTier] { self.shards.map(\.tier) }
+
     /// The keyspace that all shards have; empty if they differ, because any of them is the first in some list.
-    public var keyspace: String {
-        let first = self.shards[0].tier.keyspace
-        return self.shards.allSatisfy { $0.tier.keyspace == first } ? first : ""
-    }
+    public var keyspace: String { self.wrapped.commonKeyspace }
 
     /// The longest timeout of a shard; `nil` if one is unknown.
-    public var timeout: Duration? {
-        let timeouts = self.shards.compactMap(\.tier.timeout)
-        return timeouts.count == self.shards.count ? timeouts.max() : nil
-    }
+    public var timeout: Duration? { self.wrapped.longestTimeout }
 
     /// The largest uncertainty of a shard.
-    public var timeUncertainty: Duration { self.shards.lazy.map(\.tier.timeUncertainty).max() ?? .zero }
+    public var timeUncertainty: Duration { self.wrapped.timeUncertainty }
 
     /// How often any shard has switched to another store.
-    public var switches: UInt64 { self.shards.reduce(0) { $0 &+ $1.tier.switches } }
+    public var switches: UInt64 { self.wrapped.switches }
 
     /// Runs all shards.
     ///

@@ -21,6 +21,15 @@ public protocol CacheTier: Sendable {
     /// The name of the tier in statistics and messages, such as `redis`.
     var name: String { get }
 
+    /// The tiers to which this one forwards its calls; empty by default.
+    ///
+    /// ``keyspace``, ``switches``, ``timeout``, ``keepsLoadLocks``, ``timeUncertainty`` and ``traits`` then follow from
+    /// theirs. Such a tier should also forward ``read(_:in:for:)``.
+    var wrapped: [any CacheTier] { get }
+
+    /// What the tier offers beyond this protocol; by default, what the ``wrapped`` tiers offer.
+    var traits: TierTraits { get }
+
     /// Identifies the entries of this tier among all whose changes are sent on one bus.
     ///
     /// It must be the same in all processes that share them. Messages about others are ignored. Empty if unknown; then
@@ -28,14 +37,11 @@ public protocol CacheTier: Sendable {
     var keyspace: String { get }
     /// How often the tier has switched to another store, whose versions and generations cannot be compared with those
     /// from before; 0 for a tier that never switches.
-    ///
-    /// A tier that forwards calls to another one must forward this too.
     var switches: UInt64 { get }
 
     /// The timeout of a call; `nil` if unknown.
     ///
-    /// A load also waits no longer than this for the lock service. A tier that forwards calls to another one should
-    /// forward this too.
+    /// A load also waits no longer than this for the lock service.
     var timeout: Duration? { get }
 
     /// Whether a service without a lock service keeps the locks of its loads in this tier, so that one process loads a
@@ -67,6 +73,11 @@ public protocol CacheTier: Sendable {
     /// - Returns: An entry for each key, in order, and generations that are not newer than the entries.
     /// - Throws: ``CacheError`` with code ``CacheError/Code/tierUnavailable``.
     func read(_ keys: [String], in namespace: String) async throws -> TierReading
+
+    /// Reads entries as ``read(_:in:)`` does, and prepares for what the reader does next.
+    ///
+    /// By default, it calls ``read(_:in:)``.
+    func read(_ keys: [String], in namespace: String, for purpose: TierReadPurpose) async throws -> TierReading
 
     /// Writes entries of one namespace.
     ///
@@ -125,19 +136,26 @@ public protocol CacheTier: Sendable {
 }
 
 extension CacheTier {
-    /// Unknown.
-    public var keyspace: String { "" }
-    /// The tier never switches.
-    public var switches: UInt64 { 0 }
+    /// None.
+    public var wrapped: [any CacheTier] { [] }
 
-    /// Unknown.
-    public var timeout: Duration? { nil }
+    /// Those of the wrapped tiers; without any, those of one server that offers nothing more.
+    public var traits: TierTraits { self.wrapped.isEmpty ? TierTraits(server: self) : TierTraits(of: self.wrapped) }
 
-    /// Without a lock service, each process loads a key.
-    public var keepsLoadLocks: Bool { false }
+    /// The keyspace that all wrapped tiers have; otherwise unknown.
+    public var keyspace: String { self.wrapped.commonKeyspace }
 
-    /// Times are exact.
-    public var timeUncertainty: Duration { .zero }
+    /// The sum of the wrapped tiers.
+    public var switches: UInt64 { self.wrapped.switches }
+
+    /// The longest timeout of the wrapped tiers; unknown without any, or if one is unknown.
+    public var timeout: Duration? { self.wrapped.longestTimeout }
+
+    /// That of the only wrapped tier; otherwise each process loads a key, unless there is a lock service.
+    public var keepsLoadLocks: Bool { self.wrapped.count == 1 && self.wrapped[0].keepsLoadLocks }
+
+    /// The largest uncertainty of the wrapped tiers; zero without any.
+    public var timeUncertainty: Duration { self.wrapped.timeUncertainty }
 
     /// Makes calls whose results are compared with each other, and repeats them if the tier switched to another store
     /// meanwhile.
@@ -146,7 +164,7 @@ extension CacheTier {
     /// - Returns: Its result.
     /// - Throws: Its error, or ``CacheError`` with code ``CacheError/Code/tierUnavailable`` when the tier switched
     ///   during each attempt.
-    func steadily<Answer>(_ look: () async throws -> Answer) async throws -> Answer {
+    func retryingOnFailover<Answer>(_ look: () async throws -> Answer) async throws -> Answer {
         for _ in 0..<CacheLimits.maximumSwitchAttempts {
             let before = self.switches
             let answer = try await look()
@@ -156,42 +174,11 @@ extension CacheTier {
     }
 }
 
-/// Why a task reads a tier.
-///
-/// It is a task-local value, so that it passes through tiers that forward calls.
-package enum TierReadPurpose: Sendable, Hashable {
-    /// A load follows for keys without a usable entry, and writes within the timeout.
-    ///
-    /// A tier that can lose tombstones gives each of these keys a version that lasts that long.
-    case load(timeout: Duration)
-    /// A cache calls the tier, and no load follows.
-    case lookup
-    /// A write whose loss would only cost loads, such as that of a loaded value, so the tier does not wait for replicas.
-    case expendable
-    /// A write-behind change goes to the tier, which waits for replicas but does not fail without them.
-    ///
-    /// After a failure the entry would be removed, and other processes would load the older value of the source.
-    case queuedChange
-    /// An operator looks at entries, so the tier writes nothing.
-    case inspection
-
-    /// The purpose of the reads of this task; `nil` for all others.
-    @TaskLocal package static var current: TierReadPurpose?
-
-    /// How long a key must keep its version; `nil` if no load follows.
-    ///
-    /// It exceeds the timeout, so that further reads of the key need not extend it.
-    package var reservation: Duration? { if case .load(let timeout) = self { timeout + .seconds(10) } else { nil } }
-
-    /// Whether an entry may expire during a load that replaces it, judging by the duration of its own load.
-    package static func endsSoon(_ remaining: Duration, loadTime: Duration) -> Bool { remaining < loadTime * 4 }
-}
-
-extension CacheTier {
-    /// Writes a record whose loss would only cost loads.
-    func write(expendable write: TierWrite, in namespace: String) async throws -> TierWriteReply? {
-        try await TierReadPurpose.$current.withValue(.expendable) { try await self.write([write], in: namespace).first }
-    }
+extension [any CacheTier] {
+    var commonKeyspace: String { Set(self.map(\.keyspace)).count == 1 ? self[0].keyspace : "" }
+    var switches: UInt64 { self.reduce(0) { $0 &+ $1.switches } }
+    var longestTimeout: Duration? { self.contains { $0.timeout == nil } ? nil : self.compactMap(\.timeout).max() }
+    var timeUncertainty: Duration { self.map(\.timeUncertainty).max() ?? .zero }
 }
 
 /// The entries of a namespace that an invalidation concerns.
@@ -266,6 +253,9 @@ public struct TierReading: Sendable {
     public var entries: [TierEntry]
     /// The generations of the namespace.
     public var marks: TierMarks
+    /// Whether the secondary of a ``FallbackTier`` has answered, which lacks the changes of processes that reach the
+    /// primary.
+    var isOfSecondary = false
 
     /// Creates a result.
     public init(entries: [TierEntry], marks: TierMarks) {
@@ -292,6 +282,20 @@ public struct TierWrite: Sendable, Hashable {
         case version(UInt64)
     }
 
+    /// Why an entry is written, which decides whether a tier waits for its replicas.
+    package enum Purpose: Sendable, Hashable {
+        /// A caller that is no cache stores a value that it cannot load again, such as a session.
+        case storage
+        /// A cache changes an entry.
+        case change
+        /// A write-behind change: the tier waits for replicas, but does not fail without them.
+        ///
+        /// After a failure the entry would be removed, and other processes would load the older value of the source.
+        case queuedChange
+        /// A write whose loss would only cost loads, so the tier does not wait for replicas.
+        case expendable
+    }
+
     /// The key.
     public var key: String
     /// The bytes of the entry.
@@ -302,6 +306,8 @@ public struct TierWrite: Sendable, Hashable {
     public var condition: Condition
     /// The fencing token of the lock under which the value was loaded; 0 without one.
     public var token: UInt64
+    /// Why the entry is written.
+    package var purpose = Purpose.storage
 
     /// Creates a write.
     public init(key: String, payload: [UInt8], timeToLive: Duration, condition: Condition = .always, token: UInt64 = 0)
@@ -311,6 +317,13 @@ public struct TierWrite: Sendable, Hashable {
         self.timeToLive = timeToLive
         self.condition = condition
         self.token = token
+    }
+
+    /// The same write, for a record whose loss would only cost loads.
+    var expendable: TierWrite {
+        var write = self
+        write.purpose = .expendable
+        return write
     }
 }
 

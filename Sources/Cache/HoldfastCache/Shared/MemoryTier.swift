@@ -333,3 +333,7 @@ package final class MemoryTier: CacheTier {
         min(max(duration, .milliseconds(1)), .seconds(10 * 365 * 24 * 60 * 60))
     }
 }
+
+extension MemoryTier {
+    package var traits: TierTraits { TierTraits(server: self) { $0.isInProcess = true } }
+}

@@ -291,11 +291,17 @@ extension SharedCache {
     /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument``, and nothing has changed; or with a code
     ///   of the tier. In that case the key is removed, as after an error of ``remove(_:)-(Key)``.
     public func set(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
+        try await self.set(value, for: key, options: options, purpose: .change)
+    }
+
+    func set(_ value: Value, for key: Key, options: CacheOptions?, purpose: TierWrite.Purpose) async throws {
         try await self.withChange(of: key, options: options) { change in
+            var change = change
+            change.purpose = purpose
             try await self.forgetOnFailure(change, removesKey: true) {
                 for _ in 0..<CacheLimits.maximumSwitchAttempts {
-                    let generation = try await self.tierClient.ask(.read) {
-                        try await $0.read([change.name], in: self.name).marks.current
+                    let generation = try await self.tierClient.ask(.read) { [name = change.name] in
+                        try await $0.read([name], in: self.name, for: .lookup).marks.current
                     }
                     if try await self.write(value, as: change, generation: generation, if: .always) { return }
                     // The tier switched to another store, which does not know the generation.
@@ -378,6 +384,7 @@ extension SharedCache {
         var generation: UInt64
         /// The number of the last failed removal before the change, which replaces it.
         let pending: UInt64
+        var purpose = TierWrite.Purpose.change
     }
 
     private static var conflict: String { "other writers changed the entry during each attempt" }
@@ -471,7 +478,7 @@ extension SharedCache {
         let lifetime = Lifetime(change.options, isNegative: content.isNegative, now: now)
         let metadata = EntryMetadata(lifetime, now: now, tags: change.options.tags)
         guard
-            let write = try self.tierClient.write(
+            var write = try self.tierClient.write(
                 content,
                 for: change.name,
                 metadata: metadata,
@@ -484,7 +491,8 @@ extension SharedCache {
                 "the value has more than \(self.tierClient.maximumValue) bytes (maximumSharedValue)"
             )
         }
-        let replies = try await self.tierClient.ask(.write) { try await $0.write([write], in: self.name) }
+        write.purpose = change.purpose
+        let replies = try await self.tierClient.ask(.write) { [write] in try await $0.write([write], in: self.name) }
         guard case .written(let version)? = replies.first else { return false }
         let update = Cache<Key, Value>.TierUpdate(
             content: content,

@@ -71,13 +71,8 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     ) async throws -> Answer {
         let span = self.begin(.tier, of: names())
         defer { span?.end() }
-        // The call may run in another task.
-        let purpose: TierReadPurpose =
-            kind == .write && budget != nil ? .expendable : TierReadPurpose.current ?? .lookup
         return try await self.tier.ask(kind, by: budget) { tier in
-            try await TierReadPurpose.$current.withValue(purpose) {
-                try await self.meter.measure(kind.step) { try await call(tier) }
-            }
+            try await self.meter.measure(kind.step) { try await call(tier) }
         }
     }
 
@@ -100,18 +95,26 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     ///
     /// - Parameters:
     ///   - names: The names of the keys.
+    ///   - purpose: Why they are read.
     ///   - budget: The timeout budget of the load that reads; `nil` for other callers.
     ///   - mayUseReplica: Whether fresh entries may come from a replica.
     /// - Returns: An entry for each key, in order.
-    func lookUp(_ names: [String], by budget: TimeoutBudget? = nil, mayUseReplica: Bool = false) async -> [Lookup] {
+    func lookUp(
+        _ names: [String],
+        for purpose: TierReadPurpose = .lookup,
+        by budget: TimeoutBudget? = nil,
+        mayUseReplica: Bool = false
+    ) async -> [Lookup] {
         var lookups: [Lookup] = []
         for batch in names.batches {
             do {
-                if mayUseReplica, let found = try await self.lookUpOnReplicas(batch, by: budget) {
+                if mayUseReplica, let found = try await self.lookUpOnReplicas(batch, for: purpose, by: budget) {
                     lookups += found
                     continue
                 }
-                lookups += try await self.tier.tier.steadily { try await self.lookUpOnce(batch, budget: budget) }
+                lookups += try await self.tier.tier.retryingOnFailover {
+                    try await self.lookUpOnce(batch, for: purpose, budget: budget)
+                }
             } catch {
                 lookups += batch.map { _ in .unavailable(error) }
             }
@@ -119,11 +122,13 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         return lookups
     }
 
-    private func lookUpOnce(_ names: [String], budget: TimeoutBudget?) async throws -> [Lookup] {
+    private func lookUpOnce(_ names: [String], for purpose: TierReadPurpose, budget: TimeoutBudget?) async throws
+        -> [Lookup]
+    {
         // Read before the tier, which may get a pending removal after it has answered.
         let pending = self.recovery.pending
         let reading = try await self.ask(.read, about: names, by: budget) {
-            try await $0.read(names, in: self.namespace)
+            try await $0.read(names, in: self.namespace, for: purpose)
         }
         return try await self.lookups(of: names, in: reading, besides: pending, budget: budget, isFinal: true)
     }
@@ -142,7 +147,11 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             try await self.ask(.read, about: names, by: budget) { try await $0.marks(of: tags, in: self.namespace) }
         }
         return zip(zip(reading.entries, opened), names).map { pair, name in
-            let keyState = KeyState(version: pair.0.version, generation: reading.marks.current)
+            let keyState = KeyState(
+                version: pair.0.version,
+                generation: reading.marks.current,
+                isOfSecondary: reading.isOfSecondary
+            )
             func reject(_ rejection: EntryRejection) -> Lookup {
                 if isFinal { self.meter.reject(rejection, group: self.keyNamed(name).flatMap { self.group?($0) }) }
                 return .unreadable(keyState)
@@ -236,12 +245,14 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             }
         }
         let ttl = min(Duration.nanoseconds(metadata.keptFor), CacheLimits.longestLife)
-        return TierWrite(
+        var write = TierWrite(
             key: name,
             payload: envelope.encoded(for: name, in: self.namespace),
             timeToLive: max(ttl, self.tier.tier.timeUncertainty, .milliseconds(1)),
             condition: condition
         )
+        write.purpose = .change
+        return write
     }
 
     /// A removal on the condition that the entry has not changed, as a write.
@@ -282,7 +293,17 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     /// Whether versions are of the same tier, so that the higher one is newer.
     func areComparable(_ one: UInt64, to other: UInt64) -> Bool {
-        !self.tier.hasSides || TierSide.areComparable(one, to: other)
+        !self.tier.traits.hasFallback || TierSide.areComparable(one, to: other)
+    }
+
+    /// The options of the lock under which a key is written to the source.
+    var writeLock: LockOptions { LockOptions(lease: self.loadLease, label: "cache fill") }
+
+    /// The options of the lock under which a key is loaded.
+    var loadLock: LockOptions {
+        var options = self.writeLock
+        options.isExpendable = true
+        return options
     }
 
     /// The lock under which a key is loaded.

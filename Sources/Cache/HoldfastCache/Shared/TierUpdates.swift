@@ -45,7 +45,7 @@ extension Cache {
         let weight = self.weight(key, content: update.content)
         let text = self.tierClient?.keyName(key)
         let now = self.service.clock.now
-        let hasSides = self.tierClient?.tier.hasSides ?? false
+        let hasFallback = self.tierClient?.tier.traits.hasFallback ?? false
         self.change(hash) { shard, removed in
             if supersedesLoads { shard.supersede(key, removed: &removed) }
             if let (_, record) = shard.peek(key, hash: hash) {
@@ -53,13 +53,13 @@ extension Cache {
                     // The versions are of different tiers, so neither is known to be newer.
                     return shard.remove(key, hash: hash, event: .init(.elsewhere, at: now), removed: &removed)
                 }
-                if record.version == update.version, watch.admits(update.version, hasSides: hasSides) {
+                if record.version == update.version, watch.admits(update.version, hasFallback: hasFallback) {
                     // The tier has confirmed the entry in memory.
                     shard.confirm(key, hash: hash, version: record.version, generation: update.generation)
                 }
                 if record.version >= update.version { return }
             }
-            guard watch.admits(update.version, hasSides: hasSides), update.lifetime.keptUntil > now,
+            guard watch.admits(update.version, hasFallback: hasFallback), update.lifetime.keptUntil > now,
                 self.generations.admits(update.generation, keyText: text, tags: tags)
             else { return }
             let attributes = EntryTable.Attributes(

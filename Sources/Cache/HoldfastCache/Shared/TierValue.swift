@@ -23,6 +23,8 @@ struct TierValue<Value: Sendable>: Sendable {
 struct KeyState: Sendable, Hashable {
     let version: UInt64
     let generation: UInt64
+    /// Whether a secondary store has answered, which cannot confirm a value.
+    var isOfSecondary = false
 
     /// No entry.
     static let empty = KeyState(version: 0, generation: 0)

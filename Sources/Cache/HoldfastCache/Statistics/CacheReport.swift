@@ -53,7 +53,7 @@ extension CacheService {
             loads: self.state.withLock { $0.loads },
             isListening: self.bus?.isListening,
             tier: self.tier?.circuit,
-            hasFallenBack: self.tier?.tier.fallback?.isOut,
+            hasFallenBack: self.tier.flatMap { $0.traits.hasFallback ? $0.traits.usesSecondary : nil },
             locks: self.locks?.circuit,
             failing: Set(self.failures.keys)
         )

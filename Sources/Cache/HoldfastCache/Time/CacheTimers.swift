@@ -32,7 +32,7 @@ final class CacheTimers: Sendable {
 
     private let clock: CacheClock
     private let state = Mutex(State())
-    private let nudge = OneShotEvent()
+    private let nudge = Wakeup()
 
     /// Measures the steps of loads, on the same clock.
     let profiler: TimeProfiler

@@ -96,7 +96,8 @@ extension SharedCache {
 
     private func records(of periods: [Int64]) async throws -> [TierEntry] {
         let (names, namespace) = (periods.map(Self.recordName), self.savedKeysName)
-        return try await self.tierClient.tier.ask(.read) { try await $0.read(names, in: namespace) }.entries
+        return try await self.tierClient.tier.ask(.read) { try await $0.read(names, in: namespace, for: .lookup) }
+            .entries
     }
 
     /// Adds counts to those of the other processes, which save theirs at the same moment.
@@ -115,7 +116,7 @@ extension SharedCache {
                 condition: .version(record.version)
             )
             let reply = try await self.tierClient.tier.ask(.write) {
-                try await $0.write(expendable: write, in: namespace)
+                try await $0.write([write.expendable], in: namespace).first
             }
             if case .written? = reply { return }
             try await self.memory.service.clock.sleeper.sleep(for: pauses.next(using: &generator))

@@ -118,7 +118,7 @@ extension SharedCache {
         let payload = try JSONCacheCodec<[String]>().encode(names)
         let write = TierWrite(key: "last-run", payload: payload, timeToLive: CacheLimits.longestLife)
         let name = self.savedKeysName
-        _ = try await self.tierClient.tier.ask(.write) { try await $0.write(expendable: write, in: name) }
+        _ = try await self.tierClient.tier.ask(.write) { try await $0.write([write.expendable], in: name) }
         return names.count
     }
 

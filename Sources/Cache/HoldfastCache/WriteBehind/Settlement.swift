@@ -44,7 +44,7 @@ extension WriteBehind {
             let requests = self.state.withLock { $0.settlements.requested }
             guard (try? await self.settle()) == true else {
                 let pause = self.state.withLock { pauses.next(using: &$0.generator) }
-                await self.sleep(until: self.service.clock.now.after(pause), or: OneShotEvent())
+                await self.sleep(until: self.service.clock.now.after(pause), or: Wakeup())
                 continue
             }
             pauses.reset()

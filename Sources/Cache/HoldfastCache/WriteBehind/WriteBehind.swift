@@ -30,11 +30,11 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         /// Calls of the writer in progress.
         var calls = 0
         /// Callers that wait for room or for the journal, in order.
-        var waiting: [OneShotEvent] = []
+        var waiting: [Wakeup] = []
         /// Woken when all changes are written.
-        var drained: OneShotEvent?
+        var drained: Wakeup?
         /// Woken when no change is being written to the journal.
-        var arrived: OneShotEvent?
+        var arrived: Wakeup?
 
         /// The error of the writer while changes wait for another attempt.
         var sourceError: (any Error)?
@@ -75,9 +75,9 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let service: CacheService
     let state: Mutex<State>
     /// Wakes the task that calls the writer.
-    let wake = OneShotEvent()
+    let wake = Wakeup()
     /// Wakes the task that settles changes.
-    let settlementDue = OneShotEvent()
+    let settlementDue = Wakeup()
     /// Allows one settlement at a time.
     let settlementLock = KeyedLock<Int>()
 
@@ -137,7 +137,7 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     private enum Admission: Sendable {
         case admitted
-        case wait(OneShotEvent)
+        case wait(Wakeup)
         case fail(any Error)
     }
 
@@ -211,13 +211,13 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 )
             }
         }
-        let slot = OneShotEvent()
+        let slot = Wakeup()
         state.waiting.append(slot)
         return .wait(slot)
     }
 
     /// The callers that may check again whether there is room.
-    func takeNext(_ state: inout State) -> [OneShotEvent] {
+    func takeNext(_ state: inout State) -> [Wakeup] {
         guard !state.waiting.isEmpty else { return [] }
         guard case .open = state.phase else {
             defer { state.waiting = [] }
@@ -310,7 +310,7 @@ extension WriteBehind {
         await self.finish()
     }
 
-    func sleep(until next: Int64?, or event: OneShotEvent) async {
+    func sleep(until next: Int64?, or event: Wakeup) async {
         let alarm = next.map { time in self.service.timers.schedule(at: time) { event.wake(.timer) } }
         _ = await event.wait()
         if let alarm { self.service.timers.cancel(alarm) }
@@ -360,7 +360,7 @@ extension WriteBehind {
 
     /// Waits until all changes are written or dead letters, or until a time.
     func drained(by time: Int64) async {
-        let slot = OneShotEvent()
+        let slot = Wakeup()
         // The journal may not have been read yet.
         self.requestSettlement()
         self.state.withLock { $0.drained = slot }
@@ -371,7 +371,7 @@ extension WriteBehind {
     }
 
     private func finish() async {
-        let arrived = OneShotEvent()
+        let arrived = Wakeup()
         let (waiting, mustWait) = self.state.withLock { state in
             state.phase = .closing
             state.arrived = arrived
@@ -448,7 +448,7 @@ extension WriteBehind {
     }
 
     private func outcome(_ batch: [CacheChange<Key, Value>]) async -> Queue.Outcome {
-        let end = OneShotEvent()
+        let end = Wakeup()
         let limit = self.options.attemptTimeout
         let alarm = self.service.timers.schedule(at: self.service.clock.now.after(limit)) { end.wake(.timer) }
         let (result, isLate) = await withTaskGroup(of: Result<Void, any Error>.self) { group in

@@ -39,7 +39,7 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable> {
             // The queue first: a reader finds the change there if the cache evicts it.
             try await behind.enqueue(self.action, for: self.key)
             // The change is accepted, so no error reaches the caller from here on.
-            let isApplied = await TierReadPurpose.$current.withValue(.queuedChange) { (try? await apply()) != nil }
+            let isApplied = (try? await apply()) != nil
             if !isApplied || behind.hasOutlived(self.action, for: self.key) { await self.forgetKey() }
         }
     }
@@ -138,7 +138,7 @@ extension Cache {
 /// Waiters get it in the order of their calls.
 final class KeyedLock<Key: Hashable & Sendable>: Sendable {
     /// The waiters of each locked key.
-    private let waiting = Mutex<[Key: [OneShotEvent]]>([:])
+    private let waiting = Mutex<[Key: [Wakeup]]>([:])
 
     init() {}
 
@@ -156,12 +156,12 @@ final class KeyedLock<Key: Hashable & Sendable>: Sendable {
     }
 
     private func begin(_ key: Key) async throws {
-        let slot = self.waiting.withLock { waiting -> OneShotEvent? in
+        let slot = self.waiting.withLock { waiting -> Wakeup? in
             guard waiting[key] != nil else {
                 waiting[key] = []
                 return nil
             }
-            let slot = OneShotEvent()
+            let slot = Wakeup()
             waiting[key]?.append(slot)
             return slot
         }
@@ -177,7 +177,7 @@ final class KeyedLock<Key: Hashable & Sendable>: Sendable {
     }
 
     private func end(_ key: Key) {
-        let next = self.waiting.withLock { waiting -> OneShotEvent? in
+        let next = self.waiting.withLock { waiting -> Wakeup? in
             guard let others = waiting[key], !others.isEmpty else {
                 waiting[key] = nil
                 return nil

@@ -145,9 +145,12 @@ extension SharedCache {
         let watch = self.tierClient.watches.begin(name)
         defer { self.tierClient.watches.end(watch, of: name) }
         try await write.run {
-            guard let before else { return try await self.set(value, for: key, options: options) }
+            guard let before else {
+                return try await self.set(value, for: key, options: options, purpose: .queuedChange)
+            }
             // The tier accepts the write if it has dropped the entry of another writer.
-            guard watch.admits(before.keyState?.version ?? .max, hasSides: self.tierClient.tier.hasSides) else {
+            guard watch.admits(before.keyState?.version ?? .max, hasFallback: self.tierClient.tier.traits.hasFallback)
+            else {
                 return try await self.remove(key)
             }
             try await change.store(.value(value), for: key, options: options, over: before)
@@ -172,7 +175,8 @@ extension SharedCache {
             guard self.memory.source?.behind != nil else { return try await self.remove(key) }
             // Until the source has the removal, the tier has a negative entry with the TTL of a value.
             let options = self.options.with { ($0.negativeTimeToLive, $0.tags) = (nil, []) }
-            let change = TierChange(self.memory, tierClient: self.tierClient)
+            var change = TierChange(self.memory, tierClient: self.tierClient)
+            change.purpose = .queuedChange
             var attempts = CacheLimits.maximumSwitchAttempts
             while true {
                 do {
@@ -208,7 +212,7 @@ extension SharedCache {
         guard options.coordination == .distributed || self.options.coordination == .distributed else { return nil }
         do {
             let resource = Resource(escaping: "cache-write/\(self.name)/\(self.tierClient.keyName(key))")
-            return try await locks.acquire(resource, lease: self.tierClient.loadLease)
+            return try await locks.acquire(resource, options: self.tierClient.writeLock)
         } catch let error as CancellationError {
             throw error
         } catch {

@@ -20,6 +20,7 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
     private let tierClient: TierClient<Key, Value>
     /// The invalidation generation of this process before the change.
     private let generation: UInt64
+    var purpose = TierWrite.Purpose.change
 
     init(_ cache: Cache<Key, Value>, tierClient: TierClient<Key, Value>) {
         self.cache = cache
@@ -110,10 +111,13 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
         let tierClient = self.tierClient
         let ready = try entries.compactMap { entry in try self.tierWrite(of: entry).map { (entry, $0) } }
         guard !ready.isEmpty else { return [] }
-        let writes = ready.map(\.1)
+        var writes = ready.map(\.1)
+        for index in writes.indices { writes[index].purpose = self.purpose }
         let watches = writes.map { tierClient.watches.begin($0.key) }
         defer { for (write, watch) in zip(writes, watches) { tierClient.watches.end(watch, of: write.key) } }
-        let replies = try await tierClient.ask(.write) { try await $0.write(writes, in: tierClient.namespace) }
+        let replies = try await tierClient.ask(.write) { [writes] in
+            try await $0.write(writes, in: tierClient.namespace)
+        }
         var accepted: Set<Key> = []
         for case (((let entry, let write), let watch), .written(let version)) in zip(zip(ready, watches), replies) {
             let update = Cache<Key, Value>.TierUpdate(

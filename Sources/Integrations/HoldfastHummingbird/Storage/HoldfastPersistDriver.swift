@@ -78,7 +78,7 @@ public struct HoldfastPersistDriver: PersistDriver {
         clock: any LeaseClock = ContinuousClock()
     ) throws(CacheError) {
         try CacheLimits.check([], in: name)
-        guard !(tier is FallbackTier) else {
+        guard !tier.traits.hasFallback else {
             throw CacheError(
                 .invalidArgument,
                 "a FallbackTier cannot hold sessions, because a key could be created in both of its tiers; use one of them"

@@ -148,7 +148,7 @@ extension Engine {
         let inherited = call.inherited ?? self.configuration.inherited
         let owner = call.inherited?.owner ?? context?.owner ?? inherited?.owner
         let (id, serial) = self.identifiers.requestID(withSerial: owner == nil)
-        return LockRequest(
+        var request = LockRequest(
             id: id,
             resource: call.resource,
             mode: call.mode,
@@ -163,6 +163,8 @@ extension Engine {
             holding: Self.holding(in: context, inherited: inherited),
             acceptsUnasked: self.clockReader.isSystemClock
         )
+        request.isExpendable = call.options.isExpendable
+        return request
     }
 
     /// Returns the lease that a holder can rely on.

@@ -38,10 +38,10 @@ extension Engine {
     @inline(never)
     func awaitBackgroundReleases(of resource: Resource?) async {
         let events = self.state.withLock { state in
-            var events: [OneShotEvent] = []
+            var events: [Wakeup] = []
             for resource in resource.map({ [$0] }) ?? Array(state.releases.keys) {
                 for handle in state.releases[resource]?.map(\.key) ?? [] {
-                    let event = OneShotEvent()
+                    let event = Wakeup()
                     state.releases[resource]?[handle]?.append(event)
                     events.append(event)
                 }

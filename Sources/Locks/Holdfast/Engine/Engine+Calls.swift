@@ -125,7 +125,7 @@ extension Engine {
         _ call: @escaping @Sendable () async -> Reply,
         late: @escaping @Sendable (Reply) async -> Void
     ) async -> Reply? {
-        let event = OneShotEvent()
+        let event = Wakeup()
         let handover = CallReply<Reply>()
         let isRunning = self.state.withLock { state in
             guard state.phase == .running else { return false }
@@ -146,36 +146,5 @@ extension Engine {
             state.wheel.clear(.call(id))
         }
         return handover.take()
-    }
-}
-
-/// Stores the reply of a call, unless the caller has stopped waiting.
-private final class CallReply<Reply: Sendable>: Sendable {
-    private enum State {
-        case pending
-        case replied(Reply)
-        case abandoned
-    }
-
-    private let state = Mutex(State.pending)
-
-    /// - Returns: Whether the caller will take the reply.
-    func put(_ reply: Reply) -> Bool {
-        self.state.withLock { state in
-            if case .abandoned = state { return false }
-            state = .replied(reply)
-            return true
-        }
-    }
-
-    /// Returns the reply.
-    ///
-    /// If there is none yet, records that the caller has stopped waiting.
-    func take() -> Reply? {
-        self.state.withLock { state in
-            if case .replied(let reply) = state { return reply }
-            state = .abandoned
-            return nil
-        }
     }
 }

@@ -80,7 +80,7 @@ extension Engine {
             contention: .queue,
             holding: holding.filter { $0 != core.key.id.reference }
         )
-        var event: OneShotEvent?
+        var event: Wakeup?
         var watch = DeadlockWatch(holding: [core.key.id.reference], in: self)
         var span = self.profiler.begin(.store, of: core.key.resource)
         defer {
@@ -128,7 +128,7 @@ extension Engine {
     private func waitForReaders(
         of core: LeaseCore,
         after waiting: AcquireReply.Waiting,
-        event: OneShotEvent,
+        event: Wakeup,
         watch: inout DeadlockWatch,
         until deadline: Instant?
     ) async throws -> LockError? {
@@ -172,14 +172,14 @@ extension Engine {
             } catch {
                 self.observe(.cleanUpFailed(core.key.resource, error))
                 let pause = self.identifiers.pause(&schedule)
-                let event = OneShotEvent()
+                let event = Wakeup()
                 await self.rest(on: event, for: pause)
             }
         } while core.isValid(at: self.now)
     }
 
     /// Sleeps for the given time, even if the task is cancelled.
-    private func rest(on event: OneShotEvent, for pause: Duration) async {
+    private func rest(on event: Wakeup, for pause: Duration) async {
         let id = self.identifiers.requestID()
         let end = self.now.advanced(by: pause)
         let isRunning = self.state.withLock { state in

@@ -10,7 +10,7 @@ extension Engine {
         case admitted
         /// The lock is in use in this process, and the request does not wait.
         case refused
-        case queued(OneShotEvent)
+        case queued(Wakeup)
         /// The service is not running.
         case notRunning
 
@@ -29,7 +29,7 @@ extension Engine {
             case .refused: return .refused
             case .full: return nil
             case .queued:
-                let event = OneShotEvent()
+                let event = Wakeup()
                 state.waiting[request.id] = Waiting(event: event, deadline: deadline)
                 if let deadline { mustWake = Self.setTimer(.wait(request.id), at: deadline, in: &state) }
                 return .queued(event)
@@ -73,7 +73,7 @@ extension Engine {
     ///
     /// A request that may be part of a deadlock moves to the store's queue after a while, where every process can see
     /// it.
-    private func awaitAdmission(of request: LockRequest, event: OneShotEvent, until deadline: Instant?) async throws {
+    private func awaitAdmission(of request: LockRequest, event: Wakeup, until deadline: Instant?) async throws {
         let deadlocks = DeadlockWatch(holding: request.holding, in: self)
         if deadlocks.next != nil { self.setTimer(.wait(request.id), atFirstOf: [deadline, deadlocks.next]) }
         while true {

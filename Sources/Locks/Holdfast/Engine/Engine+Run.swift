@@ -9,7 +9,7 @@ extension Engine {
         var renewals: [LeaseCore] = []
         var losses: [LeaseCore] = []
         var cleanUps: [CleanUp] = []
-        var sleepers: [OneShotEvent] = []
+        var sleepers: [Wakeup] = []
         var calls: [@Sendable () async -> Void] = []
     }
 
@@ -75,7 +75,7 @@ extension Engine {
 
     /// Ends all waiting requests and leases.
     private func stop(because failure: LockError? = nil) {
-        let (events, cores) = self.state.withLock { state -> ([OneShotEvent], [LeaseCore]) in
+        let (events, cores) = self.state.withLock { state -> ([Wakeup], [LeaseCore]) in
             state.phase = .stopped
             state.failure = state.failure ?? failure
             state.cleanUps = [:]
@@ -106,7 +106,7 @@ extension Engine {
         let limit = started.advanced(by: self.configuration.startupTimeout)
         let end = deadline.map { min(max($0, started.advanced(by: Self.startupGrace)), limit) } ?? limit
         while true {
-            let event = OneShotEvent()
+            let event = Wakeup()
             let phase = self.state.withLock { state in
                 if state.phase == .idle { state.starting[id] = event }
                 return state.phase
@@ -117,16 +117,7 @@ extension Engine {
             case .idle: break
             }
             // The timekeeper is not running yet, so this function has its own timer.
-            let clock = self.clock
-            let reasons = await withTaskGroup(of: Void.self) { group in
-                group.addTask {
-                    try? await clock.sleep(until: end.clockInstant, tolerance: nil)
-                    event.wake(.timer)
-                }
-                let reasons = await event.wait()
-                group.cancelAll()
-                return reasons
-            }
+            let reasons = await event.wait(until: end.clockInstant, on: self.clock)
             _ = self.state.withLock { $0.starting.removeValue(forKey: id) }
             if reasons.contains(.admitted) { continue }
             if reasons.contains(.cancelled) { throw CancellationError() }
@@ -170,16 +161,9 @@ extension Engine {
             _ = await self.timerEvent.wait()
             return
         }
-        await withTaskGroup(of: Void.self) { group in
-            group.addTask {
-                // Clocks limit the length of a sleep. After a day, the deadline is checked again.
-                let end = min(instant, self.now.advanced(by: .seconds(24 * 60 * 60)))
-                try? await self.clock.sleep(until: end.clockInstant, tolerance: nil)
-                if !Task.isCancelled { self.timerEvent.wake(.timer) }
-            }
-            _ = await self.timerEvent.wait()
-            group.cancelAll()
-        }
+        // Clocks limit the length of a sleep. After a day, the deadline is checked again.
+        let end = min(instant, self.now.advanced(by: .seconds(24 * 60 * 60)))
+        _ = await self.timerEvent.wait(until: end.clockInstant, on: self.clock)
     }
 
     /// Collects the work that is due.

@@ -14,8 +14,8 @@ extension Engine {
     ///   - call: For a client, the key of this call and its timer; a task uses the id of its request.
     ///   - deadline: The end of the wait limit.
     /// - Returns: The event that is woken by signals, timers and the end of the service.
-    func beginWaiting(_ id: RequestID, call: RequestID? = nil, until deadline: Instant?) -> OneShotEvent {
-        let event = OneShotEvent()
+    func beginWaiting(_ id: RequestID, call: RequestID? = nil, until deadline: Instant?) -> Wakeup {
+        let event = Wakeup()
         let isEarly = self.state.withLock { state in
             let early = state.earlyGrants.take(id)
             state.waiting[call ?? id] = Waiting(event: event, deadline: deadline, handOver: early.flatMap(\.self))
@@ -29,7 +29,7 @@ extension Engine {
     }
 
     /// Changes the id of a waiting request.
-    func moveWaiting(from old: RequestID, to new: RequestID, event: OneShotEvent, until deadline: Instant?) {
+    func moveWaiting(from old: RequestID, to new: RequestID, event: Wakeup, until deadline: Instant?) {
         self.state.withLock { state in
             state.wheel.clear(.wait(old))
             if state.waiting.removeValue(forKey: old) != nil {

@@ -33,7 +33,7 @@ final class Engine: Sendable {
 
     /// A request that waits in this process or in the store.
     struct Waiting {
-        let event: OneShotEvent
+        let event: Wakeup
         /// The end of the caller's wait limit.
         let deadline: Instant?
         /// The lock that the store handed over to the request while its task was suspended.
@@ -78,7 +78,7 @@ final class Engine: Sendable {
         var earlyGrants = EarlySignals<HandOver?>(capacity: 256)
         /// Losses whose signals arrived before the reply "granted", and losses of locks that were already released.
         var earlyLosses = EarlySignals<LossReason>(capacity: 32)
-        var starting: [RequestID: OneShotEvent] = [:]
+        var starting: [RequestID: Wakeup] = [:]
         var leases: [RequestID: LeaseCore] = [:]
         /// The locks with a hold limit, until they are released.
         var limited: [RequestID: LeaseCore] = [:]
@@ -86,11 +86,11 @@ final class Engine: Sendable {
         var resuming: Set<RequestID> = []
         var cleanUps: [RequestID: CleanUp] = [:]
         /// The background releases in flight by their handles, with the events of those who wait for them.
-        var releases: [Resource: [ObjectIdentifier: [OneShotEvent]]] = [:]
+        var releases: [Resource: [ObjectIdentifier: [Wakeup]]] = [:]
         /// Store calls that the service makes on behalf of callers with a wait limit.
         var calls: [@Sendable () async -> Void] = []
         /// The events that these callers wait for.
-        var callers: [RequestID: OneShotEvent] = [:]
+        var callers: [RequestID: Wakeup] = [:]
         var wheel: DeadlineWheel<TimerKey>
         /// The deadline until which the timekeeper sleeps.
         var armed: Instant?
@@ -114,9 +114,9 @@ final class Engine: Sendable {
     /// The executor of the timekeeper; `nil` in a simulation, which uses one thread for everything.
     let renewalExecutor: RenewalExecutor?
     /// Wakes the timekeeper when a deadline is set that is earlier than all others.
-    let timerEvent = OneShotEvent()
+    let timerEvent = Wakeup()
     /// Ends `run()` when the service group shuts down.
-    let stopRequest = OneShotEvent()
+    let stopRequest = Wakeup()
     /// The durations that are derived from the configured lease.
     private let usualSpans: LeaseTimeline.Spans
     private let observer: (any LockObserver)?
@@ -284,8 +284,8 @@ final class Engine: Sendable {
     ///
     /// The request takes the hand-over, or asks the store if there is none.
     private func granted(_ id: RequestID, handOver: HandOver?) {
-        var calls: [OneShotEvent] = []
-        let event = self.state.withLock { state -> OneShotEvent? in
+        var calls: [Wakeup] = []
+        let event = self.state.withLock { state -> Wakeup? in
             guard let event = state.waiting[id]?.event else {
                 calls = state.clientCalls[id]?.compactMap { state.waiting[$0]?.event } ?? []
                 if calls.isEmpty { state.earlyGrants.insert(handOver, for: id) }

@@ -41,7 +41,7 @@ struct StoreWait {
     private let localID: RequestID
     private var request: LockRequest
     /// The event that the request waits for; `nil` until it has to wait.
-    private var event: OneShotEvent?
+    private var event: Wakeup?
     /// The key under which a client's call waits, because two calls can wait for one request.
     private var call: RequestID?
     /// Whether the store may know the request, so that it has to be withdrawn.
@@ -146,14 +146,14 @@ struct StoreWait {
     }
 
     /// Ends the wait if its task was cancelled or the service has stopped.
-    private func checkEnd(_ reasons: OneShotEvent.Reasons) async throws {
+    private func checkEnd(_ reasons: Wakeup.Reasons) async throws {
         guard !reasons.isDisjoint(with: [.cancelled, .stopped]) else { return }
         if self.caller == .task { await self.engine.giveUp(self.request) }
         if reasons.contains(.cancelled) { throw CancellationError() }
         throw self.engine.stoppedError
     }
 
-    private mutating func beginSleeping() -> OneShotEvent {
+    private mutating func beginSleeping() -> Wakeup {
         if let event = self.event { return event }
         if self.caller == .client { self.call = self.engine.identifiers.requestID() }
         let event = self.engine.beginWaiting(self.request.id, call: self.call, until: self.deadline)
@@ -300,26 +300,5 @@ extension Holder {
         // The lease known at that time has ended, so the lock was renewed for an unknown time.
         holder.remaining = self.remaining.flatMap { $0 > pause ? $0 - pause : nil }
         return holder
-    }
-}
-
-extension LockRequest {
-    /// Returns the same request with another id.
-    fileprivate func renamed(_ id: RequestID) -> LockRequest {
-        LockRequest(
-            id: id,
-            resource: self.resource,
-            mode: self.mode,
-            owner: self.owner,
-            lease: self.lease,
-            contention: self.contention,
-            waitLimit: self.waitLimit,
-            claimTimeout: self.claimTimeout,
-            lockDelay: self.lockDelay,
-            priority: self.priority,
-            fairness: self.fairness,
-            holding: self.holding,
-            acceptsUnasked: self.acceptsUnasked
-        )
     }
 }

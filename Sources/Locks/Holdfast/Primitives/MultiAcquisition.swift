@@ -64,7 +64,7 @@ struct MultiAcquisition: Sendable {
         // trip.
         let held = self.resources.count > 1 ? try await self.front(outagesAreBusy: true) : []
         if held.count == self.resources.count { return self.limited(held) }
-        let event = OneShotEvent()
+        let event = Wakeup()
         return try await withThrowingTaskGroup(of: [Lease].self) { group in
             group.addTask {
                 defer { event.wake(.finished) }
@@ -142,7 +142,7 @@ struct MultiAcquisition: Sendable {
     }
 
     /// Acquires the missing locks in the order of their names, and releases all locks if that fails.
-    private func queue(after front: [Lease], event: OneShotEvent) async throws -> [Lease] {
+    private func queue(after front: [Lease], event: Wakeup) async throws -> [Lease] {
         var held = front
         for lease in held { lease.core.watch(event) }
         defer { for lease in held { lease.core.unwatch(event) } }

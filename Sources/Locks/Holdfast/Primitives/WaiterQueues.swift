@@ -10,7 +10,7 @@ import Synchronization
 final class WaiterQueues: Sendable {
     /// The entry of a task in a queue.
     struct Ticket: Sendable {
-        fileprivate let event = OneShotEvent()
+        fileprivate let event = Wakeup()
 
         /// Waits until the task is the first of its queue.
         ///
@@ -21,19 +21,10 @@ final class WaiterQueues: Sendable {
         /// - Throws: `CancellationError`.
         func waitUntilFirst(until deadline: ContinuousClock.Instant?, on clock: any LeaseClock) async throws -> Bool {
             guard let deadline else { return try Self.isFirst(await self.event.wait()) }
-            let event = self.event
-            let reasons = await withTaskGroup(of: Void.self) { group in
-                group.addTask {
-                    try? await clock.sleep(until: deadline, tolerance: nil)
-                    event.wake(.timer)
-                }
-                defer { group.cancelAll() }
-                return await event.wait()
-            }
-            return try Self.isFirst(reasons)
+            return try Self.isFirst(await self.event.wait(until: deadline, on: clock))
         }
 
-        private static func isFirst(_ reasons: OneShotEvent.Reasons) throws -> Bool {
+        private static func isFirst(_ reasons: Wakeup.Reasons) throws -> Bool {
             if reasons.contains(.cancelled) { throw CancellationError() }
             return reasons.contains(.admitted)
         }

@@ -156,7 +156,7 @@ final class RunOperation: Sendable {
     private func recordTimeLimit(of lease: Lease, since started: Engine.Instant) async {
         guard self.job.atMost != nil else { return }
         // The loss of the lock cancels this task, and so does the end of the job.
-        _ = await OneShotEvent().wait()
+        _ = await Wakeup().wait()
         guard lease.core.exceededLimit != nil, self.ending.withLock({ $0 == nil }) else { return }
         await self.record(self.ending(under: lease, error: nil), since: started)
     }

@@ -128,7 +128,7 @@ public final class RedisLockStore: LockStore {
         modes: Set(LockMode.Kind.allCases),
         converts: true,
         showsWaits: true
-    )
+    ).withTimesAsTokens
 
     // MARK: - Acquiring
 
@@ -180,7 +180,7 @@ public final class RedisLockStore: LockStore {
         let minimum = self.isAlone ? nil : self.seen.withLock { $0.minimum(for: request.id) }
         let attempt = LockCommands.Attempt(queues: queues, channel: channel, minimum: minimum)
         let command = self.commands.acquire(request, as: attempt)
-        let awaitsReplicas = self.configuration.replicas > 0 && !Self.isForLoad(request)
+        let awaitsReplicas = self.configuration.replicas > 0 && !request.isExpendable
         let answer: RedisClient.Answer
         do throws(LockError) {
             answer = try await self.client.send(
@@ -244,13 +244,6 @@ public final class RedisLockStore: LockStore {
 
     /// Records a token, so that later tokens exceed it.
     func observe(_ token: FencingToken) { if !self.isAlone { self.seen.withLock { $0.observe(token) } } }
-
-    /// Returns whether a request is that of a cache for a load, which does not wait for replicas.
-    ///
-    /// The loss of such a lock costs one more load. Without it, all processes would load while a replica is missing.
-    private static func isForLoad(_ request: LockRequest) -> Bool {
-        request.owner.label == "cache fill" && request.resource.name.hasPrefix("cache/")
-    }
 
     /// Checks that enough replicas have confirmed a grant, and releases the lock otherwise.
     private func confirm(_ request: LockRequest, by answer: RedisClient.Answer) async throws {

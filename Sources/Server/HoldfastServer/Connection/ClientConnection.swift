@@ -13,7 +13,7 @@ final class ClientConnection: Sendable {
         var certificate: ConnectionHandler.Certificate?
         var speaksLikeProxy = false
         /// The event of the request that waits for the end of the connection.
-        var watcher: OneShotEvent?
+        var watcher: Wakeup?
     }
 
     let channel: any Channel
@@ -72,7 +72,7 @@ final class ClientConnection: Sendable {
     func whileOpen<Result: Sendable>(
         _ body: @escaping @Sendable () async throws -> Result
     ) async throws -> Result {
-        let event = OneShotEvent()
+        let event = Wakeup()
         let isClosed = self.state.withLock { state in
             state.watcher = event
             return state.isClosed

@@ -152,13 +152,11 @@ package struct RunSession: Sendable {
     /// Repeats a call while the store is unavailable, for as long as a request for a lock would.
     private func outlastingOutage<Result>(_ call: () async throws -> Result) async throws -> Result {
         let end = ContinuousClock.now + self.lock.outageLimit
-        while true {
-            do {
-                return try await call()
-            } catch let error as LockError where error.code == .storeUnavailable && .now < end {
-                try await Task.sleep(for: .milliseconds(100))
-            }
-        }
+        return try await RetrySchedule(base: .milliseconds(100), cap: .milliseconds(100)).retrying(
+            while: { ($0 as? LockError)?.code == .storeUnavailable && .now < end },
+            sleep: { try await Task.sleep(for: $0) },
+            call
+        )
     }
 
     private func acquire(_ wanted: [Resource], on service: LockService) async throws -> [Lease] {

@@ -21,20 +21,27 @@ extension PythonCacheTier {
     /// - Returns: An entry for each key, in order, and generations that are not newer than the entries.
     /// - Throws: `CacheError`.
     public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
+        try await self.read(keys, in: namespace, for: .unnamed)
+    }
+
+    /// Reads entries and generations as ``read(_:in:)`` does, and reserves the keys that a load will write.
+    public func read(_ keys: [String], in namespace: String, for purpose: TierReadPurpose) async throws -> TierReading {
         try CacheLimits.check(keys, in: namespace)
         return try await withCacheErrors { () async throws(LockError) in
-            let reading = try await self.reading(of: keys, in: namespace)
-            guard reading.marks.current == 0, TierReadPurpose.current?.reservation != nil else { return reading }
+            let reading = try await self.reading(of: keys, in: namespace, for: purpose)
+            guard reading.marks.current == 0, purpose.reservation != nil else { return reading }
             let key = self.keys(namespace).generations
             _ = try await self.client.send(to: .any) { encoder, isKnown in
                 PythonTierScripts.begin.begin(&encoder, keys: 1, arguments: 0, isKnown: isKnown)
                 encoder.part(key)
             }
-            return try await self.reading(of: keys, in: namespace)
+            return try await self.reading(of: keys, in: namespace, for: purpose)
         }
     }
 
-    func reading(of keys: [String], in namespace: String) async throws(LockError) -> TierReading {
+    func reading(of keys: [String], in namespace: String, for purpose: TierReadPurpose = .lookup)
+        async throws(LockError) -> TierReading
+    {
         let names = self.keys(namespace)
         let valueKeys = keys.map { names.value($0) }
         // A note is read before its value, so that a change in between makes them differ.
@@ -52,7 +59,7 @@ extension PythonCacheTier {
             let value = replies[2 + 2 * keys.count + index]
             return Self.entry(note: note, ttl: ttl, value: value, now: seconds * 1_000_000 + rest)
         }
-        let reservation = TierReadPurpose.current?.reservation
+        let reservation = purpose.reservation
         let unknown = known.indices.filter { index in
             guard let entry = known[index] else { return true }
             guard reservation != nil else { return false }

@@ -321,4 +321,7 @@ extension RedisClient {
     }
 }
 
-extension PythonCacheTier: ForeignKeysTier {}
+extension PythonCacheTier {
+    /// Its keys belong to the partner, so that Holdfast keeps no records of its own there.
+    public var traits: TierTraits { TierTraits(server: self) { $0.hasForeignKeys = true } }
+}

@@ -71,9 +71,9 @@ struct CommandCountTests {
             return Int(line.drop { $0 != "=" }.dropFirst().prefix { $0 != "," }) ?? 0
         }
         let load = TierReadPurpose.load(timeout: .seconds(30))
-        _ = try await TierReadPurpose.$current.withValue(load) { try await bench.tier.read([], in: "n") }
+        _ = try await bench.tier.read([], in: "n", for: load)
         _ = try bench.ask("", ["CONFIG", "RESETSTAT"])
-        _ = try await TierReadPurpose.$current.withValue(load) { try await bench.tier.read(keys, in: "n") }
+        _ = try await bench.tier.read(keys, in: "n", for: load)
         #expect(try calls("getrange") == 200)
         #expect(try calls("get") == 1)
         #expect(try calls("evalsha") == 0)

@@ -102,7 +102,7 @@ struct EvictionTests {
         let bench = try await CacheBench.own(evicts ? Self.evicting : [])
         defer { withExtendedLifetime(bench) {} }
         let tier = bench.tier
-        _ = try await TierReadPurpose.$current.withValue(.load(timeout: .seconds(1))) { try await tier.get("k") }
+        _ = try await tier.get("k", for: .load(timeout: .seconds(1)))
         #expect(tier.keepsLoadLocks == evicts)
     }
 }

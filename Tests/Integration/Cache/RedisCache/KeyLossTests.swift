@@ -58,9 +58,10 @@ struct KeyLossTests {
         #expect(try bench.ask("", ["KEYS", bench.at("*")]).isEmpty)
         #expect(try await bench.tier.get("k") == .absent)
         #expect(try bench.ask("", ["EXISTS", bench.at("n:k")]) == "0")
-        let versions = try await TierReadPurpose.$current.withValue(.load(timeout: .seconds(600))) {
-            [try await bench.tier.get("k").version, try await bench.tier.get("k").version]
-        }
+        let versions = [
+            try await bench.tier.get("k", for: .load(timeout: .seconds(600))).version,
+            try await bench.tier.get("k", for: .load(timeout: .seconds(600))).version,
+        ]
         #expect(versions[0] > 0 && versions[0] == versions[1])
         #expect((1...610).contains(try #require(Int(try bench.ask("", ["TTL", bench.at("n:k")])))))
         #expect(try await bench.tier.get("k") == .absent)
@@ -80,9 +81,7 @@ struct KeyLossTests {
             envelope.loadTime = loadTime.nanoseconds
             let payload = envelope.encoded(for: "k", in: "n")
             let reply = try await bench.tier.put(TierWrite(key: "k", payload: payload, timeToLive: .seconds(300)))
-            let entry = try await TierReadPurpose.$current.withValue(.load(timeout: .seconds(900))) {
-                try await bench.tier.get("k")
-            }
+            let entry = try await bench.tier.get("k", for: .load(timeout: .seconds(900)))
             #expect(entry.version == reply.version && entry.payload == payload)
             #expect((try #require(Int(try bench.ask("", ["TTL", bench.at("n:k")]))) > 300) == isKept)
         }

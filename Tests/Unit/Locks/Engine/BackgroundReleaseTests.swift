@@ -8,7 +8,7 @@ import Testing
 /// A store whose first release waits until the test lets it pass.
 private final class SlowReleaseStore: LockStore {
     let locks = MemoryStore()
-    let gate = OneShotEvent()
+    let gate = Wakeup()
     private let isFirst = Atomic(true)
 
     var capabilities: StoreCapabilities { self.locks.capabilities }

@@ -35,7 +35,7 @@ final class OperatorResponder: Sendable {
     private let exchange: ReportExchange
     private let id: String
     private let clock: CacheClock
-    private let wake = OneShotEvent()
+    private let wake = Wakeup()
     private let failure = Mutex<Failure?>(nil)
 
     /// Creates a responder; `nil` if the tier must get no records.

@@ -1,8 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A tier whose keys belong to another program, so that Holdfast keeps no records of its own there.
-package protocol ForeignKeysTier: CacheTier {}
-
 /// The records in a tier through which operators ask processes, and processes answer.
 ///
 /// An operator keeps the record `watch` alive and announces it on the bus. While it exists, each process keeps a
@@ -64,15 +61,14 @@ struct ReportExchange: Sendable {
 
     private let tier: any CacheTier
     private let keyspace: String
+    /// Whether the program `holdfast` can open the tier.
+    let isKnownToCommands: Bool
 
     /// Creates the exchange on the first server of a tier; `nil` if the tier must get no records.
     init?(_ tier: any CacheTier) {
-        guard let first = tier.servers.first, !(first is any ForeignKeysTier) else { return nil }
-        (self.tier, self.keyspace) = (first, tier.keyspace)
+        guard let first = tier.traits.servers.first, !first.hasForeignKeys else { return nil }
+        (self.tier, self.keyspace, self.isKnownToCommands) = (first.tier, tier.keyspace, first.counter != nil)
     }
-
-    /// Whether the program `holdfast` can open the tier.
-    var isKnownToCommands: Bool { self.tier is any CountingTier }
 
     // MARK: - For operators
 
@@ -171,9 +167,7 @@ struct ReportExchange: Sendable {
     private func read(_ keys: [String], ofAtMost size: Int) async throws -> [TierEntry] {
         var entries: [TierEntry] = []
         for batch in keys.chunked(by: Self.largestReply / size) {
-            entries += try await TierReadPurpose.$current.withValue(.inspection) {
-                try await self.tier.read(batch, in: Self.namespace).entries
-            }
+            entries += try await self.tier.read(batch, in: Self.namespace, for: .inspection).entries
         }
         return entries
     }
@@ -182,7 +176,8 @@ struct ReportExchange: Sendable {
         async throws -> Slot?
     {
         let write = TierWrite(key: key, payload: payload, timeToLive: ttl, condition: condition)
-        guard case .written(let version)? = try await self.tier.write([write], in: Self.namespace).first else {
+        guard case .written(let version)? = try await self.tier.write([write.expendable], in: Self.namespace).first
+        else {
             return nil
         }
         return Slot(key: key, version: version)
@@ -195,12 +190,5 @@ struct ReportExchange: Sendable {
             if let slot = try await self.write(payload, to: key, for: ttl, if: .version(entry.version)) { return slot }
         }
         return nil
-    }
-}
-
-extension CacheTier {
-    /// The tiers that keep the entries: all shards, and the primary of a fallback tier.
-    package var servers: [any CacheTier] {
-        self.fallback?.primary.servers ?? (self as? ShardedTier)?.shards.flatMap { $0.tier.servers } ?? [self]
     }
 }

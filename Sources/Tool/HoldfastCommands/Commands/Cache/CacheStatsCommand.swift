@@ -44,7 +44,7 @@ package struct CacheStatsCommand: AsyncParsableCommand {
         let url = try self.storage.url()
         let tier = try CacheParts.make(url, timeout: CacheParts.operatorTimeout, mayCreate: false).tier
         if let namespace = self.namespace { _ = try TierInspector(tier, namespace: namespace) }
-        let redis = tier.servers.compactMap { $0 as? RedisCacheTier }
+        let redis = tier.traits.servers.compactMap { $0.tier as? RedisCacheTier }
         for server in redis { try await server.refuseNode() }
         var census = TierCensus(of: self.namespace, in: tier)
         var progress = Progress()

@@ -11,6 +11,7 @@ import Testing
 
 /// A tier like those that `holdfast` opens, which can refuse the records of reports, and counts endlessly if asked to.
 private final class OpenTier: CountingTier {
+    var traits: TierTraits { TierTraits(counting: self) }
     let inner: MemoryCacheTier
     let clock: ManualClock
     let refusesReports = Atomic(false)

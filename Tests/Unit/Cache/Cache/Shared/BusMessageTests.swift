@@ -110,7 +110,7 @@ struct BusOutboxTests {
 
     @Test("sends the highest version of each of two tiers, which cannot be compared")
     func sides() {
-        var outbox = BusOutbox(origin: 1, hasSides: true)
+        var outbox = BusOutbox(origin: 1, hasFallback: true)
         for version: UInt64 in [4, 7, 6, 5, 2] { outbox.add(.changed(key: "k", version: version), in: "n") }
         let changes = outbox.next()?.changes
         #expect(changes == [.changed(key: "k", version: 6), .changed(key: "k", version: 7)])

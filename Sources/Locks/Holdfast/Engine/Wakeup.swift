@@ -1,18 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HoldfastCore
 import Synchronization
 
-/// An event that one task waits for, such as a store signal, a timer, an admission or the end of the service.
+/// Wakes one waiting task, any number of times: for a signal, a timer, an admission or the end of a service.
 ///
 /// Each wait returns all reasons that have occurred since the previous one. A reason that occurs while no task waits is
 /// kept for the next wait, so no wake-up is lost. Only one task can wait at a time.
-package final class OneShotEvent: Sendable {
+package final class Wakeup: Sendable {
     /// The reasons for a wake-up.
+    ///
+    /// Other modules define their own from bit 8 on.
     package struct Reasons: OptionSet, Sendable {
-        package let rawValue: UInt8
+        package let rawValue: UInt16
 
         /// Creates a set of reasons.
-        package init(rawValue: UInt8) { self.rawValue = rawValue }
+        package init(rawValue: UInt16) { self.rawValue = rawValue }
 
         /// The local wait queue has admitted the request.
         package static let admitted = Reasons(rawValue: 1)
@@ -70,6 +73,18 @@ package final class OneShotEvent: Sendable {
         }
     }
 
+    /// Waits until there is a reason, or until a time, which is the reason `timer`.
+    package func wait(until deadline: ContinuousClock.Instant, on clock: any LeaseClock) async -> Reasons {
+        await withTaskGroup(of: Void.self) { group in
+            group.addTask {
+                try? await clock.sleep(until: deadline, tolerance: nil)
+                if !Task.isCancelled { self.wake(.timer) }
+            }
+            defer { group.cancelAll() }
+            return await self.wait()
+        }
+    }
+
     /// Waits until there is a reason, even if the task is cancelled.
     @concurrent
     package func waitUncancelled() async -> Reasons {
@@ -94,6 +109,6 @@ package final class OneShotEvent: Sendable {
     }
 }
 
-extension OneShotEvent: LeaseWatcher {
+extension Wakeup: LeaseWatcher {
     func leaseWasLost() { self.wake(.lost) }
 }

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Why a tier is read.
+///
+/// A tier that forwards calls passes it on; see ``CacheTier/read(_:in:for:)``.
+public struct TierReadPurpose: Sendable, Hashable {
+    private enum Kind: Hashable {
+        case storage, lookup, inspection
+        case load(timeout: Duration)
+    }
+
+    private let kind: Kind
+
+    /// A caller that is no cache reads a value that it cannot load again, such as a session.
+    package static let storage = TierReadPurpose(kind: .storage)
+    /// A cache reads, and no load follows.
+    package static let lookup = TierReadPurpose(kind: .lookup)
+    /// An operator looks at entries, so the tier writes nothing.
+    package static let inspection = TierReadPurpose(kind: .inspection)
+
+    /// A load follows for keys without a usable entry, and writes within the timeout.
+    ///
+    /// A tier that can lose tombstones gives each of these keys a version that lasts that long.
+    package static func load(timeout: Duration) -> TierReadPurpose { TierReadPurpose(kind: .load(timeout: timeout)) }
+
+    /// The purpose of a call of ``CacheTier/read(_:in:)``, which names none.
+    package static var unnamed: TierReadPurpose { self.forwarded }
+
+    /// Carries the purpose through a user's tier that forwards only ``CacheTier/read(_:in:)``.
+    ///
+    /// Without it, the tier behind that one would not reserve keys for loads, and could bring removed values back.
+    @TaskLocal fileprivate static var forwarded = TierReadPurpose.storage
+
+    /// The timeout of the load that follows; `nil` if none does.
+    package var loadTimeout: Duration? { if case .load(let timeout) = self.kind { timeout } else { nil } }
+
+    /// How long a key must keep its version; `nil` if no load follows.
+    ///
+    /// It exceeds the timeout, so that further reads of the key need not extend it.
+    package var reservation: Duration? { self.loadTimeout.map { $0 + .seconds(10) } }
+
+    /// Whether an entry may expire during a load that replaces it, judging by the duration of its own load.
+    package static func endsSoon(_ remaining: Duration, loadTime: Duration) -> Bool { remaining < loadTime * 4 }
+}
+
+extension CacheTier {
+    /// Calls ``read(_:in:)``.
+    public func read(_ keys: [String], in namespace: String, for purpose: TierReadPurpose) async throws -> TierReading {
+        try await TierReadPurpose.$forwarded.withValue(purpose) { try await self.read(keys, in: namespace) }
+    }
+}
