@@ -1,6 +1,9 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Checks what each module imports against the map in Docs/Architecture.md. Each finding is one line: file:line: rule."""
+"""Checks what modules import, and what the folders of the cache name, against the map in Docs/Architecture.md.
+
+Each finding is one line: file:line: rule.
+"""
 
 import pathlib
 import re
@@ -18,6 +21,8 @@ KIT = "HoldfastKit"
 TESTING = "HoldfastTesting"
 C_LIBRARIES = {"Glibc", "Musl", "Darwin"}
 IMPORT = re.compile(r"\s*(?:@\w+(?:\(\w+\))? )*(?:\w+ )?import (?:(?:struct|class|enum|protocol|func|var|let|typealias) )?(\w+)")
+CACHE = ROOT / "Sources" / "Cache" / "HoldfastCache"
+DECLARATION = re.compile(r"(?m)^(?:(?:@\w+|public|package|final|indirect) )*(?:class|struct|enum|protocol|actor|typealias) (\w+)")
 AREA_OF = {folder.name: area for area in AREAS for folder in (ROOT / "Sources" / area).iterdir() if folder.is_dir()}
 
 
@@ -54,6 +59,30 @@ def line_problem(module: str | None, line: str, previous: str) -> str | None:
     return arrow_problem(module, imported) if module else None
 
 
+def code_of(file: pathlib.Path) -> str:
+    """A file without its comments and simple strings."""
+    return re.sub(r'//.*|"(?:[^"\\\n]|\\[^(])*"', "", file.read_text(encoding="utf-8"))
+
+
+def folder_findings() -> list[str]:
+    """Where a folder of HoldfastCache names a type of a later one; the order is that of the table in Docs/Architecture.md."""
+    section = (ROOT / "Docs" / "Architecture.md").read_text(encoding="utf-8").split("## Folders of the cache")[1].split("\n## ")[0]
+    order = ["" if name == "*.swift" else name.rstrip("/") for name in re.findall(r"(?m)^\| `(\w+/|\*\.swift)`", section)]
+    files = {file: code_of(file) for file in sorted(CACHE.rglob("*.swift"))}
+    folders = {file: "" if file.parent == CACHE else file.relative_to(CACHE).parts[0] for file in files}
+    if unknown := sorted(set(folders.values()) ^ set(order)):
+        return [f"Docs/Architecture.md:1: the folders of the cache and their table differ in {', '.join(unknown)}"]
+    homes = {name: folders[file] for file, code in files.items() for name in DECLARATION.findall(code)}
+    return [
+        f"{file.relative_to(ROOT)}:{number}: {folders[file]}/ must not name {name}, which comes later in Docs/Architecture.md"
+        for file, code in files.items()
+        if folders[file]
+        for number, line in enumerate(code.split("\n"), start=1)
+        for name in re.findall(r"(?<![.\w])[A-Z]\w+", line)
+        if name in homes and order.index(homes[name]) > order.index(folders[file])
+    ]
+
+
 def main() -> int:
     findings = [
         f"Sources/{path.name}:1: a module belongs in one of the areas {', '.join(AREAS)}"
@@ -61,6 +90,7 @@ def main() -> int:
         if path.is_dir() and path.name not in [*AREAS, TESTING]
     ]
     findings += [f"{path.relative_to(ROOT)}:1: a file belongs in a module" for path in ROOT.glob("Sources/*/*.swift") if path.parent.name in AREAS]
+    findings += folder_findings()
     for kind in ("Unit", "Integration", "Traits", "Faults"):
         findings += [
             f"Tests/{kind}/{path.name}:1: tests belong in a folder with the name of an area"

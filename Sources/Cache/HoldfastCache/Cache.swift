@@ -74,7 +74,7 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let isTagged: Bool
     /// Whether a value can stand for an absent one, as `nil` of an optional does.
     @usableFromInline
-    let mayBeNothing = Content<Value>.mayBeNothing
+    let isOptional = Content<Value>.isOptional
 
     init(
         name: String,
@@ -205,6 +205,8 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 }
 
 extension Cache: ServedCache {
+    var recovery: InvalidationRecovery? { self.tierClient?.recovery }
+
     func sweep() {
         let now = self.service.clock.now
         self.changeAll { $0.expire(now: now, removed: &$1) }
@@ -217,7 +219,7 @@ extension Cache: ServedCache {
             shard.loadsInFlight = [:]
         }
         for load in loads {
-            load.settle(.failure(CacheError(.notRunning, "the cache service has stopped")))
+            load.complete(.failure(CacheError(.notRunning, "the cache service has stopped")))
             load.stop.wake(.stopped)
         }
     }
@@ -337,7 +339,7 @@ extension Cache {
             return keys.map { values[$0].map { .value($0) } ?? .notFound }
         }
         let keys = Set(keys)
-        let requirement = self.requirement(AccessContext.isAhead ? .memory : options.consistency)
+        let requirement = self.requirement(AccessContext.isPrefetch ? .memory : options.consistency)
         let first = ConsistentRead(cache: self, requirement: requirement, options: options)
         let known = requirement.isStrict ? try await first.begin(Array(keys)) : [:]
         // All keys share one load id: a caller that waits for one of them waits for the loader, and so for all.
@@ -352,8 +354,8 @@ extension Cache {
         do {
             for key in keys {
                 var read = KeyRead(cache: self, key: key, hash: Self.hash(key), options: options, loader: load)
-                read.isAhead = AccessContext.isAhead
-                if !read.isAhead { self.observe(key, hash: read.hash) }
+                read.isPrefetch = AccessContext.isPrefetch
+                if !read.isPrefetch { self.observe(key, hash: read.hash) }
                 guard known[key] == nil else { continue }
                 read.requirement = requirement
                 // One task loads all keys; the first key reserves a load slot of the service.
@@ -446,7 +448,7 @@ extension Cache {
                 shard.counts.misses &+= 1
                 return nil
             }
-            shard.counts.countHit(isNegative: shard.mayBeNothing && found.content.isNegative)
+            shard.counts.countHit(isNegative: shard.isOptional && found.content.isNegative)
             outer?.inherit(found.record.tags?.names, from: self)
             return value
         }
@@ -508,8 +510,8 @@ extension Cache {
         let generation = self.generations.current
         let weight = self.weight(key, content: .value(value))
         let now = self.now
-        let isNegative = self.mayBeNothing && Content.value(value).isNegative
-        if isNegative, rule.forgetsNothing { return self.remove(key) }
+        let isNegative = self.isOptional && Content.value(value).isNegative
+        if isNegative, rule.skipsNegativeEntries { return self.remove(key) }
         self.change(hash) { shard, removed in
             shard.supersede(key, removed: &removed)
             let attributes = EntryTable.Attributes(
@@ -634,7 +636,7 @@ extension Cache {
                 // Expiry and the invalidation of a tag change no version.
                 if old != nil, !(present.map { Self.isFresh($0, at: now) } ?? false) { return false }
                 shard.supersede(key, removed: &removed)
-                guard let new, !(isNegative && rule.forgetsNothing) else {
+                guard let new, !(isNegative && rule.skipsNegativeEntries) else {
                     shard.remove(key, hash: hash, event: .init(.removed, at: now), removed: &removed)
                     return true
                 }
@@ -672,9 +674,7 @@ extension Cache {
 
     /// Whether an entry may be served as fresh.
     static func isFresh(_ present: (MemoryEntry<Key, Value>, MemoryRecord), at now: Int64) -> Bool {
-        let (entry, record) = present
-        return now < min(record.lifetime.freshUntil, record.lifetime.deadline(readAt: record.readAt))
-            && record.tags?.admits(entry.generation) ?? true
+        present.1.isFresh(since: present.0.generation, at: now)
     }
 }
 

@@ -2,45 +2,6 @@
 
 import HoldfastSystem
 
-/// The capacity of a cache's memory.
-public struct CacheCapacity: Sendable, Hashable {
-    /// What a capacity counts.
-    package enum Unit: String, Sendable {
-        case entries, weight, bytes
-    }
-
-    /// The sum of weights that fits.
-    public let limit: Int
-    /// What ``limit`` counts.
-    package let unit: Unit
-
-    /// Whether entries have weights of their own, instead of 1 each.
-    public var isWeighed: Bool { self.unit != .entries }
-    /// Whether the weight of an entry is the memory that it takes.
-    public var isBytes: Bool { self.unit == .bytes }
-
-    /// A number of entries.
-    ///
-    /// - Parameter limit: 1 or more.
-    /// - Returns: The capacity.
-    public static func entries(_ limit: Int) -> CacheCapacity { CacheCapacity(limit: limit, unit: .entries) }
-
-    /// A total weight of all entries: bytes, or whatever unit the weigher uses.
-    ///
-    /// - Parameter limit: 1 or more.
-    /// - Returns: The capacity.
-    public static func weight(_ limit: Int) -> CacheCapacity { CacheCapacity(limit: limit, unit: .weight) }
-
-    /// The memory that all entries take: keys, values, and the tables of the cache.
-    ///
-    /// Each entry is measured once, when it is stored, as by ``estimatedHeapBytes(of:)``. If the cache has a
-    /// ``CacheConfiguration/weigher``, that returns the bytes of the key and the value instead.
-    ///
-    /// - Parameter limit: 1 or more.
-    /// - Returns: The capacity.
-    public static func bytes(_ limit: Int) -> CacheCapacity { CacheCapacity(limit: limit, unit: .bytes) }
-}
-
 /// The configuration of a cache: memory, eviction, options of entries, and the writer of the source.
 public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// The capacity of the memory.
@@ -183,5 +144,22 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
         }
         try self.writing?.validate()
         try self.options.validate()
+    }
+}
+
+extension ValuePacking {
+    /// Packs values as a configuration says.
+    init<Key, Value>(_ configuration: CacheConfiguration<Key, Value>) {
+        self.init(
+            compressions: configuration.readableCompressions + (configuration.compression.map { [$0] } ?? []),
+            encryption: configuration.encryption
+        )
+        self.compression = configuration.compression
+        self.isWriting = configuration.packsValues
+        self.encrypts = configuration.packsValues && configuration.encryptsValues
+        self.schema = configuration.packsValues ? configuration.schemaVersion : 0
+        // A process always reads what it writes.
+        self.readsUnencrypted = !self.encrypts
+        self.schemas = configuration.readableSchemaVersions.union([self.schema, configuration.schemaVersion])
     }
 }

@@ -7,6 +7,9 @@ import Synchronization
 #if ServiceLifecycle
 public import ServiceLifecycle
 #endif
+#if Tracing
+import Tracing
+#endif
 
 /// Runs the loads, timeouts and periodic work of caches.
 ///
@@ -51,6 +54,8 @@ public final class CacheService: Sendable {
     let tierLocks: LockService?
     /// The name of this process in the entries that it writes to the tier.
     let name: String
+    /// The tag of the entries that this process makes of tagged values of its shared caches; see ``MissedInvalidations``.
+    let sourceTag: String
     let tier: GuardedTier?
     let bus: BusPort?
     /// Answers operators; `nil` without a tier, or if that is turned off.
@@ -110,6 +115,7 @@ public final class CacheService: Sendable {
         var generator = generator
         let origin = generator.next()
         self.name = (locks?.identity ?? .current(instance: origin)).name
+        self.sourceTag = CacheLimits.sourceTagPrefix + String(origin, radix: 16)
         self.generator = Mutex(generator)
         self.tier = tier.map { tier in
             GuardedTier(tier, host: host, retries: configuration.tierRetries) {
@@ -181,7 +187,10 @@ public final class CacheService: Sendable {
             return false
         }
         guard !isTaken else { throw CacheError(.invalidArgument, "the service already has a cache named \(name)") }
-        if let recovery = cache.recovery { self.perform { await recovery.run() } }
+        if let tierClient = cache.tierClient {
+            self.perform { await tierClient.recovery.run() }
+            self.perform { await cache.searchMissedInvalidations(in: tierClient) }
+        }
         if let behind = cache.source?.behind {
             self.jobs.input.yield {
                 do {
@@ -290,15 +299,8 @@ public final class CacheService: Sendable {
         }
         if let (slot, number) = waiting {
             defer { self.state.withLock { _ = $0.starting.removeValue(forKey: number) } }
-            let limit = self.configuration.startupTimeout
-            let reasons = await withTaskGroup(of: Void.self) { group in
-                group.addTask {
-                    try? await self.clock.sleeper.sleep(for: limit)
-                    if !Task.isCancelled { slot.wake(.timer) }
-                }
-                defer { group.cancelAll() }
-                return await slot.wait()
-            }
+            let end = self.clock.instant(of: self.clock.now.after(self.configuration.startupTimeout))
+            let reasons = await slot.wait(until: end, on: self.clock.sleeper)
             if reasons.contains(.cancelled) { throw CancellationError() }
             guard reasons.contains(.admitted) else {
                 throw CacheError(
@@ -329,6 +331,8 @@ protocol ServedCache: AnyObject, Sendable {
     func requireRevalidation()
     /// Does the same, and invalidates what other caches have made of the entries.
     func messagesWereLost()
+    /// Invalidates what may depend on lost messages without asking the tier, because the service stops.
+    func abandonSearch()
     /// Treats every entry of the tier as newer than memory, because the tier switched to another store.
     func forgetVersions()
     /// Applies changes of other processes.
@@ -480,7 +484,7 @@ extension CacheService {
         let reasons = await self.stopRequest.wait()
         guard !reasons.isDisjoint(with: [.stopped, .finished]) else {
             // The work has failed. What it removed before must not be served by others.
-            guard reasons == .lost else { return }
+            guard reasons == .failed else { return }
             let end = self.clock.now.after(self.configuration.drainTimeout)
             return await self.deliverChanges(by: end, isLastAttempt: true)
         }
@@ -494,17 +498,14 @@ extension CacheService {
         let caches = self.caches
         for cache in caches { cache.beginDrain() }
         let end = self.clock.now.after(self.configuration.drainTimeout)
-        if let drained {
-            let alarm = self.timers.schedule(at: end) { drained.wake(.timer) }
-            _ = await drained.wait()
-            self.timers.cancel(alarm)
-        }
+        if let drained { await self.timers.wait(for: drained, until: end) }
         for cache in caches { await cache.drained(by: end) }
         await self.deliverChanges(by: end, isLastAttempt: !reasons.contains(.stopped))
     }
 
     /// Waits until the tier has the removals that failed, and the bus all messages.
     private func deliverChanges(by end: Int64, isLastAttempt: Bool) async {
+        for cache in self.caches { cache.abandonSearch() }
         await withDiscardingTaskGroup { group in
             for recovery in self.caches.compactMap(\.recovery) {
                 group.addTask { await recovery.drained(by: end, isLastAttempt: isLastAttempt) }
@@ -540,7 +541,7 @@ extension CacheService {
             let message = "the service has stopped before \(recovery.pending.count) removals reached the tier"
             cache.invalidationFailed(CacheError(.notRunning, message, underlying: recovery.error), count: 1)
         }
-        guard let bus = self.bus, bus.owesChanges else { return }
+        guard let bus = self.bus, bus.mustFlush else { return }
         let message = "the service has stopped before other processes were told of its last changes"
         let error = CacheError(.notRunning, message, underlying: bus.error)
         self.observer?.observe(CacheHealthChange(part: .bus, error: error))
@@ -570,7 +571,7 @@ public func withCacheService<Result: Sendable>(
         do {
             result = try await body(service)
         } catch {
-            service.stopRequest.wake(.lost)
+            service.stopRequest.wake(.failed)
             try? await group.next()
             throw error
         }
@@ -621,3 +622,15 @@ public func withCacheService<Result: Sendable>(
 #if ServiceLifecycle
 extension CacheService: Service {}
 #endif
+
+extension CacheService {
+    /// Returns a job that runs in another task with the tracing context of this one.
+    static func inContext(_ job: @escaping Job) -> Job {
+        #if Tracing
+        let context = ServiceContext.current
+        return { await ServiceContext.$current.withValue(context) { await job() } }
+        #else
+        return job
+        #endif
+    }
+}

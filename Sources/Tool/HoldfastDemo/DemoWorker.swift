@@ -58,7 +58,7 @@ package struct DemoWorker: Sendable {
 
     /// The lock for rebuilds of the cache in a directory.
     package static func resource(scratch: String) -> Resource {
-        TierInspector.resource(DemoTier.key, in: Self.cache(scratch))
+        Resource(loadOf: DemoTier.key, in: Self.cache(scratch))
     }
 
     /// Serves requests until the end, with the locks of a store.

@@ -47,6 +47,9 @@ package struct BusMessage: Sendable, Hashable {
     /// The changes.
     package var changes: [Change]
 
+    /// The namespace of the messages with which operators ask for reports.
+    static let reportNamespace = "holdfast:reports"
+
     private static let magic: [UInt8] = [0x48, 0x46, 0x42, 1]
     /// The first byte of a string that is a keyspace and not a key.
     private static let keyspacePrefix = "\0"
@@ -114,6 +117,12 @@ extension BusMessage.Change {
     var isPromised: Bool {
         if case .refreshed = self { return false }
         return self.parts?.number != .max
+    }
+
+    /// Whether a tier takes its key, tag or prefix.
+    var isWithinLimits: Bool {
+        let limit = if case .invalidated(.tag, _) = self { CacheLimits.maximumTag } else { CacheLimits.maximumKey }
+        return self.parts?.text.utf8.count ?? 0 <= limit
     }
 
     /// The size in an encoded message.

@@ -24,7 +24,7 @@ final class BusPort: Sendable {
         /// Whether a message is being sent.
         var isSending = false
         /// Whether a change that is not sent yet was promised to a caller.
-        var owesChanges = false
+        var mustFlush = false
         /// Why the last attempt to send failed.
         var sendError: (any Error)?
         /// Why the bus has ended since it last listened.
@@ -73,14 +73,14 @@ final class BusPort: Sendable {
         return runError ?? sendError ?? CacheError(.tierUnavailable, "the bus is not connected")
     }
 
-    /// Whether other processes have not been told of a change that a caller was told of.
-    var owesChanges: Bool { self.state.withLock { $0.owesChanges } }
+    /// Whether an acknowledged change is still unpublished.
+    var mustFlush: Bool { self.state.withLock { $0.mustFlush } }
 
     /// Queues a change for the other processes.
     func publish(_ change: BusMessage.Change, in namespace: String) {
         self.state.withLock { state in
             state.outbox.add(change, in: namespace)
-            if change.isPromised { state.owesChanges = true }
+            if change.isPromised { state.mustFlush = true }
         }
         self.wake.wake(.signal)
     }
@@ -118,24 +118,15 @@ final class BusPort: Sendable {
         self.state.withLock { $0.waiters.append(event) }
         defer { self.state.withLock { $0.waiters.removeAll { $0 === event } } }
         guard !self.isListening else { return }
-        await withTaskGroup(of: Void.self) { group in
-            group.addTask {
-                try? await self.clock.sleeper.sleep(for: limit)
-                event.wake(.timer)
-            }
-            _ = await event.wait()
-            group.cancelAll()
-        }
+        _ = await event.wait(until: self.clock.instant(of: self.clock.now.after(limit)), on: self.clock.sleeper)
     }
 
     /// Waits until all messages are sent, or until a time.
     ///
     /// A bus that fails is waited for only if a change was promised to a caller.
     func drained(by time: Int64) async {
-        let alarm = self.timers.schedule(at: time) { self.progress.wake(.timer) }
-        defer { self.timers.cancel(alarm) }
-        while self.state.withLock({ $0.owesChanges || $0.sendError == nil && ($0.isSending || !$0.outbox.isEmpty) }) {
-            guard await self.progress.wait() == .signal else { return }
+        await self.timers.wait(for: self.progress, until: time) {
+            self.state.withLock { $0.mustFlush || $0.sendError == nil && ($0.isSending || !$0.outbox.isEmpty) }
         }
     }
 
@@ -144,7 +135,7 @@ final class BusPort: Sendable {
             let message = self.state.withLock { state in
                 let message = state.outbox.next()
                 state.isSending = message != nil
-                if message == nil { state.owesChanges = false }
+                if message == nil { state.mustFlush = false }
                 return message
             }
             if let message {
@@ -158,17 +149,14 @@ final class BusPort: Sendable {
 
     /// Sends a message until the bus has it; receivers ignore a message that they have already.
     private func send(_ message: [UInt8]) async {
-        var pauses = CacheLimits.pausesOfRecovery
-        var generator = SystemRandomNumberGenerator()
-        while true {
+        try? await CacheLimits.pausesOfRecovery.retrying(sleep: self.clock.sleep) {
             do {
                 try await self.bus.publish(message)
-                return self.state.withLock { $0.sendError = nil }
-            } catch {
-                guard !Task.isCancelled else { return }
+                self.state.withLock { $0.sendError = nil }
+            } catch  where !Task.isCancelled {
                 self.state.withLock { $0.sendError = error }
                 self.progress.wake(.signal)
-                try? await self.clock.sleeper.sleep(for: pauses.next(using: &generator))
+                throw error
             }
         }
     }
@@ -194,7 +182,7 @@ final class BusPort: Sendable {
                 }
                 guard message.origin != self.origin, message.concerns(self.keyspace) else { continue }
                 // All announcements of operators have the same sender and number.
-                guard message.namespace != ReportExchange.namespace else {
+                guard message.namespace != BusMessage.reportNamespace else {
                     onUpdate(.changes([], namespace: message.namespace))
                     continue
                 }

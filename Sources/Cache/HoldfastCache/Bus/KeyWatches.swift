@@ -26,16 +26,13 @@ final class KeyWatches: Sendable {
     ///
     /// - Parameters:
     ///   - key: The key.
-    ///   - version: The new version.
+    ///   - version: The new version; `UInt64.max` if it is not known, so that no operation stores what it has read.
     ///   - isChange: Whether older values must not be served any more.
-    func notify(_ key: String, version: UInt64, isChange: Bool) {
+    func notify(_ key: String, version: UInt64, isChange: Bool = true) {
         for watch in self.watches.withLock({ $0[key].map { Array($0.values) } ?? [] }) {
             watch.notify(version: version, isChange: isChange)
         }
     }
-
-    /// Reports that a key may have changed to an unknown version, so that no operation stores a value that it has read.
-    func distrust(_ key: String) { self.notify(key, version: .max, isChange: true) }
 
     /// Wakes all operations, because messages may have been lost.
     func wakeAll() {

@@ -75,28 +75,31 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
     }
 
     private func follow() async {
-        var pauses = Self.pauses
-        var generator = SystemRandomNumberGenerator()
-        while !Task.isCancelled {
-            var failure: (any Error)?
-            do {
-                let changes = try await self.feed.changes()
-                // A feed of tables that seldom change has worked too.
-                let start = self.clock.now
-                defer { if start.duration(to: self.clock.now) >= .seconds(1) { pauses.reset() } }
-                // What was committed before the subscription.
-                self.invalidator.invalidate(.unknown)
-                for try await change in changes {
-                    pauses.reset()
-                    self.invalidator.invalidate(change)
-                }
-            } catch {
-                failure = error
+        repeat {
+            try? await Self.pauses.retrying(sleep: { try await self.clock.sleep(for: $0) }, self.followOnce)
+        } while (try? await self.clock.sleep(for: Self.pauses.base)) != nil
+    }
+
+    /// Follows one subscription, and throws if the feed has not worked.
+    private func followOnce() async throws {
+        var (hasWorked, failure): (Bool, (any Error)?) = (false, nil)
+        do {
+            let changes = try await self.feed.changes()
+            // A feed of tables that seldom change has worked too.
+            let start = self.clock.now
+            defer { if start.duration(to: self.clock.now) >= .seconds(1) { hasWorked = true } }
+            // What was committed before the subscription.
+            self.invalidator.invalidate(.unknown)
+            for try await change in changes {
+                hasWorked = true
+                self.invalidator.invalidate(change)
             }
-            guard !Task.isCancelled else { return }
-            self.onInterruption(failure)
-            try? await self.clock.sleep(for: pauses.next(using: &generator))
+        } catch {
+            failure = error
         }
+        try Task.checkCancellation()
+        self.onInterruption(failure)
+        if !hasWorked { throw failure ?? CacheError(.tierUnavailable, "the change feed has ended") }
     }
 }
 

@@ -43,7 +43,7 @@ extension SharedCache: TaggedCache {
     /// - Throws: `CacheError` when the tag is too long.
     public func beginInvalidation(of tag: String) throws(CacheError) -> ScheduledInvalidation? {
         try CacheLimits.check(.tag(tag), in: self.name)
-        self.tierClient.recovery.add(.tag(tag))
+        self.tierClient.recovery.begin(.tag(tag))
         self.memory.invalidate(tag: tag)
         return nil
     }

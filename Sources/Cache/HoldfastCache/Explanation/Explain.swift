@@ -83,22 +83,18 @@ extension MemoryShard {
             result.verdict = .failing
         }
         guard let (entry, record) = self.peek(key, hash: hash) else { return result }
-        func end(_ cause: KeyHistory.Cause, at time: Int64) -> KeyHistory.Record {
-            KeyHistory.Record(fingerprint: MemoryIndex.fingerprint(hash), time: time, cause: cause)
-        }
-        let deadline = record.lifetime.deadline(readAt: record.readAt)
         // The next read would remove the entry.
-        if let (tag, time) = record.tags?.invalidated(after: entry.generation) {
-            result.history.insert((end(.tag, at: time), tag), at: 0)
-            return result
-        }
-        guard now < deadline else {
-            result.history.insert((end(.expired, at: deadline), nil), at: 0)
+        if let end = record.end(since: entry.generation, at: now) {
+            let fingerprint = MemoryIndex.fingerprint(hash)
+            result.history.insert(
+                (.init(fingerprint: fingerprint, time: end.time, cause: end.cause), end.detail),
+                at: 0
+            )
             return result
         }
         // A copy, so that the next read gets the same random number.
         var generator = self.table.generator
-        let freshness = Self.freshness(record.lifetime, now: now, using: &generator)
+        let freshness = record.freshness(at: now, using: &generator)
         let found = Found(
             content: entry.content,
             freshness: entry.generation < revalidateBelow ? .needsRevalidation : freshness,
@@ -265,52 +261,36 @@ extension TierClient {
         }
         do {
             return try await self.tier.tier.retryingOnFailover {
-                let reading = try await self.tier.ask(.read) { try await $0.read([text], in: self.namespace) }
-                let entry = reading.entries.first ?? .absent
-                return try await self.describe(entry, for: text, generations: reading.marks)
+                let pending = self.recovery.pending
+                let reading = try await self.tier.ask(.read) {
+                    try await $0.read([text], in: self.namespace, for: .inspection)
+                }
+                let verdicts = try await reading.verdicts(
+                    on: [text],
+                    in: self.namespace,
+                    limit: self.maximumValue,
+                    pending: pending
+                ) { tags in
+                    try await self.tier.ask(.read) { try await $0.marks(of: tags, in: self.namespace) }
+                }
+                return self.describe(reading.entries.first ?? .absent, verdict: verdicts.first ?? .nothing, for: text)
             }
         } catch {
             return CacheExplanation.Tier(name: name, standing: .unavailable(ErrorLabel.of(error)))
         }
     }
 
-    private func describe(_ entry: TierEntry, for text: String, generations: TierMarks) async throws
-        -> CacheExplanation.Tier
-    {
-        func tier(_ standing: CacheExplanation.Tier.Standing) -> CacheExplanation.Tier {
-            var tier = CacheExplanation.Tier(name: self.tier.name, standing: standing)
-            tier.version = entry.version
-            tier.age = entry.age
-            tier.size = entry.payload?.count ?? 0
-            return tier
+    private func describe(_ entry: TierEntry, verdict: EntryVerdict, for text: String) -> CacheExplanation.Tier {
+        var (standing, rejection) = (CacheExplanation.Tier.Standing(verdict, age: entry.age), ValueRejection?.none)
+        do throws(EntryRejection) { _ = try self.content(verdict, for: text) } catch {
+            (standing, rejection) = (.unreadable(error.detail), error.reason)
         }
-        func rejected(_ rejection: EntryRejection) -> CacheExplanation.Tier {
-            var tier = tier(.unreadable(rejection.detail))
-            tier.rejection = rejection.reason
-            return tier
-        }
-        guard let payload = entry.payload else { return tier(entry.version == 0 ? .absent : .removed) }
-        let envelope: Envelope
-        do throws(Envelope.Fault) {
-            envelope = try Envelope(payload, for: text, in: self.namespace, limit: self.maximumValue)
-        } catch {
-            return rejected(EntryRejection(error))
-        }
-        guard !envelope.isTombstone else { return tier(.removed) }
-        let standing = try await self.standing(
-            of: envelope,
-            for: text,
-            generations: generations,
-            age: entry.age.nanoseconds
-        )
-        var result = tier(standing)
-        if envelope.codec != self.codec.id {
-            result = rejected(EntryRejection(codec: "id \(envelope.codec)"))
-        } else if [.fresh, .revalidating, .stale].contains(standing) {
-            do throws(ValueRejection) { _ = try self.content(envelope, for: text) } catch {
-                result = rejected(EntryRejection(error, of: envelope))
-            }
-        }
+        var result = CacheExplanation.Tier(name: self.tier.name, standing: standing)
+        result.rejection = rejection
+        result.version = entry.version
+        result.age = entry.age
+        result.size = entry.payload?.count ?? 0
+        guard let envelope = verdict.envelope else { return result }
         result.codec = envelope.codec
         result.isNegative = envelope.isNotFound
         result.freshFor = envelope.freshFor == .max ? nil : .nanoseconds(envelope.freshFor) - entry.age
@@ -320,41 +300,25 @@ extension TierClient {
         result.entityTag = envelope.entityTag
         return result
     }
+}
 
-    private func standing(
-        of envelope: Envelope,
-        for text: String,
-        generations: TierMarks,
-        age: Int64
-    ) async throws -> CacheExplanation.Tier.Standing {
-        if envelope.generation < generations.all { return .invalidated(.all) }
-        for (prefix, generation) in generations.prefixes
-        where envelope.generation < generation && text.utf8.starts(with: prefix.utf8) {
-            return .invalidated(.prefix(prefix))
-        }
-        if !envelope.tags.isEmpty {
-            let tagGenerations = try await self.tier.ask(.read) {
-                try await $0.marks(of: envelope.tags, in: self.namespace)
-            }
-            for (tag, generation) in zip(envelope.tags, tagGenerations) where envelope.generation < generation {
-                return .invalidated(.tag(tag))
+extension CacheExplanation.Tier.Standing {
+    fileprivate init(_ verdict: EntryVerdict, age: Duration) {
+        switch verdict {
+        case .nothing, .unreadable: self = .absent
+        case .tombstone: self = .removed
+        case .entry(_, let invalidation?): self = .invalidated(invalidation.scope)
+        case .entry(let envelope, nil):
+            switch EntryFreshness(EntryMetadata(envelope), age: age.nanoseconds) {
+            case .fresh: self = .fresh
+            case .revalidating: self = .revalidating
+            case .stale, .over: self = .stale
             }
         }
-        if age < envelope.freshFor { return .fresh }
-        return age < envelope.revalidateFor ? .revalidating : .stale
     }
 }
 
-/// The type and code of an error.
-///
-/// Its message may contain a value or a credential.
-enum ErrorLabel {
-    /// The type of an error, and the code of an error of this library: `CacheError(deadline)`.
-    static func of(_ error: any Error) -> String {
-        switch error {
-        case let error as CacheError: "CacheError(\(error.code))"
-        case let error as LockError: "LockError(\(error.code))"
-        default: String(describing: type(of: error))
-        }
-    }
+extension Cache {
+    /// The number of tags that are remembered, some unused ones included.
+    package var rememberedTags: Int { self.generations.tagCount }
 }

@@ -15,7 +15,7 @@ extension FallbackTier {
     /// Returns to the primary, and replays what other processes have recorded, until the task is cancelled.
     func keepReplaying() async {
         var replayed: UInt64 = 0
-        while (try? await self.clock.sleeper.sleep(for: Self.watchInterval)) != nil {
+        while (try? await self.clock.sleep(for: Self.watchInterval)) != nil {
             let (isOut, namespace) = self.state.withLock { ($0.isOut, $0.namespaces.first) }
             guard let namespace else { continue }
             guard !isOut else {

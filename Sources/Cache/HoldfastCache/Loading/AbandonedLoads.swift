@@ -66,7 +66,7 @@ extension Cache {
 
     private func end(abandoned load: InFlightLoad<Value>, with outcome: InFlightLoad<Value>.Outcome) {
         self.counts.withLock { $0.abandoned &+= 1 }
-        load.settle(outcome)
+        load.complete(outcome)
         load.stop.wake(.stopped)
         self.service.observe(.loadAbandoned(cache: self.name))
     }

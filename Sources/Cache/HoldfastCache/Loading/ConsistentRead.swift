@@ -47,50 +47,13 @@ struct ConsistentRead<Key: Hashable & Sendable, Value: Sendable> {
         for key in keys where cache.source != nil { known[key] = cache.queuedWrite(of: key) }
         // A key that is too long for the tier has no entry there.
         let asked = keys.filter { known[$0] == nil && tierClient.keyName($0).utf8.count <= CacheLimits.maximumKey }
-        let names = asked.map(tierClient.keyName)
-        let watches = names.map(tierClient.watches.begin)
-        defer { for (name, watch) in zip(names, watches) { tierClient.watches.end(watch, of: name) } }
-        let generation = cache.generations.current
-        let outer = RunningLoader.reading(cache.dependents)
-        for (index, lookup) in await tierClient.lookUp(names).enumerated() {
-            let key = asked[index]
-            cache.count(lookup)
-            if case .unavailable(let error) = lookup { throw error }
-            guard lookup.keyState?.isOfSecondary != true else {
-                throw CacheError(
-                    .tierUnavailable,
-                    "the primary of the \(tierClient.tier.name) tier is down, and its secondary cannot confirm a value"
-                )
-            }
-            cache.dropUnconfirmed(key, by: lookup, since: generation)
-            guard case .found(let found) = lookup, found.freshness == .fresh else { continue }
+        let lookups = try await cache.fetch(asked, from: tierClient, options: self.options, level: .confirmed)
+        for case (let key, .found(let found)) in zip(asked, lookups) where found.freshness == .fresh {
             if let conflict = self.function?.conflict(with: found.metadata.entityTag) { throw conflict }
-            outer?.inherit(found.metadata.tags, from: cache)
-            let update = cache.update(from: found, options: self.options, since: generation)
-            cache.apply(update, to: key, watch: watches[index], supersedesLoads: false)
             known[key] = found.content
         }
         for key in known.keys { cache.countMiss(of: key) }
         return known
-    }
-}
-
-/// What a read demands of the load whose result it returns.
-struct Requirement: Sendable {
-    /// That of a read from memory, which accepts every load.
-    static let none = Requirement(level: .memory, ticket: 0)
-
-    /// The level of the read, or of the read that has begun a load.
-    let level: CacheOptions.Consistency
-    /// The position of the call, or of the beginning of a load, among all others of this process.
-    let ticket: UInt64
-
-    /// Whether the read has to be newer than memory, and takes no stale value.
-    var isStrict: Bool { self.level != .memory }
-
-    /// Whether the result of a load is good enough for the read.
-    func isMet(by load: Requirement) -> Bool {
-        !self.isStrict || load.ticket > self.ticket && (load.level == self.level || load.level == .source)
     }
 }
 

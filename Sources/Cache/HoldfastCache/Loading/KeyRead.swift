@@ -15,24 +15,33 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         /// Return a value that is in memory.
         case serve(Content<Value>)
         /// Wait for a load.
-        case wait(Load, caller: Int, stale: Stale?, Doubt? = nil)
+        case wait(Load, caller: Int, stale: Stale?, RecheckReason? = nil)
     }
 
     /// Why the result of a load that began earlier may not be right for a caller that joins it.
-    enum Doubt: Sendable {
+    enum RecheckReason: Sendable {
         /// Messages may have been lost since, so the tier has to confirm the value.
         case lostMessages
         /// Something was invalidated since, which may turn out to be a tag of the value.
         case invalidation
         /// The load is a prefetch, so only a value counts.
-        case ahead
+        case prefetch
+
+        init?(joining load: Load, at generation: UInt64, revalidateBelow: UInt64) {
+            switch load.generation {
+            case ..<revalidateBelow: self = .lostMessages
+            case ..<generation: self = .invalidation
+            case _ where load.isPrefetch: self = .prefetch
+            default: return nil
+            }
+        }
 
         /// Whether the caller has to read again.
         func rejects(_ outcome: Load.Outcome, of load: Load) -> Bool {
             // An error, too, may be the answer of the source before its change.
             if self == .invalidation, !load.isCurrent { return true }
-            guard case .content(let content) = outcome else { return load.isAhead }
-            return self == .lostMessages || load.isAhead && content.isNegative
+            guard case .content(let content) = outcome else { return load.isPrefetch }
+            return self == .lostMessages || load.isPrefetch && content.isNegative
         }
     }
 
@@ -60,11 +69,21 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Loads this key alone.
     let loader: LoadOperation<Key, Value>.Loader
     /// Whether this read is a prefetch.
-    var isAhead = false
+    var isPrefetch = false
     /// The function with `@Cached` that reads; it must not get the result of another function.
     var function: FunctionFingerprint?
     /// What the read demands of a load; ``ConsistentRead`` has the steps before those of a strict read.
     var requirement = Requirement.none
+
+    /// The description of a load that this read begins now.
+    var origin: Load.Origin {
+        Load.Origin(
+            requirement: self.cache.requirement(self.requirement.level),
+            tags: self.cache.generations.tags(self.options.tags),
+            entityTag: self.function?.entityTag,
+            isPrefetch: self.isPrefetch
+        )
+    }
 
     /// Returns the value of the key, at the level of the options.
     func value() async throws -> Value {
@@ -163,84 +182,67 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         // Read before memory and before the load begins, so that no invalidation in between is missed.
         let generation = cache.generations.current
         let threshold = cache.generations.revalidateBelow
-        // While the tier is down, memory keeps the load off the source. Its entries are checked when the tier is back.
-        let revalidateBelow = cache.tierClient?.tier.isDown ?? false ? 0 : threshold
-        let isRunning = cache.service.isRunning
+        var key = ReadDecision.Situation(level: self.requirement.level, isShared: cache.tierClient != nil)
+        key.isTierDown = cache.tierClient?.tier.isDown ?? false
         let outer = RunningLoader.reading(cache.dependents)
 
-        func begin(isDetached: Bool, in shard: inout Cache<Key, Value>.Shard) -> Load {
-            let load = Load(id: id, generation: generation, startedAt: now, for: self)
-            if isDetached { load.detach() }
+        func begin(in shard: inout Cache<Key, Value>.Shard) -> Load? {
+            guard self.mayLoad(shard, hasLoadSlot: hasLoadSlot) else { return nil }
+            // A load that this read cannot use must not be stored after its own.
+            if self.requirement.isStrict { shard.supersedeLoads(of: self.key) }
+            shard.loadsInFlight[self.key]?.supersede()
+            let load = Load(id: id, generation: generation, startedAt: now, origin: self.origin)
             shard.begin(self.key, load: load)
             return load
         }
         return cache.change(self.hash) { shard, removed in
-            var stale: Stale?
-            if let found = shard.read(
-                self.key,
-                hash: self.hash,
-                now: now,
-                revalidateBelow: revalidateBelow,
-                removed: &removed
-            ) {
-                if let conflict = self.function?.conflict(with: found.record.entityTag) { return .fail(conflict) }
-                outer?.inherit(found.record.tags?.names, from: cache)
-                switch found.freshness {
-                case _ where self.requirement.isStrict:
-                    if self.isConfirmedByMemory(in: shard, at: now) {
-                        if counts { shard.counts.countHit(isNegative: found.content.isNegative) }
-                        return .proceed(.serve(found.content), nil)
-                    }
-                    // For the loader only. That of a shared cache gets the entry of the tier, which is still valid.
-                    if cache.tierClient == nil { stale = found.asStale(at: now) }
-                case .fresh where found.generation < threshold: return .proceed(.serve(found.content), .tierOutage)
-                case .fresh:
-                    if counts { shard.counts.countHit(isNegative: found.content.isNegative) }
-                    return .proceed(.serve(found.content), nil)
-                case .backingOff: return .proceed(.serve(found.content), .resting)
-                case .refreshing, .revalidating:
-                    let reason: CacheEvent.StaleReason? = found.freshness == .revalidating ? .revalidating : nil
-                    if reason == nil, counts { shard.counts.countHit(isNegative: found.content.isNegative) }
-                    guard self.loadToJoin(&shard) == nil, isRunning, self.mayLoad(shard, hasLoadSlot: hasLoadSlot)
-                    else {
-                        return .proceed(.serve(found.content), reason)
-                    }
-                    let load = begin(isDetached: true, in: &shard)
-                    return .beginLoad(load, .serve(found.content), stale: found.asStale(at: now), reason)
-                // The entry may have been removed. The load offers it as a stale value if the tier does not say so.
-                case .needsRevalidation where found.generation < revalidateBelow: break
-                case .stale, .needsRevalidation: stale = found.asStale(at: now)
-                }
+            let found = shard.read(self.key, hash: self.hash, now: now, revalidateBelow: 0, removed: &removed)
+            if let found, let conflict = self.function?.conflict(with: found.record.entityTag) {
+                return .fail(conflict)
             }
-            if counts { shard.counts.misses &+= 1 }
-            if self.requirement.level != .source, let failure = shard.failures[self.key], failure.applies(at: now) {
-                outer?.inherit(failure.tags?.names, from: cache)
-                return .fail(self.function?.conflict(with: failure.entityTag) ?? failure.error)
-            }
-            let fallback = self.requirement.isStrict ? nil : stale
-            if let load = self.loadToJoin(&shard), self.requirement.isMet(by: load.requirement) {
+            outer?.inherit(found?.record.tags?.names, from: cache)
+            let failure = shard.failures[self.key].flatMap { $0.applies(at: now) ? $0 : nil }
+            let present = self.loadToJoin(in: shard).flatMap { self.requirement.isMet(by: $0.requirement) ? $0 : nil }
+            (key.entry, key.isUnconfirmed) = (found?.freshness, found?.generation ?? .max < threshold)
+            (key.hasFailure, key.hasLoad) = (failure != nil, present != nil)
+            let decision = ReadDecision(key)
+            if counts { shard.counts.count(decision, isNegative: found?.content.isNegative ?? false) }
+            let content = found?.content ?? .notFound
+            switch decision {
+            case .serve(let reason): return .proceed(.serve(content), reason)
+            case .refresh(let reason):
+                guard let load = begin(in: &shard) else { return .proceed(.serve(content), reason) }
+                load.detach()
+                return .beginLoad(load, .serve(content), stale: found?.asStale(at: now), reason)
+            case .fail:
+                outer?.inherit(failure?.tags?.names, from: cache)
+                return .fail(self.function?.conflict(with: failure?.entityTag) ?? failure?.error ?? NotFound())
+            case .join(let keepsStale):
+                guard let load = present else { return .notRunning }
                 if let conflict = self.function?.conflict(with: load.entityTag) { return .fail(conflict) }
-                if counts { shard.counts.joins &+= 1 }
-                let doubt: Doubt? =
-                    load.generation < revalidateBelow
-                    ? .lostMessages : load.generation < generation ? .invalidation : load.isAhead ? .ahead : nil
-                // A load that the caller finds when it reads again began after its call.
-                let matters = isFirst && !self.isAhead && !self.requirement.isStrict
-                return .proceed(.wait(load, caller: load.join(), stale: fallback, matters ? doubt : nil), nil)
-            }
-            guard isRunning else { return .notRunning }
-            guard self.mayLoad(shard, hasLoadSlot: hasLoadSlot) else {
-                guard cache.service.isRunning else { return .notRunning }
-                if let fallback { return .proceed(.serve(.value(fallback.value)), .bulkhead) }
-                return .fail(
-                    CacheError(.bulkheadFull, "too many loads are in progress, or were abandoned and still run")
+                let stale = keepsStale && !self.requirement.isStrict ? found?.asStale(at: now) : nil
+                let reason = RecheckReason(
+                    joining: load,
+                    at: generation,
+                    revalidateBelow: key.isTierDown ? 0 : threshold
                 )
+                // A load that the caller finds when it reads again began after its call.
+                let matters = isFirst && !self.isPrefetch && !self.requirement.isStrict
+                return .proceed(.wait(load, caller: load.join(), stale: stale, matters ? reason : nil), nil)
+            case .load(let keepsStale):
+                let stale = keepsStale ? found?.asStale(at: now) : nil
+                let fallback = self.requirement.isStrict ? nil : stale
+                guard let load = begin(in: &shard) else { return self.refusal(stale: fallback) }
+                return .beginLoad(load, .wait(load, caller: load.join(), stale: fallback), stale: stale, nil)
             }
-            // A strict read has waited for one load already. Another one that it cannot use must not be stored after its own.
-            if self.requirement.isStrict { shard.supersedeLoads(of: self.key) }
-            let load = begin(isDetached: false, in: &shard)
-            return .beginLoad(load, .wait(load, caller: load.join(), stale: fallback), stale: stale, nil)
         }
+    }
+
+    /// The result of a read whose load may not begin.
+    private func refusal(stale: Stale?) -> MemoryResult {
+        guard self.cache.service.isRunning else { return .notRunning }
+        if let stale { return .proceed(.serve(.value(stale.value)), .bulkhead) }
+        return .fail(CacheError(.bulkheadFull, "too many loads are in progress, or were abandoned and still run"))
     }
 
     /// Whether the read asks for a confirmed value, and a cache of this process only has a fresh one.
@@ -251,18 +253,12 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         return Cache<Key, Value>.isFresh(present, at: now)
     }
 
-    /// The load in progress that a new caller may join.
-    ///
-    /// A load that began before an invalidation that concerns this caller keeps its present callers. New callers do not
-    /// join it, and its value is not stored.
-    private func loadToJoin(_ shard: inout Cache<Key, Value>.Shard) -> Load? {
+    /// The load in progress, unless it began before an invalidation that concerns this caller.
+    private func loadToJoin(in shard: borrowing Cache<Key, Value>.Shard) -> Load? {
         guard let load = shard.loadsInFlight[self.key] else { return nil }
         let generations = self.cache.generations
         if load.generation == generations.current { return load }
-        if load.isCurrent, generations.admits(load.generation, tags: self.options.tags) { return load }
-        shard.loadsInFlight[self.key] = nil
-        load.supersede()
-        return nil
+        return load.isCurrent && generations.admits(load.generation, tags: self.options.tags) ? load : nil
     }
 
     /// Whether another load of the key may begin.
@@ -284,7 +280,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     func awaitEarlierLoad(until limit: Int64) async throws {
         let now = self.cache.now
         let step = self.cache.locked(self.hash) { shard -> Step? in
-            guard let load = self.loadToJoin(&shard), !self.requirement.isMet(by: load.requirement),
+            guard let load = self.loadToJoin(in: shard), !self.requirement.isMet(by: load.requirement),
                 !self.isConfirmedByMemory(in: shard, at: now)
             else { return nil }
             return .wait(load, caller: load.join(), stale: nil)
@@ -321,10 +317,10 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         while true {
             switch step {
             case .serve(let content): return try content.get()
-            case .wait(let load, let caller, let stale, let doubt):
+            case .wait(let load, let caller, let stale, let recheck):
                 do {
                     // The stale value that the load has found in the tier is as doubtful as its result.
-                    let takesOffer = doubt != .lostMessages && !self.requirement.isStrict
+                    let takesOffer = recheck != .lostMessages && !self.requirement.isStrict
                     let fallback = Fallback(stale: stale, takesOffer: takesOffer, soft: soft)
                     let end = try await self.wait(for: load, as: caller, fallback: fallback, until: limit)
                     if case .blocked = end {
@@ -332,7 +328,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                         step = await self.loadAsHolder(stale: stale)
                         continue
                     }
-                    if case .outcome(let outcome) = end, doubt?.rejects(outcome, of: load) ?? false { break }
+                    if case .outcome(let outcome) = end, recheck?.rejects(outcome, of: load) ?? false { break }
                     let offer = takesOffer ? self.cache.staleValue(offeredBy: load) : nil
                     let result = Result { try self.result(of: load, after: end, stale: stale ?? offer) }
                     try self.noteOrigin(load, offer: end.stale ?? offer)

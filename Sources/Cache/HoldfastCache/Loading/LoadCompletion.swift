@@ -3,7 +3,7 @@
 import HoldfastCore
 import Synchronization
 
-/// Ends the load of one key: updates memory, resumes the callers, and tells the other processes.
+/// Ends the load of one key: updates memory, tells the other processes, and resumes the callers.
 ///
 /// A loaded value is not stored when the key was changed or invalidated during the load; callers still get it.
 struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
@@ -33,15 +33,15 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
     // MARK: - A value, or the fact that there is none
 
     private func succeed(with content: Content<Value>) {
-        let wasAbandoned =
-            switch self.result.source {
+        var wasAbandoned = false
+        if self.result.source == .memory || self.result.source == .reclaimed {
             // An entry that the tier could not confirm still needs revalidation.
-            case .memory, .reclaimed: self.cache.change(self.hash) { shard, _ in shard.end(self.key, load: self.load) }
-            default: self.store(content)
-            }
-        if self.load.requirement.level == .source, let written = self.result.change?.parts {
-            // Memory may have declined the value, and must not keep an older one then.
-            self.cache.receive([.changed(key: written.text, version: written.number)])
+            wasAbandoned = self.cache.change(self.hash) { shard, _ in shard.end(self.key, load: self.load) }
+        } else if let written = self.result.change, let tierClient = self.cache.tierClient {
+            let change = TierChange(self.cache, tierClient: tierClient, since: self.load.startedAt)
+            change.commit(written, of: self.key) { wasAbandoned = self.store(content) }
+        } else {
+            wasAbandoned = self.store(content)
         }
         if self.result.source == .memory { self.cache.countStale(.tierOutage, of: self.key) }
         let duration = Duration.nanoseconds(self.now - self.load.startedAt)
@@ -60,8 +60,7 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
             }
         }
         self.load.entityTag = self.result.settings.entityTag
-        self.load.settle(.content(content))
-        if let change = self.result.change { self.cache.tierClient?.publish(change) }
+        self.load.complete(.content(content))
         guard isLoaded else { return }
         self.cache.service.observe(
             .loaded(cache: self.cache.name, duration: duration, isBackground: self.request.isBackground)
@@ -162,7 +161,7 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
             if isLoaded { counts.loadFailures &+= 1 }
         }
         if isLoaded { self.cache.groups?.count(self.key) { $0.loadFailures &+= 1 } }
-        self.load.settle(.failure(error))
+        self.load.complete(.failure(error))
         guard isLoaded else { return }
         let duration = Duration.nanoseconds(self.now - self.load.startedAt)
         self.cache.service.observe(.loadFailed(cache: self.cache.name, duration: duration, error: error))
@@ -180,7 +179,8 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
             }
             // Other readers may not need the source at all.
             let level = self.load.requirement.level
-            guard !wasAbandoned, !self.load.isSuperseded, !self.load.isAhead, level != .source, backoff > .zero else {
+            guard !wasAbandoned, !self.load.isSuperseded, !self.load.isPrefetch, level != .source, backoff > .zero
+            else {
                 return wasAbandoned
             }
             let jitter = Double.random(in: 0.75...1.25, using: &shard.table.generator)
@@ -213,7 +213,7 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
             return shard.end(self.key, load: self.load)
         }
         self.cache.counts.withLock { $0.ended(self.load, wasAbandoned: wasAbandoned) }
-        self.load.settle(.failure(CancellationError()))
+        self.load.complete(.failure(CancellationError()))
     }
 }
 

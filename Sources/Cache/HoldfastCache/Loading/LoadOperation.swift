@@ -320,7 +320,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         span?.end()
         cache.countLoader(since: start)
         var settings = context.close()
-        if loads.allSatisfy(\.isAhead) { settings.restrictToGuess() }
+        if loads.allSatisfy(\.isPrefetch) { settings.restrictToGuess() }
         // The tier may know nothing of an invalidation that this cache has from another one.
         let isOutdated =
             !settings.inherited.isEmpty && !cache.generations.admits(generation, tags: settings.options.tags)
@@ -369,16 +369,16 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         guard self.cache.source?.behind == nil, self.budget.silentSince == nil else { return }
         let unreplaced = zip(items, results).filter { item, result in
             let load = item.request.load
-            guard case .success = result.content, result.change == nil, !load.isSuperseded, !load.isSettled else {
+            guard case .success = result.content, result.change == nil, !load.isSuperseded, !load.isComplete else {
                 return false
             }
             if case .found? = item.lookup { return true }
             return result.isOutdated && item.lookup?.keyState != nil
         }
+        var change = TierChange(self.cache, tierClient: tierClient)
+        change.onFailure = .ignore
         do {
-            for keys in unreplaced.map(\.0.request.key).batches {
-                try await TierChange(self.cache, tierClient: tierClient).remove(keys)
-            }
+            try await change.remove(unreplaced.map(\.0.request.key))
         } catch {
             self.cache.noteTierFailure(error)
         }
@@ -469,9 +469,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         let timers = self.cache.service.timers
         while !Task.isCancelled {
             let next = self.cache.now.after(max(locks.limit, Self.shortestPoll))
-            let alarm = timers.schedule(at: next) { watch.slot.wake(.timer) }
-            let reasons = await watch.slot.wait()
-            timers.cancel(alarm)
+            let reasons = await timers.wait(for: watch.slot, until: next)
             guard !reasons.contains(.cancelled) else { return nil }
             if self.level != .source {
                 let lookup = self.limitingAge(await tierClient.lookUp(name, by: self.budget), of: item, in: tierClient)
@@ -560,7 +558,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Provides a stale value of the tier to the callers, for when the load takes too long.
     private func offer(_ value: TierValue<Value>, to request: Request, lookup: Client.Lookup) {
         let kept = value.metadata.keptFor
-        guard value.age < kept, let stale = self.stale(Item(request: request, lookup: lookup)) else { return }
+        guard value.freshness != .over, let stale = self.stale(Item(request: request, lookup: lookup)) else { return }
         request.load.offer(stale, until: kept == .max ? .max : self.cache.now.after(.nanoseconds(kept - value.age)))
     }
 
@@ -602,7 +600,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// No load begins for ``CacheOptions/errorBackoff``.
     private func keptResult(for item: Item, because reason: CacheEvent.StaleReason) -> LoadResult<Value>? {
         guard self.level == .memory, case .found(let value)? = item.lookup, item.request.stale == nil,
-            value.age < value.metadata.keptFor
+            value.freshness != .over
         else {
             return nil
         }

@@ -28,7 +28,7 @@ extension KeyRead {
         return await withTaskGroup(of: Void.self) { group in
             group.addTask {
                 guard await isElsewhere.wait() == .signal else { return }
-                while (try? await self.cache.service.clock.sleeper.sleep(for: Self.waiterPoll)) != nil {
+                while (try? await self.cache.service.clock.sleep(for: Self.waiterPoll)) != nil {
                     if await held.haveWaiters() { return load.release(caller, with: .blocked) }
                 }
             }
@@ -46,7 +46,7 @@ extension KeyRead {
             id: cache.service.nextLoad(),
             generation: cache.generations.current,
             startedAt: cache.now,
-            for: self
+            origin: self.origin
         )
         let caller = load.join()
         cache.change(hash) { shard, removed in
@@ -64,38 +64,10 @@ extension KeyRead {
                 // The cancellation of the holder is no result for other callers, so they read again.
                 load.release(caller, with: .cancelled)
                 cache.change(hash) { shard, _ in _ = shard.abandon(key, load: load) }
-                load.settle(.overdue(CacheError(.deadline, "the caller that ran a load of \(cache.name) has left")))
+                load.complete(.overdue(CacheError(.deadline, "the caller that ran a load of \(cache.name) has left")))
                 throw error
             }
         }.perform(within: LoadPath.current)
         return .wait(load, caller: caller, stale: stale)
     }
-}
-
-/// The locks for which a load has had to wait, and the callers that are told of them.
-struct LockWaits: Sendable, ~Copyable {
-    struct State {
-        var waits: Set<LockWait> = []
-        var observers: [Int: @Sendable (LockWait) -> Void] = [:]
-    }
-
-    private let state = Mutex(State())
-
-    /// Records a wait, and tells the callers.
-    func add(_ wait: LockWait) {
-        let observers = self.state.withLock { $0.waits.insert(wait).inserted ? Array($0.observers.values) : [] }
-        for observer in observers { observer(wait) }
-    }
-
-    /// Tells a caller of all waits, including the earlier ones.
-    func observe(as caller: Int, _ observer: @escaping @Sendable (LockWait) -> Void) {
-        let waits = self.state.withLock { state in
-            state.observers[caller] = observer
-            return state.waits
-        }
-        for wait in waits { observer(wait) }
-    }
-
-    /// Stops telling a caller.
-    func removeObserver(_ caller: Int) { self.state.withLock { $0.observers[caller] = nil } }
 }

@@ -169,7 +169,7 @@ package struct LifetimeRule: Sendable {
 
     /// Whether the absence of a value is not cached.
     @usableFromInline
-    var forgetsNothing: Bool { self.negativeTTL == 0 }
+    var skipsNegativeEntries: Bool { self.negativeTTL == 0 }
 
     /// Converts options.
     @usableFromInline

@@ -18,7 +18,7 @@ enum Content<Value: Sendable>: Sendable {
     }
 
     /// Whether values of this type can be absent.
-    static var mayBeNothing: Bool { Value.self is any AnyOptional.Type }
+    static var isOptional: Bool { Value.self is any AnyOptional.Type }
 
     /// Returns the value, or throws ``NotFound``.
     func get() throws -> Value {

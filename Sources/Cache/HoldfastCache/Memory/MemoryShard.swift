@@ -12,27 +12,10 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
     @usableFromInline
     struct Found: Sendable {
         let content: Content<Value>
-        let freshness: Freshness
+        let freshness: MemoryFreshness
         let record: MemoryRecord
         /// The invalidation generation up to which the entry is valid.
         let generation: UInt64
-    }
-
-    /// How an entry may be used.
-    @usableFromInline
-    enum Freshness: Sendable, Hashable {
-        /// Serve it.
-        case fresh
-        /// Serve it, and refresh it in the background before it expires.
-        case refreshing
-        /// Serve it, and load it again in the background, because it has expired.
-        case revalidating
-        /// Load it; serve it if the load fails.
-        case stale
-        /// Serve it, because the last load failed a moment ago.
-        case backingOff
-        /// Check with the shared tier whether it is still valid.
-        case needsRevalidation
     }
 
     /// The maximum number of failures that are remembered.
@@ -61,7 +44,7 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
     ///
     /// Such hits are counted separately, which a fast read cannot do.
     @usableFromInline
-    let mayBeNothing = Content<Value>.mayBeNothing
+    let isOptional = Content<Value>.isOptional
     /// Keys whose last load failed and that have no stale value.
     @usableFromInline
     var failures: [Key: Failure] = [:]
@@ -186,16 +169,11 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         let slot = self.slot(of: key, hash: hash)
         guard slot >= 0, let entry = self.entries[Int(slot)] else { return nil }
         let record = self.table.record(slot)
-        if let tags = record.tags, let (tag, time) = tags.invalidated(after: entry.generation) {
-            self.take(slot, event: .init(.tag, at: time, detail: tag), removed: &removed)
+        if let end = record.end(since: entry.generation, at: now) {
+            self.take(slot, event: end, removed: &removed)
             return nil
         }
-        let deadline = record.lifetime.deadline(readAt: record.readAt)
-        guard now < deadline else {
-            self.take(slot, event: .init(.expired, at: deadline), removed: &removed)
-            return nil
-        }
-        let freshness = Self.freshness(record.lifetime, now: now, using: &self.table.generator)
+        let freshness = record.freshness(at: now, using: &self.table.generator)
         if record.lifetime.idle != .max, freshness == .fresh || freshness == .refreshing {
             _ = self.table.extend(slot) { $0.readAt = now }
         }
@@ -214,22 +192,6 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         let slot = self.slot(of: key, hash: hash)
         guard slot >= 0, let entry = self.entries[Int(slot)] else { return nil }
         return (entry, self.table.record(slot))
-    }
-
-    static func freshness(
-        _ lifetime: Lifetime,
-        now: Int64,
-        using generator: inout some RandomNumberGenerator
-    ) -> Freshness {
-        if lifetime.isOutdated, now < lifetime.freshUntil {
-            if now < lifetime.retryAt { return .backingOff }
-            return lifetime.revalidateUntil > lifetime.freshUntil ? .revalidating : .needsRevalidation
-        }
-        if now < lifetime.freshUntil {
-            return lifetime.wantsRefresh(at: now, using: &generator) ? .refreshing : .fresh
-        }
-        if now < lifetime.retryAt { return .backingOff }
-        return now < lifetime.revalidateUntil ? .revalidating : .stale
     }
 
     // MARK: - Loads
@@ -346,7 +308,7 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         removed: inout Removals<Key, Value>
     ) {
         if !self.failures.isEmpty { self.forgetFailure(of: key, removed: &removed) }
-        let needsSlowPath = self.usesSlowPathOnly || self.mayBeNothing && content.isNegative
+        let needsSlowPath = self.usesSlowPathOnly || self.isOptional && content.isNegative
         let entry = MemoryEntry(
             key: key,
             content: content,
@@ -375,7 +337,7 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         let slot = self.slot(of: key, hash: hash)
         guard slot >= 0 else { return }
         let times = self.table.extend(slot, change: change)
-        let isNothing = self.mayBeNothing && self.entries[Int(slot)]?.content.isNegative ?? false
+        let isNothing = self.isOptional && self.entries[Int(slot)]?.content.isNegative ?? false
         self.entries[Int(slot)]?.fastReadUntil = self.usesSlowPathOnly || isNothing ? 0 : times
     }
 

@@ -3,13 +3,14 @@
 import Holdfast
 package import HoldfastCore
 package import HoldfastSupport
+import Synchronization
 
 /// Changes entries of a cache in its tier for operators, without knowing the type of its values, and notifies the
 /// services.
 ///
 /// It makes the same changes as a ``SharedCache``. Services are notified before a call returns; if that fails, the
 /// change in the tier remains.
-package actor TierEditor {
+package struct TierEditor: Sendable {
     /// A value to write, with its lifetime and tags.
     package struct Draft: Sendable {
         /// The key.
@@ -82,7 +83,7 @@ package actor TierEditor {
     private let inspector: TierInspector
     private let bus: (any CacheBus)?
     private let clock: any LeaseClock
-    private var outbox: BusOutbox
+    private let route: Route
     /// The name of this process in the entries that it writes.
     private let writer: String
     private var tier: any CacheTier { self.inspector.tier }
@@ -100,8 +101,7 @@ package actor TierEditor {
         self.clock = clock
         let origin = UInt64.random(in: 1...UInt64.max)
         self.writer = ProcessIdentity.current(instance: origin).name
-        self.outbox = BusOutbox(origin: origin, hasFallback: inspector.tier.traits.hasFallback)
-        self.outbox.keyspace = inspector.tier.keyspace
+        self.route = Route(inspector, origin: origin)
     }
 
     // MARK: - Entries
@@ -146,23 +146,19 @@ package actor TierEditor {
             }
         }
         let writes = try zip(drafts, conditions).compactMap { draft, condition in
-            try condition.map { try self.write(draft, as: format, generation: generation, if: $0) }
-        }
-        var replies: ArraySlice<TierWriteReply>
-        do {
-            replies = try await self.make(writes.map { .changed(key: $0.key, version: .max) }) {
-                try await self.tier.write(writes, in: self.namespace)[...]
+            try condition.map {
+                Change.Entry(key: draft.key, write: try self.write(draft, as: format, generation: generation, if: $0))
             }
+        }
+        var written: ArraySlice<UInt64?>
+        do {
+            written = try await self.make { try await $0.write(writes)[...] }
         } catch let error as CacheError where error.code == .tierRefused && !isOnlyIfAbsent {
             // A full tier can still remove the old values.
             _ = try? await self.remove(drafts.map(\.key))
             throw error
         }
-        let versions = zip(drafts, conditions).map { draft, condition -> UInt64? in
-            guard condition != nil, case .written(let version)? = replies.popFirst() else { return nil }
-            self.outbox.add(.changed(key: draft.key, version: version), in: self.namespace)
-            return version
-        }
+        let versions = conditions.map { $0 == nil ? nil : written.popFirst() ?? nil }
         return Written(versions: versions, untold: try await self.publish())
     }
 
@@ -178,17 +174,7 @@ package actor TierEditor {
             envelope.context(for: draft.key, in: self.namespace, form: $0)
         }
         (envelope.form, envelope.payload) = (packed.form, packed.bytes)
-        return self.write(envelope, at: draft.key, if: condition)
-    }
-
-    private func write(_ envelope: Envelope, at key: String, if condition: TierWrite.Condition) -> TierWrite {
-        let ttl = min(Duration.nanoseconds(envelope.keptFor), CacheLimits.longestLife)
-        return TierWrite(
-            key: key,
-            payload: envelope.encoded(for: key, in: self.namespace),
-            timeToLive: max(ttl, .milliseconds(1)),
-            condition: condition
-        )
+        return TierWrite(envelope, for: draft.key, in: self.namespace, of: self.tier, if: condition)
     }
 
     /// Removes keys.
@@ -202,12 +188,7 @@ package actor TierEditor {
     /// - Throws: ``CacheError``; any of the keys may have been removed then.
     @discardableResult
     package func remove(_ keys: [String]) async throws -> [UInt64] {
-        let versions = try await self.make(keys.map { .changed(key: $0, version: .max) }) {
-            try await self.tier.remove(keys, in: self.namespace, keepFor: CacheLimits.tombstoneTTL)
-        }
-        for (key, version) in zip(keys, versions) {
-            self.outbox.add(.changed(key: key, version: version), in: self.namespace)
-        }
+        let versions = try await self.make { try await $0.remove(keys) }
         try await self.tell()
         return versions
     }
@@ -273,9 +254,7 @@ package actor TierEditor {
     /// - Returns: The result.
     /// - Throws: ``CacheError``, also with code ``CacheError/Code/conflict``.
     package func expire(_ key: String) async throws -> Expiry {
-        var pauses = CacheLimits.pausesBetweenAttempts
-        var generator = SystemRandomNumberGenerator()
-        for _ in 0..<CacheLimits.maximumAttempts {
+        try await CacheLimits.pausesBetweenAttempts.untilWritten(on: self.clock) { () -> Expiry? in
             guard let found = try await self.inspector.inspect([key]).first else { return .absent }
             guard var envelope = found.valid else {
                 // Bytes of other programs are kept. In all other cases a service may be loading the key.
@@ -291,18 +270,12 @@ package actor TierEditor {
             // Only the times change.
             (envelope.freshFor, envelope.revalidateFor, envelope.keptFor) =
                 (metadata.freshFor, metadata.revalidateFor, metadata.keptFor)
-            let write = self.write(envelope, at: key, if: .version(found.version))
-            let replies = try await self.make([.expired(key: key, version: .max)]) {
-                try await self.tier.write([write], in: self.namespace)
-            }
-            if case .written(let version)? = replies.first {
-                self.outbox.add(.expired(key: key, version: version), in: self.namespace)
-                try await self.tell()
-                return .stale(version: version)
-            }
-            try await self.clock.sleep(for: pauses.next(using: &generator))
+            let write = TierWrite(envelope, for: key, in: self.namespace, of: self.tier, if: .version(found.version))
+            let versions = try await self.make { try await $0.write([.init(key: key, write: write, isExpiry: true)]) }
+            guard case let version?? = versions.first else { return nil }
+            try await self.tell()
+            return .stale(version: version)
         }
-        throw CacheError(.conflict, "other writers changed the entry during each attempt")
     }
 
     // MARK: - Invalidation
@@ -315,24 +288,38 @@ package actor TierEditor {
     /// - Returns: The new generation.
     /// - Throws: ``CacheError``; the generation may have been set then.
     package func invalidate(_ scope: InvalidationScope) async throws -> UInt64 {
-        var generation: UInt64 = 0
-        for scope in scope.unicodeForms {
-            generation = try await self.make([.invalidated(scope, generation: .max)]) {
-                try await self.tier.invalidate(scope, in: self.namespace, keepFor: CacheLimits.markLife)
-            }
-            self.outbox.add(.invalidated(scope, generation: generation), in: self.namespace)
-        }
+        let generation = try await self.make { try await $0.invalidate(scope) }
         try await self.tell()
         return generation
     }
 
-    /// Changes the tier, and notifies services before it throws because the replicas lack what the master has.
-    private func make<Result>(_ changes: [BusMessage.Change], by call: () async throws -> Result) async throws -> Result
-    {
+    private typealias Change = TierChange<String, Never>
+
+    /// Goes straight to the tier, and keeps the messages until the editor sends them.
+    private final class Route: TierRoute {
+        let outbox: Mutex<BusOutbox>
+        let namespace: String
+        private let tier: any CacheTier
+
+        init(_ cache: TierInspector, origin: UInt64) {
+            (self.tier, self.namespace) = (cache.tier, cache.namespace)
+            var outbox = BusOutbox(origin: origin, hasFallback: cache.tier.traits.hasFallback)
+            outbox.keyspace = cache.tier.keyspace
+            self.outbox = Mutex(outbox)
+        }
+
+        func send<Answer: Sendable>(_ kind: TierCall, call: @escaping TierCall.Body<Answer>) async throws -> Answer {
+            try await call(self.tier)
+        }
+
+        func publish(_ change: BusMessage.Change) { self.outbox.withLock { $0.add(change, in: self.namespace) } }
+    }
+
+    /// Changes the tier, and notifies services before it throws, because the tier may have the change.
+    private func make<Result>(_ call: (Change) async throws -> Result) async throws -> Result {
         do {
-            return try await call()
-        } catch let error as CacheError where error.unconfirmed != nil {
-            for change in changes { self.outbox.add(change, in: self.namespace) }
+            return try await call(Change(on: self.route))
+        } catch {
             _ = try await self.publish()
             throw error
         }
@@ -360,7 +347,7 @@ package actor TierEditor {
     /// - Returns: The error of the last message that could not be sent.
     private func publish() async throws -> CacheError? {
         var failure: CacheError?
-        while let message = self.outbox.next() {
+        while let message = self.route.outbox.withLock({ $0.next() }) {
             do {
                 try await self.bus?.publish(message.encoded)
             } catch let error as CacheError {

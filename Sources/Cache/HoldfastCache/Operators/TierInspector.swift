@@ -23,51 +23,8 @@ package struct TierInspector: Sendable {
         self.namespace = namespace
     }
 
-    /// The prefix of all locks of caches.
-    package static let resources = "cache/"
-
-    /// The lock under which services load a key.
-    package static func resource(_ key: String, in namespace: String) -> Resource {
-        Resource(escaping: "\(self.resources)\(namespace)/\(key)")
-    }
-
     /// The entry of a key.
     package struct Inspection: Sendable {
-        /// What the tier has for a key.
-        package enum Content: Sendable {
-            /// No entry.
-            case nothing
-            /// The tombstone of a removed entry.
-            case tombstone
-            /// Bytes that services cannot read.
-            case unreadable(Envelope.Fault)
-            /// An entry, and what has invalidated it.
-            case entry(Envelope, Invalidation?)
-        }
-
-        /// The invalidation that makes an entry invalid.
-        package struct Invalidation: Sendable, Hashable {
-            /// The invalidated entries.
-            package let scope: InvalidationScope
-            /// The generation of the invalidation, higher than that of the entry.
-            package let mark: UInt64
-
-            /// Whether the generations of the tier cannot be read, so that all entries count as invalid.
-            package var isDamage: Bool { self.mark == TierMarks.unreadable }
-        }
-
-        /// How services use an entry.
-        package enum Standing: String, Sendable, Hashable {
-            /// They serve it.
-            case fresh
-            /// They serve it, and load the key in the background.
-            case revalidating
-            /// They serve it when a load fails.
-            case stale
-            /// They do not use it any more.
-            case over
-        }
-
         /// The key.
         package let key: String
         /// The version of the entry or tombstone; 0 if there is neither.
@@ -77,7 +34,7 @@ package struct TierInspector: Sendable {
         /// The size in bytes, including metadata.
         package let size: Int
         /// The content.
-        package let content: Content
+        package let content: EntryVerdict
 
         /// Whether there is an entry, valid or not.
         package var isThere: Bool {
@@ -88,22 +45,14 @@ package struct TierInspector: Sendable {
         }
 
         /// The entry; `nil` if it is invalid.
-        package var valid: Envelope? {
-            if case .entry(let envelope, nil) = self.content { envelope } else { nil }
-        }
+        package var valid: Envelope? { self.content.valid }
 
         /// The entry, even if it is invalid.
-        package var envelope: Envelope? {
-            if case .entry(let envelope, _) = self.content { envelope } else { nil }
-        }
+        package var envelope: Envelope? { self.content.envelope }
 
         /// How services use the entry; `nil` without a valid one.
-        package var standing: Standing? {
-            guard let envelope = self.valid else { return nil }
-            let age = self.age.nanoseconds
-            if age < envelope.freshFor { return .fresh }
-            if age < envelope.revalidateFor { return .revalidating }
-            return age < envelope.keptFor ? .stale : .over
+        package var standing: EntryFreshness? {
+            self.valid.map { EntryFreshness(EntryMetadata($0), age: self.age.nanoseconds) }
         }
 
         /// Whether services serve the entry without waiting for a load.
@@ -182,66 +131,19 @@ package struct TierInspector: Sendable {
     /// The lock under which services load a key; `nil` if they may keep it in a lock service.
     package func lockInTier(of key: String) async throws -> ResourceStatus? {
         guard self.tier.keepsLoadLocks || self.tier.traits.decidesOnLoadLocksLate else { return nil }
-        let status = try await TierLockStore(self.tier).status(of: Self.resource(key, in: self.namespace))
+        let status = try await TierLockStore(self.tier).status(of: Resource(loadOf: key, in: self.namespace))
         return self.tier.keepsLoadLocks || !status.holders.isEmpty ? status : nil
     }
 
     private func inspectOnce(_ keys: [String]) async throws -> [Inspection] {
         let reading = try await self.tier.read(keys, in: self.namespace, for: .inspection)
-        let opened = zip(reading.entries, keys).map { self.open($0, for: $1) }
-        let envelopes = opened.compactMap { try? $0?.get() }
-        let tags = try await TagGenerations(of: envelopes) { try await self.tier.marks(of: $0, in: self.namespace) }
-        return zip(zip(reading.entries, opened), keys).map { pair, key in
-            let (entry, opened) = pair
-            let content: Inspection.Content =
-                switch opened {
-                case nil: entry.version == 0 ? .nothing : .tombstone
-                case .failure(let fault)?: .unreadable(fault)
-                case .success(let envelope)? where envelope.isTombstone: .tombstone
-                case .success(let envelope)?:
-                    .entry(
-                        envelope,
-                        Self.invalidation(of: key, in: envelope, generations: reading.marks, tagGenerations: tags)
-                    )
-                }
-            return Inspection(
-                key: key,
-                version: entry.version,
-                age: entry.age,
-                size: entry.payload?.count ?? 0,
-                content: content
-            )
+        let verdicts = try await reading.verdicts(on: keys, in: self.namespace, limit: CacheLimits.largestValue) {
+            try await self.tier.marks(of: $0, in: self.namespace)
         }
-    }
-
-    private func open(_ entry: TierEntry, for key: String) -> Result<Envelope, Envelope.Fault>? {
-        guard let payload = entry.payload else { return nil }
-        return Result { () throws(Envelope.Fault) in
-            try Envelope(payload, for: key, in: self.namespace, limit: CacheLimits.largestValue)
+        return zip(zip(keys, reading.entries), verdicts).map { read, verdict in
+            let (key, entry) = read
+            let size = entry.payload?.count ?? 0
+            return Inspection(key: key, version: entry.version, age: entry.age, size: size, content: verdict)
         }
-    }
-
-    /// The invalidation that concerns an entry: of everything first, then of the longest prefix, then of a tag.
-    private static func invalidation(
-        of key: String,
-        in envelope: Envelope,
-        generations: TierMarks,
-        tagGenerations: TagGenerations
-    ) -> Inspection.Invalidation? {
-        if envelope.generation < generations.all { return Inspection.Invalidation(scope: .all, mark: generations.all) }
-        let prefixes = generations.prefixes.filter {
-            envelope.generation < $0.value && key.utf8.starts(with: $0.key.utf8)
-        }
-        if let (prefix, generation) = prefixes.max(by: { $0.key.utf8.count < $1.key.utf8.count }) {
-            return Inspection.Invalidation(scope: .prefix(prefix), mark: generation)
-        }
-        for tag in envelope.tags {
-            if let generation = tag == CacheLimits.anyTag ? generations.current : tagGenerations[tag],
-                envelope.generation < generation
-            {
-                return Inspection.Invalidation(scope: .tag(tag), mark: generation)
-            }
-        }
-        return nil
     }
 }

@@ -86,7 +86,7 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
         self.cache.service.perform {
             defer { self.loads.subtract(1, ordering: .relaxed) }
             // No caller waits for the error; a caller that needs the key loads it again.
-            let found = try? await AccessContext.$isAhead.withValue(true) {
+            let found = try? await AccessContext.$isPrefetch.withValue(true) {
                 try await self.cache.values(for: keys, options: options, loader: self.loader)
             }
             guard let found else { return }

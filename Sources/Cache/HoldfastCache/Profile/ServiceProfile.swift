@@ -115,7 +115,7 @@ extension CacheService {
             profilers.append(profiler)
         }
         // Loads count the time of their locks themselves, by the groups of their keys.
-        let ignored = self.caches.filter { $0.recovery != nil }.map { TierInspector.resource("", in: $0.name).name }
+        let ignored = self.caches.filter { $0.recovery != nil }.map { Resource(loadOf: "", in: $0.name).name }
         do {
             let recorded = try await LockProfile.record(
                 profilers,

@@ -100,6 +100,16 @@ package struct CircuitBreaker: Sendable, Hashable {
         if self.phase == .closed, self.lastSuccess <= start { self.mustProbe = true }
     }
 
+    /// Records the error of a call: an outage, the caller's cancellation, or else a response of the service.
+    ///
+    /// - Returns: Whether the error opened the breaker.
+    @discardableResult
+    mutating func record(_ error: any Error, isOutage: Bool, at now: Int64, since start: Int64) -> Bool {
+        if isOutage { return self.failed(at: now, after: now - start) }
+        if error is CancellationError { self.withdrew(at: now) } else { self.succeeded(at: now) }
+        return false
+    }
+
     /// Records that a call was cancelled.
     ///
     /// If it was trying the service, the next call may.
@@ -126,5 +136,26 @@ package struct CircuitBreaker: Sendable, Hashable {
         }
         self.phase = .open(until: now + self.pause)
         return true
+    }
+}
+
+/// The state of a circuit breaker.
+public enum CircuitState: String, Sendable, Hashable, CaseIterable {
+    /// All calls are allowed.
+    case closed
+    /// All calls are rejected for a while, after several failures.
+    case open
+    /// One call is trying whether the service works again.
+    case halfOpen
+}
+
+extension CircuitBreaker {
+    /// The state for reports.
+    var state: CircuitState {
+        switch self.phase {
+        case .closed: .closed
+        case .open: .open
+        case .halfOpen: .halfOpen
+        }
     }
 }

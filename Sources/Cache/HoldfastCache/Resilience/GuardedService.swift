@@ -4,10 +4,6 @@ import Holdfast
 import HoldfastCore
 import Synchronization
 
-#if Tracing
-import Tracing
-#endif
-
 /// Calls of a service that may be down: behind a circuit breaker, and with a time limit for loads.
 final class GuardedService: Sendable {
     /// The parts of the cache service that calls need.
@@ -15,7 +11,7 @@ final class GuardedService: Sendable {
         let clock: CacheClock
         let timers: CacheTimers
         /// Runs a closure in a task of the cache service.
-        let launch: @Sendable (@escaping CacheService.Job) -> Void
+        let launch: @Sendable (@escaping @Sendable () async -> Void) -> Void
     }
 
     /// How long a load waits for a call that tries the service, in nanoseconds.
@@ -145,15 +141,10 @@ final class GuardedService: Sendable {
 
     /// Records an error of a call.
     private func recordFailure(_ error: any Error, budget: TimeoutBudget?, since start: Int64) {
-        let now = self.host.clock.now
-        if error is CancellationError {
-            self.breaker.withLock { $0.withdrew(at: now) }
-        } else if self.isOutage(error) {
-            budget?.failed(at: now, since: start)
-            if self.breaker.withLock({ $0.failed(at: now, after: now - start) }) { self.onOutage(error) }
-        } else {
-            // The service responded, although with an error.
-            self.breaker.withLock { $0.succeeded(at: now) }
+        let (now, isOutage) = (self.host.clock.now, self.isOutage(error))
+        if isOutage { budget?.failed(at: now, since: start) }
+        if self.breaker.withLock({ $0.record(error, isOutage: isOutage, at: now, since: start) }) {
+            self.onOutage(error)
         }
     }
 
@@ -165,116 +156,37 @@ final class GuardedService: Sendable {
         call: @escaping @Sendable () async throws -> Answer,
         late: @escaping @Sendable (Answer) async -> Void
     ) async throws -> Answer {
-        let detached = DetachedCall<Answer>()
-        let start = self.host.clock.now
+        let (reply, ended, stop) = (CallReply<Result<Answer, any Error>>(), Wakeup(), Wakeup())
+        let (start, timers) = (self.host.clock.now, self.host.timers)
         self.host.launch {
-            await detached.run {
-                try await self.callDirectly(by: budget, call: call)
-            } late: {
-                await late($0)
-            }
-        }
-        let giveUp = { @Sendable in
-            let error = self.rejection()
-            guard detached.end(.failure(error)), !isTrial else { return }
-            self.recordFailure(error, budget: budget, since: start)
-        }
-        let alarm = limit.map { limit in
-            let due = start.after(nanoseconds: limit)
-            return self.host.timers.schedule(at: due) {
-                let now = self.host.clock.now
-                // The process was suspended meanwhile, so a response may have arrived that nobody has read yet.
-                guard now > due.after(nanoseconds: limit) else { return giveUp() }
-                _ = self.host.timers.schedule(at: now.after(nanoseconds: limit), giveUp)
-            }
-        }
-        defer { if let alarm { self.host.timers.cancel(alarm) } }
-        return try await detached.answer()
-    }
-}
-
-/// A call in a task of its own, and the caller that waits for it.
-private final class DetachedCall<Answer: Sendable>: Sendable {
-    private enum State {
-        case inFlight
-        case ended(Result<Answer, any Error>)
-        /// The caller has stopped waiting.
-        case left
-    }
-
-    private let state = Mutex(State.inFlight)
-    private let ended = Wakeup()
-    private let stop = Wakeup()
-
-    /// Makes the call.
-    ///
-    /// Cancels it when the caller is cancelled.
-    ///
-    /// - Parameters:
-    ///   - call: The call.
-    ///   - late: Handles a response that comes too late.
-    func run(
-        _ call: @escaping @Sendable () async throws -> Answer,
-        late: @escaping @Sendable (Answer) async -> Void
-    ) async {
-        await withTaskGroup(of: Void.self) { group in
-            group.addTask {
-                do {
-                    let answer = try await call()
-                    if !self.end(.success(answer)) { await late(answer) }
-                } catch {
-                    self.end(.failure(error))
+            await withDiscardingTaskGroup { group in
+                group.addTask {
+                    do {
+                        let answer = try await self.callDirectly(by: budget, call: call)
+                        if !reply.put(.success(answer)) { await late(answer) }
+                    } catch {
+                        _ = reply.put(.failure(error))
+                    }
+                    ended.wake(.finished)
+                    stop.wake(.finished)
                 }
-                self.stop.wake(.finished)
+                _ = await stop.wait()
+                group.cancelAll()
             }
-            _ = await self.stop.wait()
-            group.cancelAll()
         }
-    }
-
-    /// Records the result.
-    ///
-    /// Only the first call has an effect.
-    ///
-    /// - Returns: Whether this was the first call and the caller still waits.
-    @discardableResult
-    func end(_ result: Result<Answer, any Error>) -> Bool {
-        let isFirst = self.state.withLock { state in
-            guard case .inFlight = state else { return false }
-            state = .ended(result)
-            return true
+        var reasons = await timers.wait(for: ended, until: limit.map { start.after(nanoseconds: $0) })
+        if reasons == .timer, let limit, (self.host.clock.now - start) / 2 > limit {
+            // The process was suspended meanwhile, so a response may have arrived that nobody has read yet.
+            reasons = await timers.wait(for: ended, until: self.host.clock.now.after(nanoseconds: limit))
         }
-        if isFirst { self.ended.wake(.finished) }
-        return isFirst
-    }
-
-    /// Waits for the result.
-    ///
-    /// - Throws: The error of the call, or `CancellationError`; the call is cancelled then.
-    func answer() async throws -> Answer {
-        _ = await self.ended.wait()
-        let result = self.state.withLock { state -> Result<Answer, any Error>? in
-            defer { state = .left }
-            guard case .ended(let result) = state else { return nil }
-            return result
-        }
-        guard let result else {
-            self.stop.wake(.stopped)
+        if let result = reply.take() { return try result.get() }
+        if reasons.contains(.cancelled) {
+            stop.wake(.stopped)
             throw CancellationError()
         }
-        return try result.get()
-    }
-}
-
-extension CacheService {
-    /// Returns a job that runs in another task with the tracing context of this one.
-    static func inContext(_ job: @escaping Job) -> Job {
-        #if Tracing
-        let context = ServiceContext.current
-        return { await ServiceContext.$current.withValue(context) { await job() } }
-        #else
-        return job
-        #endif
+        let error = self.rejection()
+        if !isTrial { self.recordFailure(error, budget: budget, since: start) }
+        throw error
     }
 }
 

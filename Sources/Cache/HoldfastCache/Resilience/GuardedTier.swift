@@ -105,7 +105,7 @@ final class GuardedTier: Sendable {
     /// - Parameter namespace: Returns a namespace to read.
     func watch(_ namespace: () -> String?) async {
         while await !self.opened.wait().contains(.cancelled) {
-            while (try? await self.clock.sleeper.sleep(for: Self.probeInterval)) != nil, self.circuit != .closed {
+            while (try? await self.clock.sleep(for: Self.probeInterval)) != nil, self.circuit != .closed {
                 if let namespace = namespace() { _ = try? await self.probe { try await $0.read([], in: namespace) } }
             }
         }
@@ -163,16 +163,12 @@ final class GuardedTier: Sendable {
     ) async throws -> Answer {
         // Calls that timed out are not retried.
         let end = self.clock.now.after(min(self.retries.within, (self.tier.timeout ?? .seconds(60)) / 2))
-        var pauses = RetrySchedule(base: self.retries.shortestPause, cap: self.retries.longestPause)
-        var generator = SystemRandomNumberGenerator()
-        for repetition in 0..<repetitions {
-            do {
-                return try await call(self.tier)
-            } catch let error as CacheError where error.isTierOutage {
-                guard self.clock.now < end, self.circuit == .closed else { throw error }
-                if repetition > 0 { try await self.clock.sleeper.sleep(for: pauses.next(using: &generator)) }
-            }
-        }
-        return try await call(self.tier)
+        var isFirstRetry = true
+        return try await RetrySchedule(base: self.retries.shortestPause, cap: self.retries.longestPause).retrying(
+            attempts: repetitions + 1,
+            while: { ($0 as? CacheError)?.isTierOutage == true && self.clock.now < end && self.circuit == .closed },
+            sleep: { if isFirstRetry { isFirstRetry = false } else { try await self.clock.sleep(for: $0) } },
+            { try await call(self.tier) }
+        )
     }
 }

@@ -76,6 +76,6 @@ public struct RetryPolicy: Sendable, Hashable {
 enum TierCall: Sendable {
     case read, write, removal
 
-    /// The step that the duration is recorded for.
-    var step: CacheStep { self == .read ? .tierRead : .tierWrite }
+    /// Makes the call.
+    typealias Body<Answer> = @Sendable (any CacheTier) async throws -> Answer
 }

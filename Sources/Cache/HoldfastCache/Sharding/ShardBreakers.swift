@@ -36,21 +36,14 @@ package final class ShardBreakers: Sendable {
             let reply = try await body()
             self.breakers.withLock { $0[index].succeeded(at: self.clock.now) }
             return reply
-        } catch let error as CacheError where error.code == .tierUnavailable && error.unconfirmed == nil {
-            let now = self.clock.now
-            _ = self.breakers.withLock { $0[index].failed(at: now, after: now - start) }
-            throw self.outage("\(self.names[index]): \(error.message)", cause: error)
         } catch {
-            let now = self.clock.now
-            self.breakers.withLock { breakers in
-                // Any other error is a response.
-                if error is CancellationError {
-                    breakers[index].withdrew(at: now)
-                } else {
-                    breakers[index].succeeded(at: now)
-                }
+            let outage = (error as? CacheError).flatMap {
+                $0.code == .tierUnavailable && $0.unconfirmed == nil ? $0 : nil
             }
-            throw error
+            self.breakers.withLock {
+                _ = $0[index].record(error, isOutage: outage != nil, at: self.clock.now, since: start)
+            }
+            throw outage.map { self.outage("\(self.names[index]): \($0.message)", cause: $0) } ?? error
         }
     }
 

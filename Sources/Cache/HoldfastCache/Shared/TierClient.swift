@@ -30,7 +30,9 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let group: (@Sendable (Key) -> String)?
     let watches = KeyWatches()
     /// The changes that other processes have reported, which a replica must have.
-    let heard = RecentChanges()
+    let remoteChanges = RecentChanges()
+    /// Finds the invalidations whose messages were lost.
+    let missed = MissedInvalidations()
     /// Measures calls of the tier and waits for locks.
     let meter: LayerMeter
 
@@ -72,7 +74,7 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         let span = self.begin(.tier, of: names())
         defer { span?.end() }
         return try await self.tier.ask(kind, by: budget) { tier in
-            try await self.meter.measure(kind.step) { try await call(tier) }
+            try await self.meter.measure(kind == .read ? .tierRead : .tierWrite) { try await call(tier) }
         }
     }
 
@@ -125,15 +127,25 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private func lookUpOnce(_ names: [String], for purpose: TierReadPurpose, budget: TimeoutBudget?) async throws
         -> [Lookup]
     {
-        // Read before the tier, which may get a pending removal after it has answered.
         let pending = self.recovery.pending
-        let reading = try await self.ask(.read, about: names, by: budget) {
-            try await $0.read(names, in: self.namespace, for: purpose)
-        }
+        let reading = try await self.read(names, for: purpose, by: budget)
         return try await self.lookups(of: names, in: reading, besides: pending, budget: budget, isFinal: true)
     }
 
-    /// Decodes what was read and checks it against invalidations; unreadable entries are counted if the read is final.
+    /// Reads entries as the tier has them, in one round trip.
+    func read(_ names: [String], for purpose: TierReadPurpose = .lookup, by budget: TimeoutBudget? = nil) async throws
+        -> TierReading
+    {
+        var generation: UInt64?
+        defer { self.missed.noteRead(of: generation) }
+        let reading = try await self.ask(.read, about: names, by: budget) {
+            try await $0.read(names, in: self.namespace, for: purpose)
+        }
+        generation = reading.marks.current
+        return reading
+    }
+
+    /// Judges and decodes what was read; unreadable entries are counted if the read is final.
     func lookups(
         of names: [String],
         in reading: TierReading,
@@ -141,61 +153,54 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         budget: TimeoutBudget?,
         isFinal: Bool
     ) async throws -> [Lookup] {
-        let opened = zip(reading.entries, names).map { self.open($0, for: $1) }
-        let envelopes = opened.compactMap { if case .envelope(let envelope) = $0 { envelope } else { nil } }
-        let tagGenerations = try await TagGenerations(of: envelopes) { tags in
+        let verdicts = try await reading.verdicts(
+            on: names,
+            in: self.namespace,
+            limit: self.maximumValue,
+            pending: pending
+        ) { tags in
             try await self.ask(.read, about: names, by: budget) { try await $0.marks(of: tags, in: self.namespace) }
         }
-        return zip(zip(reading.entries, opened), names).map { pair, name in
+        return zip(zip(names, reading.entries), verdicts).map { read, verdict in
+            let (name, entry) = read
             let keyState = KeyState(
-                version: pair.0.version,
+                version: entry.version,
                 generation: reading.marks.current,
                 isOfSecondary: reading.isOfSecondary
             )
-            func reject(_ rejection: EntryRejection) -> Lookup {
-                if isFinal { self.meter.reject(rejection, group: self.keyNamed(name).flatMap { self.group?($0) }) }
+            do throws(EntryRejection) {
+                guard let content = try self.content(verdict, for: name), let envelope = verdict.valid else {
+                    return .nothing(keyState)
+                }
+                let (metadata, age) = (EntryMetadata(envelope), entry.age.nanoseconds)
+                return .found(
+                    TierValue(
+                        content: content,
+                        metadata: metadata,
+                        age: age,
+                        keyState: keyState,
+                        generation: envelope.generation
+                    )
+                )
+            } catch {
+                if isFinal { self.meter.reject(error, group: self.keyNamed(name).flatMap { self.group?($0) }) }
                 return .unreadable(keyState)
             }
-            if case .unreadable(let rejection) = pair.1 { return reject(rejection) }
-            guard case .envelope(let envelope) = pair.1 else { return .nothing(keyState) }
-            guard reading.marks.admits(envelope, for: name), !pending.covers(name, tags: envelope.tags),
-                envelope.tags.allSatisfy({ tagGenerations[$0] ?? 0 <= envelope.generation })
-            else { return .nothing(keyState) }
-            let content: Content<Value>
-            do throws(ValueRejection) { content = try self.content(envelope, for: name) } catch {
-                return reject(EntryRejection(error, of: envelope))
-            }
-            let value = TierValue(
-                content: content,
-                metadata: EntryMetadata(envelope),
-                age: pair.0.age.nanoseconds,
-                keyState: keyState,
-                generation: envelope.generation
-            )
-            return .found(value)
         }
     }
 
-    private enum Opened {
-        case nothing
-        case unreadable(EntryRejection)
-        case envelope(Envelope)
-    }
-
-    private func open(_ entry: TierEntry, for name: String) -> Opened {
-        guard let payload = entry.payload else { return .nothing }
-        do {
-            let envelope = try Envelope(payload, for: name, in: self.namespace, limit: self.maximumValue)
-            if envelope.isTombstone { return .nothing }
-            guard envelope.codec != self.codec.id else { return .envelope(envelope) }
-            return .unreadable(EntryRejection(codec: "id \(envelope.codec)"))
-        } catch {
-            return .unreadable(EntryRejection(error))
+    /// The content of a valid entry; `nil` if there is none.
+    func content(_ verdict: EntryVerdict, for name: String) throws(EntryRejection) -> Content<Value>? {
+        if case .unreadable(let fault) = verdict { throw EntryRejection(fault) }
+        if let codec = verdict.envelope?.codec, codec != self.codec.id { throw EntryRejection(codec: "id \(codec)") }
+        guard let envelope = verdict.valid else { return nil }
+        do throws(ValueRejection) { return try self.content(envelope, for: name) } catch {
+            throw EntryRejection(error, of: envelope)
         }
     }
 
     /// Decrypts, decompresses, decodes and validates the value of an entry.
-    func content(_ envelope: Envelope, for name: String) throws(ValueRejection) -> Content<Value> {
+    private func content(_ envelope: Envelope, for name: String) throws(ValueRejection) -> Content<Value> {
         let span = self.begin(.codec, of: [name])
         defer { span?.end() }
         let packing = self.packing.accepting(envelope, for: name, in: self.namespace)
@@ -244,15 +249,7 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 try? envelope.sign(for: name, in: self.namespace, with: encryption)
             }
         }
-        let ttl = min(Duration.nanoseconds(metadata.keptFor), CacheLimits.longestLife)
-        var write = TierWrite(
-            key: name,
-            payload: envelope.encoded(for: name, in: self.namespace),
-            timeToLive: max(ttl, self.tier.tier.timeUncertainty, .milliseconds(1)),
-            condition: condition
-        )
-        write.purpose = .change
-        return write
+        return TierWrite(envelope, for: name, in: self.namespace, of: self.tier.tier, if: condition)
     }
 
     /// A removal on the condition that the entry has not changed, as a write.
@@ -261,22 +258,18 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     ///
     /// It rejects late writes like a tombstone, unless an entry with a shorter lifetime is written over it and has
     /// expired.
-    func removal(of name: String, at keyState: KeyState) -> TierWrite? {
+    func removal(of name: String, at keyState: KeyState) -> TierWrite {
         var over = Lifetime()
         (over.freshUntil, over.revalidateUntil, over.keptUntil) = (0, 0, 0)
-        let metadata = EntryMetadata(over, now: 0)
-        let condition = TierWrite.Condition.version(keyState.version)
-        guard
-            var write = try? self.write(
-                .notFound,
-                for: name,
-                metadata: metadata,
-                generation: keyState.generation,
-                if: condition
-            )
-        else {
-            return nil
-        }
+        var envelope = EntryMetadata(over, now: 0).envelope(codec: self.codec.id, generation: keyState.generation)
+        (envelope.writer, envelope.isNotFound) = (self.writer, true)
+        var write = TierWrite(
+            envelope,
+            for: name,
+            in: self.namespace,
+            of: self.tier.tier,
+            if: .version(keyState.version)
+        )
         write.timeToLive = CacheLimits.tombstoneTTL
         return write
     }
@@ -287,8 +280,15 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     func isInvalid(_ found: TierValue<Value>, besides tags: Set<String>) async throws -> Bool {
         let own = found.metadata.tags.filter { !tags.contains($0) }
         guard !own.isEmpty else { return false }
-        let generations = try await self.ask(.read) { try await $0.marks(of: own, in: self.namespace) }
-        return generations.contains { found.generation < $0 }
+        var view = InvalidationView(marks: TierMarks())
+        // Any later invalidation counts for an entry whose tags are not known.
+        if own.contains(CacheLimits.anyTag) {
+            view = InvalidationView(marks: TierMarks(current: try await self.read([]).marks.current))
+        }
+        try await view.read(own) { tags in
+            try await self.ask(.read) { try await $0.marks(of: tags, in: self.namespace) }
+        }
+        return view.invalidation(of: "", tags: own, since: found.generation) != nil
     }
 
     /// Whether versions are of the same tier, so that the higher one is newer.
@@ -307,14 +307,14 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// The lock under which a key is loaded.
-    func resource(_ name: String) -> Resource { TierInspector.resource(name, in: self.namespace) }
+    func resource(_ name: String) -> Resource { Resource(loadOf: name, in: self.namespace) }
 
-    /// Tells operations of this process that a key has changed.
-    ///
-    /// Call it before memory changes: an operation that has read an older value either learns of the change, or has its
-    /// value removed from memory.
-    func changed(_ name: String, version: UInt64) { self.watches.notify(name, version: version, isChange: true) }
+}
 
-    /// Notifies the other processes of a change.
+extension TierClient: TierRoute {
+    func send<Answer: Sendable>(_ kind: TierCall, call: @escaping TierCall.Body<Answer>) async throws -> Answer {
+        try await self.ask(kind, call: call)
+    }
+
     func publish(_ change: BusMessage.Change) { self.bus?.publish(change, in: self.namespace) }
 }

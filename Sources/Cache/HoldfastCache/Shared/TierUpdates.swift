@@ -3,22 +3,22 @@
 import HoldfastCore
 import Synchronization
 
-extension Cache {
-    /// An entry of the tier that is stored in memory.
-    struct TierUpdate: Sendable {
-        let content: Content<Value>
-        let version: UInt64
-        let lifetime: Lifetime
-        let tags: Set<String>
-        var entityTag: String?
-        /// The invalidation generation of this process before the entry was read or written.
-        let generation: UInt64
-        /// Whether this process has read or written the entry.
-        let origin: ValueOrigin
-    }
+/// An entry of the tier that is stored in memory.
+struct TierUpdate<Value: Sendable>: Sendable {
+    let content: Content<Value>
+    var version: UInt64 = 0
+    let lifetime: Lifetime
+    let tags: Set<String>
+    var entityTag: String?
+    /// The invalidation generation of this process before the entry was read or written.
+    let generation: UInt64
+    /// Whether this process has read or written the entry.
+    var origin = ValueOrigin.set
+}
 
+extension Cache {
     /// The update for an entry that was read from the tier after an invalidation generation of this process.
-    func update(from found: TierValue<Value>, options: CacheOptions, since generation: UInt64) -> TierUpdate {
+    func update(from found: TierValue<Value>, options: CacheOptions, since generation: UInt64) -> TierUpdate<Value> {
         let now = self.now
         let lifetime = Lifetime(found.metadata, age: found.age, options: options, now: now)
         return TierUpdate(
@@ -32,14 +32,68 @@ extension Cache {
         )
     }
 
+    /// Reads keys from the tier without a load, and brings memory in line with it.
+    ///
+    /// - Throws: ``CacheError`` when the tier does not answer, or cannot confirm a value at that level.
+    func fetch(
+        _ keys: [Key],
+        from tierClient: TierClient<Key, Value>,
+        options: CacheOptions,
+        level: CacheOptions.Consistency
+    ) async throws -> [TierClient<Key, Value>.Lookup] {
+        let names = keys.map(tierClient.keyName)
+        let watches = names.map(tierClient.watches.begin)
+        defer { for (name, watch) in zip(names, watches) { tierClient.watches.end(watch, of: name) } }
+        let generation = self.generations.current
+        let outer = RunningLoader.reading(self.dependents)
+        let lookups = await tierClient.lookUp(names, mayUseReplica: level == .memory)
+        for (index, lookup) in lookups.enumerated() {
+            self.count(lookup)
+            if case .unavailable(let error) = lookup { throw error }
+            if level == .confirmed, lookup.keyState?.isOfSecondary == true {
+                throw CacheError(
+                    .tierUnavailable,
+                    "the primary of the \(tierClient.tier.name) tier is down, and its secondary cannot confirm a value"
+                )
+            }
+            self.dropUnconfirmed(keys[index], by: lookup, since: generation)
+            guard case .found(let found) = lookup, level == .memory || found.freshness == .fresh else { continue }
+            outer?.inherit(found.metadata.tags, from: self)
+            self.apply(
+                self.update(from: found, options: options, since: generation),
+                to: keys[index],
+                watch: watches[index]
+            )
+        }
+        return lookups
+    }
+
+    /// Counts a read of the tier.
+    func count(_ lookup: TierClient<Key, Value>.Lookup) {
+        self.counts.withLock { counts in
+            switch lookup {
+            case .found: counts.tierHits &+= 1
+            case .nothing: counts.tierMisses &+= 1
+            case .unreadable:
+                counts.tierMisses &+= 1
+                counts.unreadable &+= 1
+            case .unavailable: counts.tierFailures &+= 1
+            }
+        }
+        switch lookup {
+        case .found, .nothing: break
+        case .unreadable: self.service.observe(.unreadable(cache: self.name))
+        case .unavailable(let error): self.service.observe(.tierFailed(cache: self.name, error: error))
+        }
+    }
+
     /// Stores an entry of the tier in memory, unless memory has a newer one.
     ///
     /// - Parameters:
     ///   - update: The entry.
     ///   - key: The key.
     ///   - watch: The changes of the key since before the entry was read or written.
-    ///   - supersedesLoads: Whether loads in progress have older values.
-    func apply(_ update: TierUpdate, to key: Key, watch: KeyWatch, supersedesLoads: Bool) {
+    func apply(_ update: TierUpdate<Value>, to key: Key, watch: KeyWatch) {
         let hash = Self.hash(key)
         let tags = self.generations.tags(update.tags)
         let weight = self.weight(key, content: update.content)
@@ -47,7 +101,6 @@ extension Cache {
         let now = self.service.clock.now
         let hasFallback = self.tierClient?.tier.traits.hasFallback ?? false
         self.change(hash) { shard, removed in
-            if supersedesLoads { shard.supersede(key, removed: &removed) }
             if let (_, record) = shard.peek(key, hash: hash) {
                 guard self.tierClient?.areComparable(record.version, to: update.version) ?? true else {
                     // The versions are of different tiers, so neither is known to be newer.
@@ -77,24 +130,35 @@ extension Cache {
     }
 }
 
-// Changes by other processes.
+// Changes by this process and by others.
 extension Cache {
+    /// Removes or expires what is older than a change that this process has begun at a time.
+    func follow(_ change: BusMessage.Change, of key: Key?, since start: Int64) {
+        if case .invalidated(let scope, let generation) = change, let tierClient = self.tierClient {
+            return self.invalidate(scope, generation: generation, from: .thisProcess, keyName: tierClient.keyName)
+        }
+        guard let key, let version = change.parts?.number else { return }
+        let (hash, now) = (Self.hash(key), self.now)
+        self.change(hash) { shard, removed in
+            if case .refreshed = change {} else { shard.supersede(key, removed: &removed) }
+            // A tier that has lost data may count versions anew.
+            guard let (_, present) = shard.peek(key, hash: hash),
+                present.storedAt < start || !self.isAsNew(present.version, as: version)
+            else { return }
+            guard case .expired = change else {
+                return shard.remove(key, hash: hash, event: .init(.removed, at: now), removed: &removed)
+            }
+            shard.extend(key, hash: hash) { $0.lifetime.expire(at: now, from: $0.storedAt) }
+        }
+    }
+
     /// Makes reads check all entries against the tier, because messages may have been lost.
     func requireRevalidation() {
         if self.peers != nil { return self.dropUnconfirmable() }
         guard let tierClient = self.tierClient else { return }
-        tierClient.heard.noteAll()
+        tierClient.remoteChanges.noteAll()
         self.generations.requireRevalidation()
         tierClient.watches.wakeAll()
-    }
-
-    /// Handles a known loss of messages.
-    ///
-    /// Dependent caches cannot check their entries, so these are invalidated.
-    func messagesWereLost() {
-        guard self.tierClient != nil || self.peers != nil else { return }
-        self.requireRevalidation()
-        self.dependents.invalidate(tag: CacheLimits.sharedSourceTag, from: .message)
     }
 
     /// Treats all entries of the tier as newer than memory.
@@ -111,33 +175,42 @@ extension Cache {
     }
 
     private func receive(_ change: BusMessage.Change, tierClient: TierClient<Key, Value>) {
-        tierClient.heard.note(change)
+        tierClient.remoteChanges.note(change)
         switch change {
         case .changed(let text, let version):
             // In this order, an operation that is about to store an older value learns of the change, or has its value
             // removed.
-            tierClient.changed(text, version: version)
+            tierClient.watches.notify(text, version: version)
             if let key = tierClient.keyNamed(text) { self.drop(key, olderThan: version) }
         case .expired(let text, let version):
-            tierClient.changed(text, version: version)
+            tierClient.watches.notify(text, version: version)
             if let key = tierClient.keyNamed(text) { self.expire(key, olderThan: version) }
         case .refreshed(let text, let version):
             if let key = tierClient.keyNamed(text) { self.setOutdated(key, by: version) }
             tierClient.watches.notify(text, version: version, isChange: false)
-        case .invalidated(let scope, _): self.receive(scope, keyName: tierClient.keyName)
+        case .invalidated(let scope, let generation):
+            self.invalidate(scope, generation: generation, from: .message, keyName: tierClient.keyName)
         case .unknown: break
         }
     }
 
-    /// Applies an invalidation by another process.
-    func receive(_ scope: InvalidationScope, keyName: (Key) -> String) {
+    /// Applies an invalidation to memory and to dependent caches; its generation is `UInt64.max` if that is not known.
+    func invalidate(
+        _ scope: InvalidationScope,
+        generation: UInt64,
+        from origin: DependentCaches.Origin,
+        keyName: (Key) -> String
+    ) {
         switch scope {
-        case .tag(let tag): self.invalidate(tag: tag, from: .message)
+        case .tag(let tag):
+            self.invalidate(tag: tag, from: origin)
+            self.generations.noteApplied(generation, of: tag)
         case .prefix(let prefix): self.invalidate(prefix: prefix, text: keyName)
         case .all:
             self.invalidateMemory()
+            guard origin == .message else { return }
             // The sender may have replaced too many tags by this message.
-            self.dependents.invalidate(tag: CacheLimits.sharedSourceTag, from: .message)
+            self.invalidate(.tag(self.service.sourceTag), generation: generation, from: origin, keyName: keyName)
         }
     }
 

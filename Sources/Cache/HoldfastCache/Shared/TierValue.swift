@@ -13,10 +13,7 @@ struct TierValue<Value: Sendable>: Sendable {
     let generation: UInt64
 
     /// How the entry may be used.
-    var freshness: MemoryShard<String, Value>.Freshness {
-        if self.age < self.metadata.freshFor { return .fresh }
-        return self.age < self.metadata.revalidateFor ? .revalidating : .stale
-    }
+    var freshness: EntryFreshness { EntryFreshness(self.metadata, age: self.age) }
 }
 
 /// The state of a key when it was read: the condition of a later write, and the generation of its value.
@@ -82,6 +79,16 @@ struct EntryMetadata: Sendable, Hashable {
         )
     }
 
+    /// The metadata of a copy of the entry that is written at an age, in nanoseconds, and ends when the entry does.
+    func remaining(at age: Int64) -> EntryMetadata {
+        func rest(_ length: Int64) -> Int64 { length == .max ? .max : max(0, length - age) }
+        var metadata = self
+        (metadata.freshFor, metadata.revalidateFor, metadata.keptFor) = (
+            rest(self.freshFor), rest(self.revalidateFor), rest(self.keptFor)
+        )
+        return metadata
+    }
+
     /// The metadata of the entry after it is expired explicitly.
     ///
     /// Stale times count from now on.
@@ -144,5 +151,19 @@ extension Lifetime {
         case .after(let fraction): self.refreshAt = end(Int64(Double(metadata.freshFor) * fraction))
         case .probabilistic(let beta): self.refreshProbably(beta: beta, loadTime: metadata.loadTime, now: now)
         }
+    }
+}
+
+extension TierWrite {
+    /// The write of an entry of a cache, which the tier keeps for as long as it may be served.
+    init(_ envelope: Envelope, for key: String, in namespace: String, of tier: any CacheTier, if condition: Condition) {
+        let ttl = min(Duration.nanoseconds(envelope.keptFor), CacheLimits.longestLife)
+        self.init(
+            key: key,
+            payload: envelope.encoded(for: key, in: namespace),
+            timeToLive: max(ttl, tier.timeUncertainty, .milliseconds(1)),
+            condition: condition
+        )
+        self.purpose = .change
     }
 }

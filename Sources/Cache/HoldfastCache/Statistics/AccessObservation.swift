@@ -121,5 +121,5 @@ enum AccessContext {
     /// Whether it prefetches keys.
     ///
     /// Such reads are not observed, because a prediction would otherwise confirm itself.
-    @TaskLocal static var isAhead = false
+    @TaskLocal static var isPrefetch = false
 }

@@ -57,7 +57,7 @@ extension Cache {
             throw CacheError(.invalidArgument, "the reads of cache '\(self.name)' are being observed already")
         }
         defer { self.access.end() }
-        try await self.service.clock.sleeper.sleep(for: duration)
+        try await self.service.clock.sleep(for: duration)
         return sample.patterns
     }
 }

@@ -111,25 +111,6 @@ extension Cache {
 
     // MARK: - Counting events
 
-    /// Counts a read of the tier.
-    func count(_ lookup: TierClient<Key, Value>.Lookup) {
-        self.counts.withLock { counts in
-            switch lookup {
-            case .found: counts.tierHits &+= 1
-            case .nothing: counts.tierMisses &+= 1
-            case .unreadable:
-                counts.tierMisses &+= 1
-                counts.unreadable &+= 1
-            case .unavailable: counts.tierFailures &+= 1
-            }
-        }
-        switch lookup {
-        case .found, .nothing: break
-        case .unreadable: self.service.observe(.unreadable(cache: self.name))
-        case .unavailable(let error): self.service.observe(.tierFailed(cache: self.name, error: error))
-        }
-    }
-
     /// Counts a failed write to the tier.
     func noteTierFailure(_ error: any Error) {
         self.counts.withLock { $0.tierFailures &+= 1 }

@@ -67,6 +67,4 @@ extension Cache {
         failures[.writer] = self.source?.behind?.writerError
         return failures
     }
-
-    var recovery: InvalidationRecovery? { self.tierClient?.recovery }
 }

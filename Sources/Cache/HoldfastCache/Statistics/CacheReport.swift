@@ -2,27 +2,6 @@
 
 import Synchronization
 
-/// The state of a circuit breaker.
-public enum CircuitState: String, Sendable, Hashable, CaseIterable {
-    /// All calls are allowed.
-    case closed
-    /// All calls are rejected for a while, after several failures.
-    case open
-    /// One call is trying whether the service works again.
-    case halfOpen
-}
-
-extension CircuitBreaker {
-    /// The state for reports.
-    var state: CircuitState {
-        switch self.phase {
-        case .closed: .closed
-        case .open: .open
-        case .halfOpen: .halfOpen
-        }
-    }
-}
-
 /// The state of a cache service.
 ///
 /// Observers get it every ``CacheServiceConfiguration/reportInterval``.

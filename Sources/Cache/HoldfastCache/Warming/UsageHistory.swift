@@ -86,7 +86,7 @@ extension SharedCache {
         let clock = self.memory.service.clock
         let now = clock.unixTime + lead
         let next = interval * (now.nanoseconds / interval.nanoseconds + 1)
-        try? await clock.sleeper.sleep(for: next - now)
+        try? await clock.sleep(for: next - now)
         return Task.isCancelled ? nil : next
     }
 
@@ -102,10 +102,8 @@ extension SharedCache {
 
     /// Adds counts to those of the other processes, which save theirs at the same moment.
     private func save(_ usage: KeyUsage, in period: Int64) async throws {
-        var pauses = RetrySchedule(base: .milliseconds(100), cap: .seconds(10))
-        var generator = SystemRandomNumberGenerator()
-        let namespace = self.savedKeysName
-        for _ in 0..<CacheLimits.maximumAttempts {
+        let (namespace, pauses) = (self.savedKeysName, RetrySchedule(base: .milliseconds(100), cap: .seconds(10)))
+        _ = try await pauses.untilWritten(on: self.memory.service.clock.sleeper) { () -> UInt64? in
             let record = try await self.records(of: [period]).first ?? .absent
             var sum = KeyUsage(record.payload)
             sum.add(usage)
@@ -118,9 +116,7 @@ extension SharedCache {
             let reply = try await self.tierClient.tier.ask(.write) {
                 try await $0.write([write.expendable], in: namespace).first
             }
-            if case .written? = reply { return }
-            try await self.memory.service.clock.sleeper.sleep(for: pauses.next(using: &generator))
+            return if case .written(let version)? = reply { version } else { nil }
         }
-        throw CacheError(.conflict, "others changed the usage of \(self.name) during each attempt to add to it")
     }
 }

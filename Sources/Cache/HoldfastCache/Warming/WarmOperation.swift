@@ -111,7 +111,7 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
         loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]
     ) async throws -> WarmingProgress {
         do {
-            let values = try await AccessContext.$isAhead.withValue(true) {
+            let values = try await AccessContext.$isPrefetch.withValue(true) {
                 try await self.cache.values(for: keys, loader: loader)
             }
             return WarmingProgress(values: values.count)

@@ -32,7 +32,7 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable> {
                 "this key is not equal to itself (it may contain a NaN), so its changes cannot be ordered"
             )
         }
-        try await source.locks.withLock(for: self.key) {
+        try await source.locks.withLock(for: [self.key]) {
             guard let behind = source.behind else {
                 return try await self.writeThrough(to: source, lock: lock, apply: apply)
             }
@@ -131,59 +131,4 @@ extension Cache {
     func beginDrain() { self.source?.behind?.beginDrain() }
 
     func drained(by time: Int64) async { await self.source?.behind?.drained(by: time) }
-}
-
-/// A lock for each key.
-///
-/// Waiters get it in the order of their calls.
-final class KeyedLock<Key: Hashable & Sendable>: Sendable {
-    /// The waiters of each locked key.
-    private let waiting = Mutex<[Key: [Wakeup]]>([:])
-
-    init() {}
-
-    /// Runs a closure under the lock of a key.
-    ///
-    /// - Parameters:
-    ///   - key: The key.
-    ///   - work: The closure.
-    /// - Returns: Its result.
-    /// - Throws: Its error, or `CancellationError` during the wait; the closure has not run then.
-    func withLock<Result>(for key: Key, _ work: () async throws -> Result) async throws -> Result {
-        try await self.begin(key)
-        defer { self.end(key) }
-        return try await work()
-    }
-
-    private func begin(_ key: Key) async throws {
-        let slot = self.waiting.withLock { waiting -> Wakeup? in
-            guard waiting[key] != nil else {
-                waiting[key] = []
-                return nil
-            }
-            let slot = Wakeup()
-            waiting[key]?.append(slot)
-            return slot
-        }
-        guard let slot, await !slot.wait().contains(.admitted) else { return }
-        // Cancelled. If the lock was passed on to this caller in the same moment, the next waiter gets it.
-        let isOurs = self.waiting.withLock { waiting in
-            let index = waiting[key]?.firstIndex { $0 === slot }
-            if let index { waiting[key]?.remove(at: index) }
-            return index == nil
-        }
-        if isOurs { self.end(key) }
-        throw CancellationError()
-    }
-
-    private func end(_ key: Key) {
-        let next = self.waiting.withLock { waiting -> Wakeup? in
-            guard let others = waiting[key], !others.isEmpty else {
-                waiting[key] = nil
-                return nil
-            }
-            return waiting[key]?.removeFirst()
-        }
-        next?.wake(.admitted)
-    }
 }

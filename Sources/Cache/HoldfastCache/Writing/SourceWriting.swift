@@ -97,7 +97,7 @@ extension Cache {
 
     /// Records that keys could not be removed from the cache of all processes.
     func invalidationFailed(_ error: any Error, count: Int = 1) {
-        self.recovery?.owe()
+        self.recovery?.requireFlush()
         self.counts.withLock { $0.invalidationFailures &+= UInt64(count) }
         self.service.observe(.invalidationFailed(cache: self.name, error: error))
     }
@@ -133,32 +133,32 @@ extension SharedCache {
     ///   and nothing has changed; or with a code of the tier, or `CancellationError`, when the source has the value and
     ///   other processes may not know. Write-behind has changed nothing whenever it throws.
     public func writeToSource(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
-        let options = options ?? self.options
-        try options.validate()
-        let name = self.tierClient.keyName(key)
-        let change = TierChange(self.memory, tierClient: self.tierClient)
+        let (name, options, change) = (self.tierClient.keyName(key), try self.checked(options), self.beginChange())
         // Checked first, because a value that the tier rejects must not reach the source either.
         try CacheLimits.check([name], in: self.name)
-        try change.check(value, for: key, options: options)
+        _ = try self.entry(.value(value), for: key, options: options, generation: 0, by: change)
         let write = SourceWrite(cache: self.memory, key: key, action: .set(value)) { try await self.remove(key) }
         var before: TierClient<Key, Value>.Lookup?
         let watch = self.tierClient.watches.begin(name)
         defer { self.tierClient.watches.end(watch, of: name) }
         try await write.run {
-            guard let before else {
-                return try await self.set(value, for: key, options: options, purpose: .queuedChange)
-            }
+            guard let before else { return try await self.storeQueued(.value(value), for: key, options: options) }
             // The tier accepts the write if it has dropped the entry of another writer.
-            guard watch.admits(before.keyState?.version ?? .max, hasFallback: self.tierClient.tier.traits.hasFallback)
-            else {
-                return try await self.remove(key)
-            }
-            try await change.store(.value(value), for: key, options: options, over: before)
+            guard watch.admits(before.keyState?.version ?? .max, hasFallback: self.tierClient.tier.traits.hasFallback),
+                try await self.replace(before, of: key, with: value, options: options, by: change)
+            else { return try await self.remove(key) }
         } lock: {
             let lease = try await self.writeLock(key, options: options)
             // A process without the lock may write the key meanwhile, and only the source knows which value is newer.
             before = await self.tierClient.lookUp(name)
             return lease
+        }
+    }
+
+    /// Stores a change that waits in the queue of write-behind.
+    private func storeQueued(_ content: Content<Value>, for key: Key, options: CacheOptions) async throws {
+        try await self.memory.source?.behind?.storeEntry(of: key) {
+            try await self.store(content, for: key, options: options, purpose: .queuedChange)
         }
     }
 
@@ -175,17 +175,7 @@ extension SharedCache {
             guard self.memory.source?.behind != nil else { return try await self.remove(key) }
             // Until the source has the removal, the tier has a negative entry with the TTL of a value.
             let options = self.options.with { ($0.negativeTimeToLive, $0.tags) = (nil, []) }
-            var change = TierChange(self.memory, tierClient: self.tierClient)
-            change.purpose = .queuedChange
-            var attempts = CacheLimits.maximumSwitchAttempts
-            while true {
-                do {
-                    let lookup = await self.tierClient.lookUp(name)
-                    return try await change.store(.notFound, for: key, options: options, over: lookup)
-                } catch let error as CacheError where error.code == .conflict && attempts > 1 {
-                    attempts -= 1
-                }
-            }
+            try await self.storeQueued(.notFound, for: key, options: options)
         } lock: {
             try await self.writeLock(key, options: self.options)
         }

@@ -107,7 +107,7 @@ struct PosixTimeZone: Sendable, Hashable {
     private static func change(_ text: Substring) -> Change? {
         let halves = text.split(separator: "/", maxSplits: 1)
         guard let date = halves.first else { return nil }
-        // At two o'clock, if nothing is said.
+        // The default is 02:00.
         guard let seconds = halves.count == 2 ? Self.seconds(halves[1]) : 7200 else { return nil }
         if date.first == "M" {
             let parts = date.dropFirst().split(separator: ".").compactMap { Int($0) }

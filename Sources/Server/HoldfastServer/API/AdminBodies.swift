@@ -31,7 +31,7 @@ struct InvalidateBody: Decodable {
         case (let tag?, nil, nil): self.scope = .tag(tag)
         case (nil, let prefix?, nil): self.scope = .prefix(prefix)
         case (nil, nil, true?): self.scope = .all
-        default: throw Problem.invalid("say what is invalidated with exactly one of tag, prefix and all: true")
+        default: throw Problem.invalid(#"give exactly one of "tag", "prefix" or "all": true"#)
         }
         guard let reason = try fields.reason() else { throw Problem.missingReason(why: "the entries are invalidated") }
         self.reason = reason

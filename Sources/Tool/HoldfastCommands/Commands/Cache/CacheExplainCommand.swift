@@ -71,7 +71,7 @@ package struct CacheExplainCommand: AsyncParsableCommand {
     /// The state of the lock, or the reason why it cannot be read: the entry is explained in both cases.
     private func lock(of key: String, in inspector: TierInspector) async throws -> EntryExplanation.Lock {
         if let status = try await inspector.lockInTier(of: key) { return .seen(status) }
-        let resource = TierInspector.resource(key, in: inspector.namespace)
+        let resource = Resource(loadOf: key, in: inspector.namespace)
         let url = try self.target.storage.url()
         var configuration: RedisConfiguration?
         switch url {
@@ -95,7 +95,7 @@ package struct CacheExplainCommand: AsyncParsableCommand {
     /// The reason why a lock cannot be read, with the permissions that the Redis user needs.
     private static func words(for error: LockError, configuration: RedisConfiguration) -> String {
         guard (error.underlying as? RedisErrorLine)?.missingPermission == .key else { return error.message }
-        let start = configuration.prefix + TierInspector.resources
+        let start = configuration.prefix + Resource.loadPrefix
         let keys = RedisPermissions.rules(prefix: start).filter { $0.hasPrefix("~") && $0.contains(start) }
         return "the Redis user has no access to the keys of locks; permit \(keys.joined(separator: " and "))"
     }

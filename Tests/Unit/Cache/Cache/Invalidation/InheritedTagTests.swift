@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
 import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 import Testing
+
+@testable import HoldfastCache
 
 /// Prices, and pages that are made of cached prices.
 private final class Shop: Sendable {
@@ -272,6 +273,48 @@ struct SharedInheritedTagTests {
                 let pages = try await process.both()
                 #expect(pages == ["1", "1"])
             }
+        }
+    }
+
+    @Test("lost messages cost only the pages whose tags were invalidated meanwhile", arguments: [false, true])
+    func reconnect(isTierDown: Bool) throws {
+        try Self.simulate { shared, processes in
+            let made = Kept<String>()
+            func page(_ key: String, in process: Process) async throws {
+                _ = try await process.pages.value(for: key) {
+                    made.add(key)
+                    return try await process.node.cache.value(for: key) { context in
+                        context.tags = [key]
+                        return key
+                    }
+                }
+            }
+            for key in ["heard", "same", "missed"] { try await page(key, in: processes[0]) }
+            try await processes[2].node.cache.invalidate(tag: "heard")
+            try await shared.clock.sleep(for: .seconds(1))
+            try await page("heard", in: processes[0])
+            shared.bus.isInterrupted = true
+            _ = try await shared.tier.invalidate(.tag("missed"), in: "test", keepFor: .seconds(60))
+            if isTierDown { shared.tier.fault = .fail }
+            try await shared.clock.sleep(for: .seconds(2))
+            (shared.tier.fault, shared.bus.isInterrupted) = (.none, false)
+            try await shared.clock.sleep(for: .seconds(3))
+            let before = made.all.count
+            for key in ["heard", "same", "missed"] { try await page(key, in: processes[1]) }
+            #expect(made.all.dropFirst(before) == ["missed"])
+        }
+    }
+
+    @Test("a process that cannot tell what it has missed invalidates its own pages, and no others")
+    func ownPages() throws {
+        try Self.simulate { shared, processes in
+            for (key, process) in zip(["a", "b"], processes) {
+                _ = try await process.pages.value(for: key) { try await process.price() }
+            }
+            processes[0].node.cache.memory.receive([.invalidated(.all, generation: .max)])
+            try await shared.clock.sleep(for: .seconds(1))
+            #expect(try await processes[2].pages.get("a") == nil)
+            #expect(try await processes[2].pages.get("b") == "0")
         }
     }
 

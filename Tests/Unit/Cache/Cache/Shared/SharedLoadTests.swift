@@ -372,7 +372,7 @@ struct SharedLoadTests {
             let others = nodes.dropFirst().map { node in
                 Task.simulated { try await node.cache.value(for: "a") { "new \(runs.next())" } }
             }
-            let resource = TierInspector.resource("a", in: "test")
+            let resource = Resource(loadOf: "a", in: "test")
             try await shared.clock.settle()
             #expect(try await nodes[0].locks.status(of: resource).waiters.count == 3)
             try await nodes[0].cache.remove("a")

@@ -24,7 +24,7 @@ struct SharedOptionsTests {
         case error(CacheError.Code)
     }
 
-    private static let resource = TierInspector.resource("k", in: "test")
+    private static let resource = Resource(loadOf: "k", in: "test")
 
     /// The result that the documentation of the options describes.
     private func expected(_ options: CacheOptions, _ trouble: Trouble) -> Outcome {

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+@_spi(_Unicode) package import Swift
+
+/// Unicode forms of strings that are equal in Swift and differ in their bytes, such as `é` as one scalar or two.
+///
+/// A shared tier compares bytes, so equal strings need a common form: normalization form C, which most strings have
+/// already.
+package enum UnicodeNormalization {
+    /// The first byte of U+0300.
+    ///
+    /// Strings with lower bytes only are in form C.
+    private static let combining: UInt8 = 0xCC
+
+    /// The common form of a string.
+    package static func nfc(_ text: String) -> String {
+        guard text.utf8.contains(where: { $0 >= Self.combining }) else { return text }
+        var common = String.UnicodeScalarView()
+        for scalar in text._nfc { common.append(scalar) }
+        return String(common)
+    }
+
+    /// The common form of a string, and the string itself if it has another form.
+    package static func forms(_ text: String) -> [String] {
+        let common = Self.nfc(text)
+        return common.utf8.elementsEqual(text.utf8) ? [text] : [common, text]
+    }
+}
+
+extension CacheKey {
+    /// The name of the key in caches.
+    ///
+    /// Equal keys have one name, whatever the Unicode form of their strings.
+    ///
+    /// A type may distinguish strings that are equal in Swift, such as file names by their bytes. Its keys keep their
+    /// own strings.
+    var name: String {
+        let text = self.cacheKey
+        let common = UnicodeNormalization.nfc(text)
+        guard !common.utf8.elementsEqual(text.utf8), let key = Self(cacheKey: common), key == self
+        else { return text }
+        return common
+    }
+}

@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+import HoldfastCore
+import Synchronization
+
+/// Answers the requests of operators for a cache service; see ``ReportExchange``.
+///
+/// It sleeps until the bus announces a request, or the service tells it to look for one.
+final class OperatorResponder: Sendable {
+    /// What the responder remembers while an operator watches.
+    private struct Session {
+        /// Until when it goes on although the tier fails.
+        var end: Int64 = 0
+        var slot: ReportExchange.Slot?
+        /// The time of the last report, and the number of reads of each cache then.
+        var reportedAt: Int64?
+        var reads: [String: Int64] = [:]
+        /// The requests for profiles that were seen.
+        var requests: Set<String> = []
+    }
+
+    private struct Failure {
+        let error: any Error
+        let until: Int64
+    }
+
+    /// The shortest time between two looks at the tier, however many operators ask.
+    private static let shortestPause: Duration = .milliseconds(100)
+    /// How long an error counts if no later attempt succeeds.
+    private static let errorTTL: Duration = .seconds(60)
+    /// How often a profile is written while that fails: once a second, for about as long as the operator waits.
+    private static let profileAttempts = 17
+
+    private let exchange: ReportExchange
+    private let id: String
+    private let clock: CacheClock
+    private let wake = Wakeup()
+    private let failure = Mutex<Failure?>(nil)
+
+    /// Creates a responder; `nil` if the tier must get no records.
+    init?(tier: any CacheTier, origin: UInt64, clock: CacheClock) {
+        guard let exchange = ReportExchange(tier) else { return nil }
+        (self.exchange, self.id, self.clock) = (exchange, Hex.text(of: origin), clock)
+    }
+
+    /// Why operators get no answer; `nil` if they do, or if none has asked lately.
+    var error: (any Error)? { self.failure.withLock { $0 }.flatMap { self.clock.now < $0.until ? $0.error : nil } }
+
+    /// Looks for requests, because an operator has announced one.
+    func requestWasAnnounced() { self.wake.wake(.signal) }
+
+    /// Looks for requests, because announcements do not arrive.
+    ///
+    /// A tier of the user's gets no calls that nobody has asked for.
+    func poll() { if self.exchange.isKnownToCommands { self.wake.wake(.timer) } }
+
+    /// Answers until the task is cancelled.
+    func run(for service: CacheService) async {
+        await withDiscardingTaskGroup { group in
+            var session = Session()
+            var next: Int64?
+            while case let reasons = await service.timers.wait(for: self.wake, until: next.take()),
+                !reasons.contains(.cancelled)
+            {
+                let isAsked = reasons.contains(.signal) || self.clock.now < session.end
+                do {
+                    try await self.respond(for: service, in: &session) { request in
+                        group.addTask { await self.profile(service, for: request) }
+                    }
+                    self.failure.withLock { $0 = nil }
+                } catch {
+                    // An outage that no operator waits for is the concern of `CachePart.tier`.
+                    if isAsked || (error as? CacheError)?.code != .tierUnavailable { self.record(error) }
+                }
+                if self.clock.now < session.end {
+                    next = self.clock.now.after(ReportExchange.reportInterval)
+                } else if session.reportedAt != nil {
+                    session = Session()
+                    for cache in service.caches { cache.endHotKeys() }
+                }
+                try? await self.clock.sleep(for: Self.shortestPause)
+            }
+        }
+    }
+
+    private func respond(
+        for service: CacheService,
+        in session: inout Session,
+        startProfile: (ReportExchange.ProfileRequest) -> Void
+    ) async throws {
+        guard let requests = try await self.exchange.requests() else {
+            session.end = 0
+            return
+        }
+        let now = self.clock.now
+        session.end = now.after(ReportExchange.watchTTL)
+        for request in requests where !session.requests.contains(request.id) && request.concerns(service.name) {
+            startProfile(request)
+        }
+        session.requests = Set(requests.map(\.id))
+        guard now >= session.reportedAt?.after(ReportExchange.reportInterval / 2) ?? 0 else { return }
+        var caches = service.caches.map { $0.stateForOperators() }.sorted { $0.name < $1.name }
+        for index in caches.indices {
+            let reads = caches[index].figures[.reads]
+            guard let before = session.reads.updateValue(reads, forKey: caches[index].name),
+                let since = session.reportedAt
+            else { continue }
+            caches[index].figures[.readsPerSecond] = Int64(
+                (Double(reads - before) * 1e9 / Double(now - since)).rounded()
+            )
+        }
+        session.reportedAt = now
+        let report = ProcessReport(
+            id: self.id,
+            name: service.name,
+            listening: service.isListening,
+            failing: service.failures.keys.map(\.description).sorted(),
+            caches: caches
+        )
+        session.slot = try await self.exchange.store(report, over: session.slot)
+    }
+
+    private func profile(_ service: CacheService, for request: ReportExchange.ProfileRequest) async {
+        let duration = Duration.milliseconds(request.milliseconds)
+        let locks = service.state.withLock { $0.otherLocks }
+        guard ReportExchange.profileDurations.contains(duration),
+            let whole = try? await service.profile(for: duration, including: locks)
+        else { return }
+        let profile = whole.withKeys(onlyOf: Set(service.caches.filter(\.isShared).map(\.name)))
+        for _ in 0..<Self.profileAttempts {
+            do { return try await self.exchange.store(profile, of: self.id, for: request) } catch { self.record(error) }
+            guard (try? await self.clock.sleep(for: .seconds(1))) != nil else { return }
+        }
+    }
+
+    private func record(_ error: any Error) {
+        guard !Task.isCancelled else { return }
+        let cause = error as? CacheError
+        let message = "operators get no reports (answersOperators turns them off): \(cause?.message ?? "\(error)")"
+        let wrapped = CacheError(cause?.code ?? .tierRefused, message, underlying: error)
+        self.failure.withLock { $0 = Failure(error: wrapped, until: self.clock.now.after(Self.errorTTL)) }
+    }
+}
+
+extension ServiceProfile {
+    /// The profile without the keys of other caches, and without their groups, which are parts of keys.
+    package func withKeys(onlyOf caches: Set<String>) -> ServiceProfile {
+        var profile = self
+        for index in profile.memory.indices where !caches.contains(profile.memory[index].cache) {
+            (profile.memory[index].groups, profile.memory[index].largest) = ([], [])
+        }
+        for index in profile.time.rows.indices where profile.time.rows[index].cache.map(caches.contains) == false {
+            profile.time.rows[index].group = CacheLimits.otherGroup
+        }
+        // The sum merges rows that now have the same group.
+        return ServiceProfile(adding: [profile])
+    }
+}

@@ -1,0 +1,194 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The records in a tier through which operators ask processes, and processes answer.
+///
+/// An operator keeps the record `watch` alive and announces it on the bus. While it exists, each process keeps a
+/// ``ProcessReport`` in one of a fixed number of slots, so that the operator finds all of them without a scan. Requests for
+/// profiles have slots too. Every record has a short TTL: nobody cleans up, and no clocks are compared.
+///
+/// Calls go straight to one server. They pass no circuit breaker, and are in no statistics of a cache.
+struct ReportExchange: Sendable {
+    /// A request for a profile.
+    struct ProfileRequest: Codable, Sendable {
+        let id: String
+        let milliseconds: Int64
+        /// A part of the names of the processes that are asked; `nil` for all.
+        let process: String?
+
+        /// Whether a process is asked.
+        func concerns(_ name: String) -> Bool {
+            self.process.map { name.utf8.firstRange(of: $0.utf8) != nil } ?? true
+        }
+    }
+
+    /// A slot that this process has written.
+    struct Slot: Sendable {
+        let key: String
+        let version: UInt64
+    }
+
+    private struct Record<Body: Codable & Sendable>: Codable, Sendable {
+        var v = 1
+        let body: Body
+    }
+
+    /// The namespace of the records, which no cache can have.
+    static let namespace = BusMessage.reportNamespace
+    /// How long processes report after an operator last asked.
+    static let watchTTL: Duration = .seconds(30)
+    /// The time between two reports of a process.
+    static let reportInterval: Duration = .seconds(2)
+    /// How long a process without a bus can take to answer, with the default ``CacheServiceConfiguration/reportInterval``.
+    static let discoveryTime: Duration = .seconds(12)
+    /// How long processes can find a request for a profile.
+    static let requestTTL: Duration = .seconds(15)
+    /// The durations of profiles.
+    static let profileDurations = Duration.milliseconds(100)...Duration.seconds(60)
+    /// The maximum size of a report.
+    static let largestReport = 64 << 10
+    /// The maximum size of a profile; Memcached and NATS store 1 MiB by default.
+    static let largestProfile = 256 << 10
+
+    private static let reportTTL: Duration = .seconds(10)
+    private static let profileTTL: Duration = .seconds(60)
+    private static let watchKey = "watch"
+    private static let requestKeys = (0..<8).map { "profile/\($0)" }
+    private static let reportKeys = (0..<512).map { "process/\($0)" }
+    /// The number of slots among which a process looks for a free one.
+    private static let probes = 16
+    /// The most bytes that one read asks for.
+    private static let largestReply = 8 << 20
+
+    private let tier: any CacheTier
+    private let keyspace: String
+    /// Whether the program `holdfast` can open the tier.
+    let isKnownToCommands: Bool
+
+    /// Creates the exchange on the first server of a tier; `nil` if the tier must get no records.
+    init?(_ tier: any CacheTier) {
+        guard let first = tier.traits.servers.first, !first.hasForeignKeys else { return nil }
+        (self.tier, self.keyspace, self.isKnownToCommands) = (first.tier, tier.keyspace, first.counter != nil)
+    }
+
+    // MARK: - For operators
+
+    /// The message that tells processes to look for requests.
+    ///
+    /// Its sender and number never change. Versions that do not know it therefore drop it as a repetition, and notice no gap.
+    var announcement: [UInt8] {
+        var message = BusMessage(origin: 0, sequence: 1, namespace: Self.namespace, changes: [])
+        message.keyspace = self.keyspace
+        return message.encoded
+    }
+
+    /// Asks processes to report for ``watchTTL``.
+    func watch() async throws {
+        _ = try await self.write(Self.encoded(true), to: Self.watchKey, for: Self.watchTTL, if: .always)
+    }
+
+    /// Stores a request for a profile.
+    func add(_ request: ProfileRequest) async throws {
+        guard try await self.claim(Self.requestKeys, with: Self.encoded(request), for: Self.requestTTL) != nil else {
+            let message = "\(Self.requestKeys.count) profiles were asked for in the last seconds, which is the limit"
+            throw CacheError(.conflict, message)
+        }
+    }
+
+    /// Reads the newest report of each process, sorted by name.
+    func reports() async throws -> [ProcessReport] {
+        var newest: [String: ProcessReport] = [:]
+        for entry in try await self.read(Self.reportKeys, ofAtMost: Self.largestReport) {
+            guard var report: ProcessReport = Self.decoded(entry) else { continue }
+            report.age = entry.age
+            // A process has two slots for a while if the reply to a write was lost.
+            if report.age <= newest[report.id]?.age ?? report.age { newest[report.id] = report }
+        }
+        return newest.values.sorted { $0.name == $1.name ? $0.id < $1.id : $0.name < $1.name }
+    }
+
+    /// Reads the profiles that processes have stored for a request, in order; `nil` where there is none.
+    func profiles(of processes: [String], for request: ProfileRequest) async throws -> [[UInt8]?] {
+        let keys = processes.map { Self.key(of: request, process: $0) }
+        return try await self.read(keys, ofAtMost: Self.largestProfile).map(\.payload)
+    }
+
+    // MARK: - For processes
+
+    /// Reads the requests for profiles; `nil` if no operator watches.
+    func requests() async throws -> [ProfileRequest]? {
+        guard try await self.read([Self.watchKey], ofAtMost: 1).first?.payload != nil else { return nil }
+        return try await self.read(Self.requestKeys, ofAtMost: Self.largestReport).compactMap { Self.decoded($0) }
+    }
+
+    /// Stores a report in the slot of the last one, or in a free slot.
+    func store(_ report: ProcessReport, over last: Slot?) async throws -> Slot {
+        var report = report
+        var payload = try Self.encoded(report)
+        while payload.count > Self.largestReport, report.shorten() { payload = try Self.encoded(report) }
+        if let last,
+            let slot = try await self.write(payload, to: last.key, for: Self.reportTTL, if: .version(last.version))
+        {
+            return slot
+        }
+        let keys = Array(Self.reportKeys.shuffled().prefix(Self.probes))
+        guard let slot = try await self.claim(keys, with: payload, for: Self.reportTTL) else {
+            throw CacheError(.conflict, "no slot for a report was free; a tier has \(Self.reportKeys.count)")
+        }
+        return slot
+    }
+
+    /// Stores the profile of a process.
+    func store(_ profile: ServiceProfile, of process: String, for request: ProfileRequest) async throws {
+        let payload = Array(profile.fitting(bytes: Self.largestProfile).json.utf8)
+        _ = try await self.write(
+            payload,
+            to: Self.key(of: request, process: process),
+            for: Self.profileTTL,
+            if: .always
+        )
+    }
+
+    // MARK: - Records
+
+    private static func key(of request: ProfileRequest, process: String) -> String { "answer/\(request.id)/\(process)" }
+
+    private static func encoded<Body: Codable & Sendable>(_ body: Body) throws -> [UInt8] {
+        try JSONCacheCodec<Record<Body>>().encode(Record(body: body))
+    }
+
+    /// The body of a record; `nil` if it is damaged, too large or of another version.
+    private static func decoded<Body: Codable & Sendable>(_ entry: TierEntry) -> Body? {
+        guard let payload = entry.payload, payload.count <= Self.largestReport,
+            let record = try? JSONCacheCodec<Record<Body>>().decode(payload[...]), record.v == 1
+        else { return nil }
+        return record.body
+    }
+
+    private func read(_ keys: [String], ofAtMost size: Int) async throws -> [TierEntry] {
+        var entries: [TierEntry] = []
+        for batch in keys.chunked(by: Self.largestReply / size) {
+            entries += try await self.tier.read(batch, in: Self.namespace, for: .inspection).entries
+        }
+        return entries
+    }
+
+    private func write(_ payload: [UInt8], to key: String, for ttl: Duration, if condition: TierWrite.Condition)
+        async throws -> Slot?
+    {
+        let write = TierWrite(key: key, payload: payload, timeToLive: ttl, condition: condition)
+        guard case .written(let version)? = try await self.tier.write([write.expendable], in: Self.namespace).first
+        else {
+            return nil
+        }
+        return Slot(key: key, version: version)
+    }
+
+    /// Writes to the first of some slots that is free.
+    private func claim(_ keys: [String], with payload: [UInt8], for ttl: Duration) async throws -> Slot? {
+        for (key, entry) in zip(keys, try await self.read(keys, ofAtMost: Self.largestReport))
+        where entry.payload == nil {
+            if let slot = try await self.write(payload, to: key, for: ttl, if: .version(entry.version)) { return slot }
+        }
+        return nil
+    }
+}

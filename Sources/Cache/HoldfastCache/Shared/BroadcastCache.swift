@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+
+extension CacheService {
+    /// Creates a cache in the memory of this process whose changes reach the other processes on the bus.
+    ///
+    /// Each process loads and keeps its own values; no tier is used, and values are never encoded. When one process
+    /// sets, removes, expires or invalidates entries, the others drop or expire theirs, and do not store what they are
+    /// loading for them.
+    ///
+    /// Nothing can confirm an entry after a lost message, so the cache is emptied then. It is also emptied every
+    /// ``CacheServiceConfiguration/sweepInterval`` while the bus is down, and every
+    /// ``CacheServiceConfiguration/revalidationInterval``, which limits the effect of a loss that nobody can notice.
+    ///
+    /// - Parameters:
+    ///   - name: The name, the same in all processes: 1 to ``CacheLimits/maximumNamespace`` bytes.
+    ///   - value: The type of values.
+    ///   - key: The type of keys.
+    ///   - configure: Changes the default configuration.
+    /// - Returns: The cache.
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` when the service has no bus, the name is
+    ///   in use, a setting is out of range, or the configuration has a writer or the level
+    ///   ``CacheOptions/Consistency/confirmed``.
+    public func broadcastCache<Key: CacheKey, Value: Sendable>(
+        _ name: String,
+        of value: Value.Type = Value.self,
+        keyedBy key: Key.Type = Key.self,
+        configure: (inout CacheConfiguration<Key, Value>) -> Void = { _ in }
+    ) throws(CacheError) -> Cache<Key, Value> {
+        // The URL `memory:` stands for one process, which has nobody to tell.
+        guard self.bus != nil || self.tier?.traits.servers.first?.isInProcess == true else {
+            throw CacheError(
+                .invalidArgument,
+                "a broadcast cache needs a bus: CacheService(bus:), or a URL with redis:, file: or memory:"
+            )
+        }
+        var configuration = CacheConfiguration<Key, Value>()
+        configure(&configuration)
+        try configuration.validate()
+        try Self.check(name)
+        guard configuration.options.consistency != .confirmed else { throw BusPeers<Key>.cannotConfirm }
+        guard configuration.writing == nil else {
+            throw CacheError(
+                .invalidArgument,
+                "a broadcast cache cannot order the writes of several processes; change the source, then remove the key"
+            )
+        }
+        let peers = BusPeers<Key>(namespace: name, bus: self.bus, keyName: { $0.name }, keyNamed: { Key(cacheKey: $0) })
+        return try self.add(Cache(name: name, configuration: configuration, service: self, peers: peers)) { _ in }
+    }
+}
+
+/// The other processes of a broadcast cache.
+///
+/// Without a tier there are no versions: every message is newer than what its receiver has.
+@usableFromInline
+final class BusPeers<Key: Hashable & Sendable>: Sendable {
+    /// The error of a read at the level `confirmed`.
+    static var cannotConfirm: CacheError {
+        CacheError(.invalidArgument, "a broadcast cache has no tier that could confirm a value; use memory or source")
+    }
+
+    /// The version in all messages; the one above it stands for a change that has failed.
+    private static var version: UInt64 { .max - 1 }
+
+    private let namespace: String
+    private let bus: BusPort?
+    /// The name of a key in messages.
+    let keyName: @Sendable (Key) -> String
+    /// The key with a name.
+    let keyNamed: @Sendable (String) -> Key?
+
+    init(
+        namespace: String,
+        bus: BusPort?,
+        keyName: @escaping @Sendable (Key) -> String,
+        keyNamed: @escaping @Sendable (String) -> Key?
+    ) {
+        self.namespace = namespace
+        self.bus = bus
+        self.keyName = keyName
+        self.keyNamed = keyNamed
+    }
+
+    /// Tells them that a key was set or removed.
+    @usableFromInline
+    func changed(_ key: Key) { self.publish(.changed(key: self.keyName(key), version: Self.version)) }
+
+    /// Tells them that a key was expired.
+    func expired(_ key: Key) { self.publish(.expired(key: self.keyName(key), version: Self.version)) }
+
+    /// Tells them of an invalidation.
+    func invalidated(_ scope: InvalidationScope) { self.publish(.invalidated(scope, generation: Self.version)) }
+
+    private func publish(_ change: BusMessage.Change) {
+        // Memory has no limit for keys, tags and prefixes, but a message has.
+        guard change.parts?.text.utf8.count ?? 0 <= CacheLimits.maximumKey else { return self.invalidated(.all) }
+        self.bus?.publish(change, in: self.namespace)
+    }
+}
+
+extension Cache {
+    /// Applies a change by another process to a broadcast cache.
+    func receive(_ change: BusMessage.Change, from peers: BusPeers<Key>) {
+        switch change {
+        case .changed(let name, _): if let key = peers.keyNamed(name) { self.drop(key, olderThan: .max) }
+        case .expired(let name, _): if let key = peers.keyNamed(name) { self.expire(key, olderThan: .max) }
+        case .invalidated(let scope, _):
+            self.invalidate(scope, generation: .max, from: .message, keyName: peers.keyName)
+        case .refreshed, .unknown: break
+        }
+    }
+
+    /// Empties a broadcast cache, because messages may have been lost.
+    ///
+    /// Loads in progress are not stored. New callers wait for them and then share the next one, so an outage of the bus
+    /// does not multiply slow loads.
+    func dropUnconfirmable() {
+        self.generations.invalidateAll()
+        self.generations.requireRevalidation()
+        let now = self.now
+        self.changeAll { $0.removeAll(.init(.elsewhere, at: now), removed: &$1) }
+    }
+}

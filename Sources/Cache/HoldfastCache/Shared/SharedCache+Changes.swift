@@ -1,0 +1,250 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+
+// Changing entries without the source. `TierChange` has what follows each change.
+extension SharedCache {
+    /// Stores a value in the tier and in memory, and notifies the other processes.
+    ///
+    /// The source does not change. To write the value there too, use ``writeToSource(_:for:options:)``.
+    ///
+    /// Needs two round trips, and two more if the tier switches to another store meanwhile. Loads of the key in
+    /// progress, in any process, do not replace the value.
+    ///
+    /// - Parameters:
+    ///   - value: The value.
+    ///   - key: The key.
+    ///   - options: Options of the entry; `nil` for the cache's options.
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument``, and nothing has changed; or with a code
+    ///   of the tier. In that case the key is removed, as after an error of ``remove(_:)-(Key)``.
+    public func set(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
+        try await self.store(.value(value), for: key, options: try self.checked(options), purpose: .change)
+    }
+
+    /// Stores the state of a key, whatever the tier has.
+    ///
+    /// - Returns: The new version.
+    @discardableResult
+    func store(_ content: Content<Value>, for key: Key, options: CacheOptions, purpose: TierWrite.Purpose) async throws
+        -> UInt64
+    {
+        let name = self.tierClient.keyName(key)
+        // A tier that has switched to another store refuses the write, because that one does not know the generation.
+        for _ in 0..<CacheLimits.maximumSwitchAttempts {
+            let change = self.beginChange()
+            let generation = try await change.step(for: [key]) { try await self.tierClient.read([name]).marks.current }
+            var entry = try self.entry(content, for: key, options: options, generation: generation, by: change)
+            entry.write.purpose = purpose
+            if case let version?? = try await change.write([entry]).first { return version }
+        }
+        return try await self.beginChange().step(for: [key]) {
+            throw CacheError(.tierUnavailable, "the shared tier switched to another store during each attempt")
+        }
+    }
+
+    /// Replaces a value by a new one that is computed from it, or removes it, also when other processes change it at
+    /// the same time.
+    ///
+    /// Needs two round trips for each attempt, and one more when the old value had tags that the new one does not have.
+    /// Loads of the key in progress, in any process, do not replace the value.
+    ///
+    /// - Parameters:
+    ///   - key: The key.
+    ///   - options: Options of the new entry; `nil` for the cache's options.
+    ///   - makeValue: Computes the new value from the present fresh value, if there is one; `nil` removes the entry.
+    ///     Called again when the entry was changed meanwhile.
+    /// - Returns: The new value.
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/conflict`` after a hundred attempts,
+    ///   ``CacheError/Code/invalidArgument``, or the error of `makeValue`, and nothing has changed; or ``CacheError`` with
+    ///   a code of the tier, and it is unknown whether the entry has changed.
+    @discardableResult
+    public func update(
+        _ key: Key,
+        options: CacheOptions? = nil,
+        _ makeValue: (Value?) throws -> Value?
+    ) async throws -> Value? {
+        let options = try self.checked(options)
+        let outer = RunningLoader.reading(self.memory.dependents)
+        return try await CacheLimits.pausesBetweenAttempts.untilWritten(on: self.memory.service.clock.sleeper) {
+            () -> Value?? in
+            var change = self.beginChange()
+            let lookup = await self.tierClient.lookUp(self.tierClient.keyName(key))
+            if case .unavailable(let error) = lookup { throw error }
+            guard self.tierClient.mayReplace(lookup) else {
+                throw CacheError(
+                    .invalidArgument,
+                    "the entry is not of type \(Value.self); set or remove it to replace it"
+                )
+            }
+            var old: (entry: TierValue<Value>, value: Value)?
+            if case .found(let entry) = lookup, entry.freshness == .fresh, case .value(let value) = entry.content {
+                old = (entry, value)
+                outer?.inherit(entry.metadata.tags, from: self.memory)
+            }
+            let new = try makeValue(old?.value)
+            change.onFailure = .revalidate
+            guard try await self.replace(lookup, of: key, with: new, options: options, by: change) else { return nil }
+            guard let old else { return .some(new) }
+            // The old value may have been invalidated while the new one was made of it.
+            change.onFailure = .remove
+            let isInvalid = try await change.step(for: [key]) {
+                try await self.tierClient.isInvalid(old.entry, besides: options.tags)
+            }
+            guard isInvalid else { return .some(new) }
+            try await change.remove([key])
+            return nil
+        }
+    }
+
+    /// Writes a value in place of what was read, or removes that, if it is still there.
+    ///
+    /// - Returns: Whether it was.
+    func replace(
+        _ lookup: TierClient<Key, Value>.Lookup,
+        of key: Key,
+        with value: Value?,
+        options: CacheOptions,
+        by change: TierChange<Key, Value>
+    ) async throws -> Bool {
+        if case .unavailable(let error) = lookup { throw error }
+        let seen = lookup.keyState ?? .empty
+        var entry =
+            try value.map {
+                try self.entry(.value($0), for: key, options: options, generation: seen.generation, by: change)
+            }
+            ?? .init(key: key, write: self.tierClient.removal(of: self.tierClient.keyName(key), at: seen))
+        entry.write.condition = .version(seen.version)
+        return try await change.write([entry]).contains { $0 != nil }
+    }
+
+    /// Encodes the state of a key that is made now, under an invalidation generation of the tier.
+    ///
+    /// - Throws: When the value is not valid or too large, or cannot be encoded or encrypted.
+    func entry(
+        _ content: Content<Value>,
+        for key: Key,
+        options: CacheOptions,
+        generation: UInt64,
+        by change: TierChange<Key, Value>
+    ) throws -> TierChange<Key, Value>.Entry {
+        let (name, now) = (self.tierClient.keyName(key), self.memory.now)
+        let lifetime = Lifetime(options, isNegative: content.isNegative, now: now)
+        let metadata = EntryMetadata(lifetime, now: now, tags: options.tags)
+        guard
+            let write = try self.tierClient.write(
+                content,
+                for: name,
+                metadata: metadata,
+                generation: generation,
+                if: .always
+            )
+        else {
+            throw CacheError(
+                .invalidArgument,
+                "the value has more than \(self.tierClient.maximumValue) bytes (maximumSharedValue)"
+            )
+        }
+        let inMemory = lifetime.inMemory(for: options.memoryTimeToLive, from: now)
+        let update = TierUpdate(content: content, lifetime: inMemory, tags: options.tags, generation: change.generation)
+        return .init(key: key, write: write, update: update)
+    }
+
+    func beginChange() -> TierChange<Key, Value> { TierChange(self.memory, tierClient: self.tierClient) }
+
+    /// Validates the options of a new entry, and passes its tags to the loader that makes it.
+    func checked(_ options: CacheOptions?) throws(CacheError) -> CacheOptions {
+        let options = options ?? self.options
+        try options.validate()
+        self.memory.passUpwards(options.tags)
+        return options
+    }
+
+    /// Removes a key from the cache of all processes.
+    ///
+    /// To remove it from the source too, use ``removeFromSource(_:)``.
+    ///
+    /// Needs one round trip. Loads of the key in progress, in any process, are not stored.
+    ///
+    /// - Parameter key: The key.
+    /// - Throws: ``CacheError`` with a code of the tier, or `CancellationError`. The service then repeats the removal
+    ///   until the tier has it. This process does not get the old value meanwhile; others may.
+    public func remove(_ key: Key) async throws { try await self.remove([key]) }
+
+    /// Removes keys from the cache of all processes.
+    ///
+    /// Needs one round trip for ``CacheLimits/maximumBatch`` keys. The tier keeps a small tombstone for each key,
+    /// whether it was there or not, for an hour and a minute: longer than any load (``CacheLimits/longestLoad``). An
+    /// entry with a shorter lifetime that is written over a tombstone costs readers of a Redis tier a second round trip
+    /// during that time.
+    ///
+    /// - Parameter keys: The keys.
+    /// - Throws: As ``remove(_:)-(Key)``.
+    public func remove(_ keys: some Sequence<Key>) async throws {
+        try await self.beginChange().remove(Array(keys))
+    }
+
+    /// Makes a value stale in all processes: the next read loads the key, and returns the old value if the load fails
+    /// and the options allow it.
+    ///
+    /// Needs two round trips, and two more for each change by others meanwhile. Loads of the key in progress, in any
+    /// process, are not stored. If the key has no entry, this leaves a tombstone as ``remove(_:)-(Key)`` does.
+    ///
+    /// - Parameter key: The key.
+    /// - Throws: ``CacheError`` with a code of the tier, or ``CacheError/Code/conflict``. In that case the value is
+    ///   stale in this process, and the service removes the key from the tier as soon as it can.
+    public func expire(_ key: Key) async throws {
+        let (name, change) = (self.tierClient.keyName(key), self.beginChange())
+        _ = try await change.step(for: [key], isExpiry: true) {
+            try await CacheLimits.pausesBetweenAttempts.untilWritten(on: self.memory.service.clock.sleeper) {
+                () -> UInt64? in
+                let lookup = await self.tierClient.lookUp(name)
+                if case .unavailable(let error) = lookup, (error as? CacheError)?.code != .invalidArgument {
+                    throw error
+                }
+                // Without a usable entry another process may be loading the key, or only this one hides the entry.
+                guard case .found(let found) = lookup, let metadata = found.metadata.expired(at: found.age),
+                    let write = try? self.tierClient.write(
+                        found.content,
+                        for: name,
+                        metadata: metadata,
+                        generation: found.generation,
+                        if: .version(found.keyState.version)
+                    )
+                else { return try await change.remove([key]).first }
+                return try await change.write([.init(key: key, write: write, isExpiry: true)]).first ?? nil
+            }
+        }
+    }
+
+    // MARK: - Invalidation
+
+    /// Invalidates all entries that carry a tag, in all processes.
+    ///
+    /// Needs one round trip for any number of entries. Values with the tag that are being loaded in any process are not
+    /// stored. New callers do not join such loads, as described for ``Cache/invalidate(tag:)``.
+    ///
+    /// - Parameter tag: The tag.
+    /// - Throws: As ``remove(_:)-(Key)``.
+    public func invalidate(tag: String) async throws {
+        try await self.beginChange().invalidate(.tag(tag))
+    }
+
+    /// Removes all entries whose key starts with a prefix, in all processes.
+    ///
+    /// Needs one round trip for any number of entries.
+    ///
+    /// - Parameter prefix: The prefix, compared by bytes after Unicode normalization.
+    /// - Throws: As ``remove(_:)-(Key)``.
+    public func invalidate(prefix: String) async throws {
+        try await self.beginChange().invalidate(.prefix(prefix))
+    }
+
+    /// Removes all entries, in all processes.
+    ///
+    /// Needs one round trip.
+    ///
+    /// - Throws: As ``remove(_:)-(Key)``.
+    public func invalidateAll() async throws {
+        try await self.beginChange().invalidate(.all)
+    }
+}

@@ -1,0 +1,217 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+
+/// The way of changes to the tier of one cache, and from there to the other processes.
+protocol TierRoute: Sendable {
+    /// The name of the cache.
+    var namespace: String { get }
+    /// Calls the tier.
+    func send<Answer: Sendable>(_ kind: TierCall, call: @escaping TierCall.Body<Answer>) async throws -> Answer
+    /// Notifies the other processes of a change.
+    func publish(_ change: BusMessage.Change)
+}
+
+/// A change of a shared cache: a call of the tier, and then ``commit(_:of:failure:store:)``.
+///
+/// Every change takes this way: those of callers, loads, writers, the recovery and operators. Create it before the
+/// first read that the change depends on.
+struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
+    /// What follows an error, after which the tier may or may not have the change.
+    enum FailurePolicy {
+        /// All processes drop the key, and the recovery removes it from the tier.
+        case remove
+        /// All processes drop the key, and then read whatever the tier has.
+        case revalidate
+        /// Nothing, because the caller has promised nothing, or repeats a change that was committed as failed.
+        case ignore
+    }
+
+    /// A write of one key.
+    struct Entry {
+        let key: Key
+        var write: TierWrite
+        /// What memory gets; `nil` if the write removes or expires the entry.
+        var update: TierUpdate<Value>?
+        /// Whether the write only makes the entry stale.
+        var isExpiry = false
+    }
+
+    var onFailure = FailurePolicy.remove
+    /// The memory that follows the change; `nil` for operators and the recovery.
+    let cache: Cache<Key, Value>?
+    /// The invalidation generation of this process before the change.
+    let generation: UInt64
+    private let route: any TierRoute
+    private let recovery: InvalidationRecovery?
+    private let name: @Sendable (Key) -> String
+    /// When the change began; what memory had by then is older, whatever its version.
+    private let start: Int64
+    /// The number of the last failed removal before the change, which replaces it.
+    private let pending: UInt64
+
+    /// Begins a change by a cache.
+    ///
+    /// A load passes the time at which it began. It replaces no failed removal, because its message lets other processes
+    /// keep their stale values.
+    init(_ cache: Cache<Key, Value>, tierClient: TierClient<Key, Value>, since start: Int64? = nil) {
+        (self.cache, self.route, self.recovery, self.name) = (
+            cache, tierClient, tierClient.recovery, tierClient.keyName
+        )
+        (self.generation, self.start) = (cache.generations.current, start ?? cache.now)
+        self.pending = start == nil ? tierClient.recovery.pending.last : 0
+    }
+
+    /// Begins a change of keys by their names, which no memory of this process has to follow.
+    init(on route: any TierRoute, recovery: InvalidationRecovery? = nil) where Key == String {
+        (self.cache, self.route, self.recovery, self.name) = (nil, route, recovery, { $0 })
+        (self.generation, self.start, self.pending) = (0, 0, recovery?.pending.last ?? 0)
+    }
+
+    // MARK: - Calls of the tier
+
+    /// Writes at most ``CacheLimits/maximumBatch`` entries.
+    ///
+    /// - Returns: The new version of each, in order; `nil` where the tier has refused the write.
+    func write(_ entries: [Entry]) async throws -> [UInt64?] {
+        guard let first = entries.first else { return [] }
+        let (writes, namespace, watches) = (entries.map(\.write), self.route.namespace, self.cache?.tierClient?.watches)
+        let begun = writes.map { watches?.begin($0.key) }
+        defer { for case (let write, let watch?) in zip(writes, begun) { watches?.end(watch, of: write.key) } }
+        let replies = try await self.step(for: entries.map(\.key), isExpiry: first.isExpiry) {
+            try await self.route.send(.write) { try await $0.write(writes, in: namespace) }
+        }
+        return zip(entries.indices, replies).map { index, reply in
+            guard case .written(let version) = reply else { return nil }
+            let entry = entries[index]
+            self.commit(self.change(of: entry.key, to: version, isExpiry: entry.isExpiry), of: entry.key) {
+                guard var update = entry.update, let watch = begun[index] else { return }
+                update.version = version
+                self.cache?.apply(update, to: entry.key, watch: watch)
+            }
+            return version
+        }
+    }
+
+    /// Removes keys.
+    ///
+    /// - Returns: The versions of the tombstones, in order.
+    @discardableResult
+    func remove(_ keys: [Key]) async throws -> [UInt64] {
+        var versions: [UInt64] = []
+        for batch in keys.batches {
+            let (names, namespace) = (batch.map(self.name), self.route.namespace)
+            do {
+                let removed = try await self.route.send(.removal) {
+                    try await $0.remove(names, in: namespace, keepFor: CacheLimits.tombstoneTTL)
+                }
+                for (key, version) in zip(batch, removed) { self.commit(self.change(of: key, to: version), of: key) }
+                versions += removed
+            } catch {
+                for key in keys.dropFirst(versions.count) {
+                    self.commit(self.change(of: key, to: .max), of: key, failure: error)
+                }
+                throw error
+            }
+        }
+        return versions
+    }
+
+    /// Invalidates entries.
+    ///
+    /// - Returns: The new generation.
+    @discardableResult
+    func invalidate(_ scope: InvalidationScope) async throws -> UInt64 {
+        let namespace = self.route.namespace
+        var (generations, unconfirmed): ([UInt64], CacheError?) = ([], nil)
+        do {
+            for form in scope.unicodeForms {
+                do {
+                    let generation = try await self.route.send(.removal) {
+                        try await $0.invalidate(form, in: namespace, keepFor: CacheLimits.markLife)
+                    }
+                    generations.append(generation)
+                } catch let error as CacheError where error.unconfirmed != nil {
+                    // The receipt has to stand for all forms.
+                    unconfirmed = error
+                }
+            }
+            if let unconfirmed { throw unconfirmed }
+        } catch {
+            self.commit(.invalidated(scope, generation: .max), of: nil, failure: error)
+            throw error
+        }
+        for (form, generation) in zip(scope.unicodeForms, generations) {
+            self.commit(.invalidated(form, generation: generation), of: nil)
+        }
+        return generations.last ?? 0
+    }
+
+    /// Runs a step of the change of keys, and commits the change as failed after an error other than a refused argument.
+    func step<Result>(for keys: [Key], isExpiry: Bool = false, _ body: () async throws -> Result) async throws -> Result
+    {
+        do {
+            return try await body()
+        } catch  where (error as? CacheError)?.code != .invalidArgument {
+            for key in keys { self.commit(self.change(of: key, to: .max, isExpiry: isExpiry), of: key, failure: error) }
+            throw error
+        }
+    }
+
+    private func change(of key: Key, to version: UInt64, isExpiry: Bool = false) -> BusMessage.Change {
+        isExpiry ? .expired(key: self.name(key), version: version) : .changed(key: self.name(key), version: version)
+    }
+
+    // MARK: - What follows
+
+    /// Makes this process and all others follow a change of the tier.
+    ///
+    /// Afterwards memory holds nothing that is older than the change.
+    ///
+    /// - Parameters:
+    ///   - change: The change, with the version `UInt64.max` if that is not known.
+    ///   - key: The key that has changed; `nil` for an invalidation.
+    ///   - failure: The error, if the tier may lack the change.
+    ///   - store: Offers the new entry to memory, which may decline it.
+    func commit(_ change: BusMessage.Change, of key: Key?, failure: (any Error)? = nil, store: () -> Void = {}) {
+        if failure != nil, self.onFailure == .ignore { return }
+        // Memory can have keys and tags that are too long for a tier.
+        let isShared = change.isWithinLimits
+        // First, so that no read of the tier brings back what the next steps remove.
+        if let failure {
+            if isShared, self.onFailure == .remove { self.recovery?.add(change, after: failure) }
+        } else {
+            self.recovery?.acknowledge(change, upTo: self.pending)
+        }
+        // An operation that has read an older value either learns of the change here, or has its value removed below.
+        if key != nil, let (_, version, name) = change.parts {
+            self.cache?.tierClient?.watches.notify(name, version: version)
+        }
+        store()
+        self.cache?.follow(change, of: key, since: self.start)
+        if isShared { self.route.publish(change) }
+    }
+}
+
+extension RetrySchedule {
+    private struct Overtaken: Error {}
+
+    /// Repeats a read and a conditional write, which returns `nil` when another writer was faster.
+    ///
+    /// - Throws: The error of an attempt, or ``CacheError`` with code ``CacheError/Code/conflict``.
+    func untilWritten<Result>(on clock: any LeaseClock, _ attempt: () async throws -> Result?) async throws -> Result {
+        do {
+            return try await self.retrying(
+                attempts: CacheLimits.maximumAttempts,
+                while: { $0 is Overtaken },
+                sleep: { try await clock.sleep(for: $0) },
+                {
+                    guard let result = try await attempt() else { throw Overtaken() }
+                    return result
+                }
+            )
+        } catch is Overtaken {
+            throw CacheError(.conflict, "other writers changed the entry during each attempt")
+        }
+    }
+}

@@ -1,0 +1,184 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+import HoldfastCore
+import Synchronization
+
+/// A change of a shared cache that was attempted or discarded, while processes may still have another value of its key.
+struct EndedChange<Value: Sendable>: Sendable {
+    /// Tells two ends of one change apart.
+    let number: UInt64
+    let version: UInt64
+    /// Whether the change is written or discarded, so that the journal can give it up.
+    let isFinal: Bool
+    /// What the source has now; reads return it until the first call of the tier has ended.
+    var written: CacheAction<Value>?
+    /// Whether a call of the tier has failed.
+    var isRepeated = false
+}
+
+// Finalizing changes after a call of the writer.
+//
+// While a change waits, any process can load the old value from the source and store it. The key therefore gets a new
+// version in the tier afterwards, and only then does the journal give the change up: after a crash in between, the next
+// run does both again. One task repeats these steps until they succeed.
+extension WriteBehind {
+    /// How often to check whether the journal has to be encrypted with another key.
+    private static var checkInterval: Duration { .seconds(1) }
+    /// The longest pause between two attempts to decode unreadable changes.
+    private static var longestReadPause: Duration { .seconds(60) }
+
+    /// Finalizes changes and keeps the journal readable, until the task is cancelled.
+    func keepFinalizing() async {
+        let (clock, pauses) = (self.service.clock, RetrySchedule(base: .milliseconds(50), cap: .seconds(1)))
+        var readPause = Self.checkInterval
+        var nextRead = clock.now.after(readPause)
+        while !Task.isCancelled {
+            try? await pauses.retrying(sleep: clock.sleep) {
+                if self.journal?.unreadableCount ?? 0 > 0, clock.now >= nextRead {
+                    // A dictionary or a key may have arrived.
+                    await self.forget(self.restore())
+                    readPause = min(readPause * 2, Self.longestReadPause)
+                    nextRead = clock.now.after(readPause)
+                }
+                let requests = self.state.withLock { $0.finalizations.requested }
+                guard try await self.finalize() else {
+                    throw CacheError(.tierUnavailable, "changes are left to finalize")
+                }
+                self.state.withLock { $0.finalizations.done = requests }
+            }
+            self.tellIfDrained()
+            let check = self.journal?.isEncrypted == true ? clock.now.after(Self.checkInterval) : nil
+            let read = self.journal?.unreadableCount ?? 0 > 0 ? nextRead : nil
+            await self.service.timers.wait(for: self.finalizationDue, until: check ?? read)
+        }
+    }
+
+    /// Makes the task finalize soon; the service does not count as drained before.
+    func requestFinalization() {
+        self.state.withLock { $0.finalizations.requested += 1 }
+        self.finalizationDue.wake(.signal)
+    }
+
+    /// Replaces other values of the keys whose changes have ended, and then updates the journal.
+    ///
+    /// - Returns: Whether nothing is left to do.
+    /// - Throws: The error of the journal, or `CancellationError`.
+    func finalize() async throws -> Bool {
+        try await self.finalizationLock.withLock(for: [0]) {
+            var isDone = true
+            for batch in Array(self.state.withLock { $0.ended }).batches {
+                if await !self.reconcile(Array(batch)) { isDone = false }
+            }
+            try await self.journal?.flush()
+            return isDone
+        }
+    }
+
+    /// - Returns: Whether nothing is left to do for the changes.
+    private func reconcile(_ changes: [(key: Key, value: EndedChange<Value>)]) async -> Bool {
+        guard let cache = self.cache, let tierClient = cache.tierClient else { return true }
+        var isReconciled = true
+        do {
+            try await self.entryLocks.withLock(for: changes.map(\.key)) {
+                try await self.renewOrRemove(changes.map(\.key), in: cache, tierClient: tierClient)
+            }
+        } catch let error as CacheError where error.isOutageOfOneServer && changes.count > 1 {
+            // The keys on other servers must not be reconciled again and again.
+            var isDone = true
+            for change in changes where await !self.reconcile([change]) { isDone = false }
+            return isDone
+        } catch {
+            isReconciled = false
+        }
+        // The cache reports a removal that fails, repeats it, and does not read the old entry meanwhile.
+        if !isReconciled { await self.forget(changes.filter { !$0.value.isRepeated }.map(\.key)) }
+        let isDone = isReconciled || self.journal == nil
+        self.state.withLock { state in
+            for (key, change) in changes where state.ended[key]?.number == change.number {
+                state.ended[key]?.written = nil
+                state.ended[key]?.isRepeated = true
+                if isDone { state.ended[key] = nil }
+                if state.queue.pending(key) == nil { state.entryVersions[key] = nil }
+            }
+        }
+        self.forgetQueuedReads(of: changes.map(\.key))
+        for (key, change) in changes where isDone && change.isFinal {
+            self.journal?.mark(key, version: change.version, as: .settled)
+        }
+        return isDone
+    }
+
+    /// Gives keys a new version, so that no value survives that was loaded from the source before.
+    ///
+    /// The entry of the last change is written again while it is needed, which saves a load. All others are removed.
+    private func renewOrRemove(_ keys: [Key], in cache: Cache<Key, Value>, tierClient: TierClient<Key, Value>)
+        async throws
+    {
+        var change = TierChange(cache, tierClient: tierClient)
+        change.onFailure = .ignore
+        let own = self.state.withLock { state in
+            keys.compactMap { key -> (key: Key, version: UInt64)? in
+                // That of a removal is needed only until the source has it.
+                if case .set? = state.ended[key]?.written {} else if state.queue.pending(key) == nil { return nil }
+                return state.entryVersions[key].map { (key, $0) }
+            }
+        }
+        var entries: [TierChange<Key, Value>.Entry] = []
+        for ((key, version), lookup) in zip(own, await tierClient.lookUp(own.map { tierClient.keyName($0.key) })) {
+            if case .unavailable(let error) = lookup { throw error }
+            guard case .found(let found) = lookup, found.freshness == .fresh, found.keyState.version == version else {
+                continue
+            }
+            var update = cache.update(from: found, options: cache.options, since: change.generation)
+            update.origin = .set
+            let (name, metadata) = (tierClient.keyName(key), found.metadata.remaining(at: found.age))
+            guard
+                let write = try? tierClient.write(
+                    found.content,
+                    for: name,
+                    metadata: metadata,
+                    generation: found.generation,
+                    if: .version(version)
+                )
+            else { continue }
+            entries.append(.init(key: key, write: write, update: update))
+        }
+        // A tier that takes no writes may still take removals.
+        let versions = zip(entries, (try? await change.write(entries)) ?? []).compactMap { entry, version in
+            version.map { (entry.key, $0) }
+        }
+        let renewed = Dictionary(uniqueKeysWithValues: versions)
+        self.state.withLock { $0.entryVersions.merge(renewed) { $1 } }
+        // A journal can have keys that are too long for a tier.
+        try await change.remove(
+            keys.filter { renewed[$0] == nil && tierClient.keyName($0).utf8.count <= CacheLimits.maximumKey }
+        )
+    }
+
+    /// Runs the write of a queued change to the tier, which returns the version of its entry.
+    func storeEntry(of key: Key, _ write: () async throws -> UInt64) async throws {
+        try await self.entryLocks.withLock(for: [key]) {
+            let version = try await write()
+            self.state.withLock { state in
+                if state.queue.pending(key) != nil || state.ended[key] != nil { state.entryVersions[key] = version }
+            }
+        }
+    }
+
+    /// Removes the entries that reads have made of queued changes, which lack the tags of the write and the loader.
+    func forgetQueuedReads(of keys: [Key]) {
+        let read = self.state.withLock { state in keys.filter { state.readKeys.remove($0) != nil } }
+        self.removeFromMemory(read)
+    }
+
+    func removeFromMemory(_ keys: [Key]) {
+        guard !keys.isEmpty, let cache = self.cache else { return }
+        for key in keys { cache.remove(key) }
+    }
+
+    /// Removes keys from the cache of all processes.
+    func forget(_ keys: [Key]) async {
+        if !keys.isEmpty { await self.state.withLock { $0.forget }?(keys) }
+    }
+}
