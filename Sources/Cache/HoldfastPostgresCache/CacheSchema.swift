@@ -7,7 +7,11 @@ import HoldfastPostgresClient
 enum CacheSchema {
     static let script = PostgresScript(
         function: "cache_swap_v1",
-        files: [PackageResources.entries_sql, PackageResources.messages_sql, PackageResources.feed_sql]
+        files: [
+            PackageResources.entries_sql, PackageResources.messages_sql, PackageResources.trigger_sql,
+            PackageResources.feed_sql,
+        ],
+        repair: PackageResources.trigger_sql
     )
     static let unreadable = CacheError(.tierUnavailable, "a reply of the cache functions in PostgreSQL cannot be read")
 }

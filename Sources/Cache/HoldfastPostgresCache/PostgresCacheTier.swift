@@ -44,6 +44,8 @@ public final class PostgresCacheTier: CacheTier, CountingTier {
 
     /// Returns one statement that creates the tables and functions of caches unless they exist, for a migration.
     ///
+    /// It also replaces an unsafe trigger function of an earlier version, for which it must run as the owner.
+    ///
     /// - Parameter schema: The schema, which is created if it is missing.
     /// - Returns: The statement, which also serves the bus and the feed.
     /// - Throws: `LockError` with code `invalidArgument` if the name of the schema is invalid.

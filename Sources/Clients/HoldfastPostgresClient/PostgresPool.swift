@@ -60,7 +60,7 @@ public final class PostgresPool: Sendable, CustomStringConvertible {
     /// - Parameters:
     ///   - call: The function with its arguments.
     ///   - script: The part that it belongs to. It is looked for first, so that the server has no error to log.
-    ///   - installs: Whether to install a missing part, if the settings allow that.
+    ///   - installs: Whether to install a missing part and repair an unsafe one, if the settings allow that.
     /// - Returns: The rows.
     /// - Throws: The failure, after which it is unknown whether the call was committed.
     package func call(_ call: String, of script: PostgresScript, installs: Bool = true) async throws(PostgresFailure)
@@ -72,12 +72,20 @@ public final class PostgresPool: Sendable, CustomStringConvertible {
                 self.installed.withLock { _ = $0.remove(script.function) }
             }
         }
-        if try await self.query(script.presence(in: self.settings.schema)).isEmpty {
-            guard installs, self.settings.installs, let installation = try? script.statement(for: self.settings.schema)
-            else { throw PostgresFailure("the tables of Holdfast are not installed", state: "3F000") }
+        var installation: String? {
+            installs && self.settings.installs ? try? script.statement(for: self.settings.schema) : nil
+        }
+        let presence = try await self.query(script.presence(in: self.settings.schema))
+        if presence.isEmpty {
+            guard let installation else {
+                throw PostgresFailure("the tables of Holdfast are not installed", state: "3F000")
+            }
             do { _ = try await self.query(installation) } catch  where error.isRefusal {
                 throw PostgresFailure("Holdfast cannot be installed: \(error)", state: error.state)
             }
+        } else if presence == [PostgresScript.repairable], let installation {
+            // The part works without the repair, and the diagnosis reports one that is missing.
+            _ = try? await self.query(installation)
         }
         self.installed.withLock { _ = $0.insert(script.function) }
         return try await self.query(statement)

@@ -4,25 +4,53 @@ package import HoldfastCore
 
 /// The tables and functions of one part of Holdfast, from `.sql` files in which the schema is named `holdfast`.
 package struct PostgresScript: Sendable {
+    /// The row of ``presence(in:)`` for a part that this role can and should repair.
+    static let repairable = "repairable"
+
     let function: String
     private let files: [[UInt8]]
+    private let repair: [UInt8]?
 
-    /// Creates a script; the part is installed if `function` exists.
-    package init(function: String, files: [[UInt8]]) { (self.function, self.files) = (function, files) }
+    /// Creates a script.
+    ///
+    /// - Parameters:
+    ///   - function: The part is installed if this function exists.
+    ///   - files: The definitions.
+    ///   - repair: The file among them whose functions replace those that ``unsafeFunctions(in:)`` finds.
+    package init(function: String, files: [[UInt8]], repair: [UInt8]? = nil) {
+        (self.function, self.files, self.repair) = (function, files, repair)
+    }
 
-    /// Returns a query that has a row if the part is installed in a valid schema.
+    /// Returns a query for the owner and the schema of each installed function that must be replaced.
+    package static func unsafeFunctions(in schema: String) -> String {
+        Self.text(PackageResources.unsafe_sql, for: schema)
+    }
+
+    /// Returns a query that has a row if the part is installed in a valid schema: ``repairable``, or an empty one.
     func presence(in schema: String) -> String {
-        "SELECT ''::text FROM pg_catalog.pg_proc AS p JOIN pg_catalog.pg_namespace AS n ON n.oid = p.pronamespace "
+        let isRepairable =
+            "EXISTS (SELECT FROM (\(Self.unsafeFunctions(in: schema))) AS f WHERE pg_catalog.pg_has_role(f.proowner, 'USAGE') "
+            + "AND pg_catalog.has_schema_privilege(f.pronamespace, 'CREATE'))"
+        return "SELECT CASE WHEN \(self.repair == nil ? "false" : isRepairable) THEN '\(Self.repairable)' ELSE '' END "
+            + "FROM pg_catalog.pg_proc AS p JOIN pg_catalog.pg_namespace AS n ON n.oid = p.pronamespace "
             + "WHERE n.nspname = '\(schema)' AND p.proname = '\(self.function)'"
     }
 
-    /// Returns the statement that installs the part, unless it is there.
+    /// Returns the statement that installs the part, or repairs it if it is there.
     package func statement(for schema: String) throws(LockError) -> String {
         var settings = PostgresSettings()
         settings.schema = schema
         try settings.check()
+        var definitions = self.files.map { Self.text($0, for: schema) }
+        if let repair = self.repair {
+            // A function that is replaced keeps its owner and its triggers. An installation must not adopt another's.
+            definitions.append("    ELSIF EXISTS (\n\(Self.unsafeFunctions(in: schema))    ) THEN")
+            definitions.append(
+                Self.text(repair, for: schema).replacing("CREATE FUNCTION ", with: "CREATE OR REPLACE FUNCTION ")
+            )
+        }
         return Self.text(PackageResources.install_sql, for: schema).replacing("@FUNCTION@", with: self.function)
-            .replacing("@DEFINITIONS@", with: self.files.map { Self.text($0, for: schema) }.joined(separator: "\n"))
+            .replacing("@DEFINITIONS@", with: definitions.joined(separator: "\n"))
     }
 
     /// Returns the statements that let a role use the parts that `definitions` install in a valid schema.

@@ -13,6 +13,7 @@ extension PostgresLockStore: DiagnosableStore {
     public func diagnose() async -> [Finding] {
         let query = PostgresScript.text(PackageResources.diagnosis_sql, for: self.pool.settings.schema)
             .replacing("@INSTALLS@", with: "\(self.pool.settings.installs)")
+            .replacing("@UNSAFE@", with: PostgresScript.unsafeFunctions(in: self.pool.settings.schema))
         do {
             let findings = try await self.pool.query(query).map { $0.parts(between: "\t", most: 4) }
                 .filter { $0.count == 4 }.map { fields in

@@ -10,46 +10,6 @@ WITH RECURSIVE below (part) AS (
 TABLE above
 $$;
 
--- The trigger of the change feed. Its message has the name of the table and the keys of the changed rows, with NUL
--- between them; without keys, any row may have changed. It runs with the rights of its owner, so writers need none here.
--- A trigger that has the changed rows passes an argument.
-CREATE FUNCTION holdfast.cache_changed_v1() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER
-SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    key_name name;
-    key_type regtype;
-    keys text[];
-    encoding name := getdatabaseencoding(); -- UTF8, or SQL_ASCII, whose bytes a conversion can refuse
-    message bytea := convert_to(
-        coalesce((SELECT relname FROM pg_class WHERE oid = pg_partition_root(TG_RELID)), TG_TABLE_NAME), encoding
-    );
-BEGIN
-    -- Looked up each time, so that no change of the table can make its writers fail. Other types have several spellings.
-    SELECT attname, atttypid INTO key_name, key_type FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = indkey[0]
-    WHERE indrelid = TG_RELID AND indisprimary AND indnkeyatts = 1
-        AND atttypid = ANY ('{smallint,integer,bigint,text,varchar,uuid}'::regtype[]);
-    IF FOUND AND TG_NARGS > 0 THEN
-        EXECUTE format('SELECT ARRAY(SELECT DISTINCT k::text COLLATE "C" FROM (%s LIMIT 129) AS r (k))', CASE TG_OP
-            WHEN 'INSERT' THEN format('SELECT %I FROM new_rows', key_name)
-            WHEN 'DELETE' THEN format('SELECT %I FROM old_rows', key_name)
-            ELSE format('(SELECT %1$I FROM old_rows LIMIT 65) UNION ALL SELECT %1$I FROM new_rows', key_name)
-        END) INTO keys;
-        IF keys = '{}' THEN RETURN NULL; END IF;
-        -- Swift writes a UUID in upper case, and most other languages in lower case.
-        IF key_type = 'uuid'::regtype THEN keys := keys || ARRAY(SELECT upper(unnest(keys) COLLATE "C")); END IF;
-        IF cardinality(keys) <= 64 THEN
-            message := message || (SELECT string_agg(decode('00', 'hex') || convert_to(k, encoding), '') FROM unnest(keys) AS k);
-        END IF;
-    END IF;
-    PERFORM holdfast.cache_send_v1('changes', message);
-    -- A statement fires only the triggers of the table that it names.
-    IF pg_partition_root(TG_RELID) IS NULL AND EXISTS (SELECT FROM pg_inherits WHERE TG_RELID IN (inhrelid, inhparent)) THEN
-        PERFORM holdfast.cache_send_v1('changes', convert_to(relname, encoding))
-        FROM holdfast.cache_relatives_v1(TG_RELID) AS part JOIN pg_class ON oid = part WHERE part <> TG_RELID;
-    END IF;
-    RETURN NULL;
-END $$;
-
 -- Makes the change feed report a table with all its present relatives, and returns whether triggers were missing.
 -- The owner of the table calls this, as often as it likes.
 CREATE FUNCTION holdfast.watch_table(target regclass, OUT has_added boolean) LANGUAGE plpgsql

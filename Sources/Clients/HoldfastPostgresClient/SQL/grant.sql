@@ -5,7 +5,7 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON
     holdfast.lock_resources, holdfast.lock_requests, holdfast.lock_ended, holdfast.lock_signals, holdfast.lock_state,
     holdfast.cache_entries, holdfast.cache_messages, holdfast.cache_state
 TO @ROLE@;
--- Everybody has this right, unless the default privileges say otherwise.
+-- Everybody has this right, except for the trigger of the change feed, or where default privileges say otherwise.
 GRANT EXECUTE ON FUNCTION
     @FUNCTIONS@
 TO @ROLE@;

@@ -16,6 +16,7 @@ WITH facts AS (
         ARRAY(SELECT relname FROM pg_catalog.pg_class
             WHERE relnamespace = schema AND relname ~ '^lock_(resources|requests|ended|signals|state)$') AS tables,
         EXISTS (SELECT FROM pg_catalog.pg_proc WHERE pronamespace = schema AND proname = 'check') AS has_fence,
+        (SELECT min(proowner::regrole::text) FROM (@UNSAFE@) AS functions) AS exposed_role,
         coalesce(
             has_schema_privilege(schema, 'CREATE') AND has_schema_privilege(schema, 'USAGE'),
             has_database_privilege(current_database(), 'CREATE')
@@ -45,7 +46,10 @@ END AS defect) AS defects, LATERAL (VALUES
         ELSE 'missing' END,
         has_locks OR may_install AND @INSTALLS@, 'problem',
         format('Run the output of `holdfast sql --schema %s --grant %s` as a role that may create them.', 'holdfast', current_user)),
-    ('tables of caches', CASE WHEN has_caches THEN 'installed' ELSE 'not installed' END, true, '', ''),
+    ('tables of caches', CASE WHEN exposed_role IS NOT NULL THEN 'their trigger function lets other roles run code as ' || exposed_role
+        WHEN has_caches THEN 'installed' ELSE 'not installed' END,
+        exposed_role IS NULL, 'problem',
+        format('Run the output of `holdfast sql --schema %s` as %s.', 'holdfast', exposed_role)),
     ('rights of the role ' || current_user, CASE WHEN NOT (has_locks OR has_caches) THEN 'none needed yet'
         WHEN may_use THEN 'sufficient' ELSE 'missing' END,
         NOT (has_locks OR has_caches) OR may_use, 'problem',
