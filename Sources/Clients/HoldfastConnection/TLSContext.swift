@@ -3,8 +3,8 @@
 package import NIOCore
 
 #if RedisTLS
-import HoldfastSystem
 import NIOSSL
+import Synchronization
 #endif
 
 /// Why TLS cannot be used, as the end of a message.
@@ -16,50 +16,27 @@ package struct TLSProblem: Error, CustomStringConvertible {
 
 #if RedisTLS
 /// Adds TLS to the connections of any client, Redis included.
-package struct TLSContext: Sendable {
-    private let context: NIOSSLContext
-    private let name: String?
+///
+/// Each connection uses the files as they are then. While they cannot be used, as in the middle of their renewal, it
+/// uses the last ones that could.
+package final class TLSContext: Sendable {
+    /// The contexts for one content of the files, by what NIOSSL verifies. They are slow to create.
+    private struct Loaded {
+        let files: TLSFiles
+        var contexts: [CertificateVerification: NIOSSLContext]
+    }
+
+    private let settings: TLSSettings
+    private let loaded: Mutex<Loaded>
 
     /// Reads the certificate and key files.
     ///
     /// - Throws: ``TLSProblem`` with the name of the file.
     package init(_ settings: TLSSettings) throws(TLSProblem) {
-        var configuration = TLSConfiguration.makeClientConfiguration()
-        configuration.minimumTLSVersion = .tlsv12
-        configuration.certificateVerification = settings.verification == .full ? .fullVerification : .none
-        if let file = settings.authorityFile {
-            let certificates = try Self.read(file, setting: "ca") { try NIOSSLCertificate.fromPEMBytes($0) }
-            configuration.trustRoots = .certificates(certificates)
-        }
-        if let file = settings.certificateFile {
-            let certificates = try Self.read(file, setting: "cert") { try NIOSSLCertificate.fromPEMBytes($0) }
-            configuration.certificateChain = certificates.map { .certificate($0) }
-            let keyFile = settings.keyFile ?? file
-            let key = try Self.read(keyFile, setting: "key") { try NIOSSLPrivateKey(bytes: $0, format: .pem) }
-            configuration.privateKey = .privateKey(key)
-        }
-        do {
-            self.context = try NIOSSLContext(configuration: configuration)
-        } catch {
-            throw TLSProblem(description: "the certificate and the key cannot be used together (\(error))")
-        }
-        self.name = settings.serverName
-    }
-
-    private static func read<Result>(
-        _ file: String,
-        setting: String,
-        parse: ([UInt8]) throws -> Result
-    ) throws(TLSProblem) -> Result {
-        do {
-            let bytes = try FileDescriptor(opening: file, flags: O_RDONLY, followsLinks: true).readToEnd(
-                limit: 16 << 20
-            )
-            // PEM is ASCII, so this removes byte order marks, and turns UTF-16 into it.
-            return try parse(bytes.filter { (1..<0x80).contains($0) })
-        } catch {
-            throw TLSProblem(description: "\(setting)= names a file that is missing or no PEM file: \(file)")
-        }
+        let files = try TLSFiles(of: settings, waits: true)
+        let verification: CertificateVerification = settings.verification == .full ? .fullVerification : .none
+        self.settings = settings
+        self.loaded = Mutex(Loaded(files: files, contexts: [verification: try files.context(verifying: verification)]))
     }
 
     /// Adds TLS to the pipeline of a connection.
@@ -69,16 +46,39 @@ package struct TLSContext: Sendable {
     ///   - host: The name of the server. The certificate must be valid for it, unless another name is configured.
     /// - Throws: An error of NIO if the name is invalid.
     package func secure(_ channel: any Channel, host: String) throws {
-        // An IP address is not sent as a server name. It is compared with the addresses in the certificate.
-        let name = self.name ?? host
-        let isAddress = (try? SocketAddress(ipAddress: name, port: 0)) != nil
-        let handler = try NIOSSLClientHandler(context: self.context, serverHostname: isAddress ? nil : name)
+        let name = ServerName(self.settings.serverName ?? host)
+        let handler: NIOSSLClientHandler
+        if self.settings.verification == .none || name.isPlain {
+            let context = try self.context(verifying: self.settings.verification == .none ? .none : .fullVerification)
+            handler = try NIOSSLClientHandler(context: context, serverHostname: name.indication)
+        } else {
+            handler = try NIOSSLClientHandler._makeSSLClientHandler(
+                context: self.context(verifying: .noHostnameVerification),
+                serverHostname: name.indication
+            ) { certificate, channel in
+                channel.eventLoop.makeCompletedFuture { try name.verify(certificate, of: channel.remoteAddress) }
+            }
+        }
         try channel.pipeline.syncOperations.addHandler(handler)
+    }
+
+    private func context(verifying verification: CertificateVerification) throws -> NIOSSLContext {
+        try self.loaded.withLock { loaded in
+            if let files = try? TLSFiles(of: self.settings, waits: false), files != loaded.files,
+                let context = try? files.context(verifying: verification)
+            {
+                loaded = Loaded(files: files, contexts: [verification: context])
+            }
+            let context = try loaded.contexts[verification] ?? loaded.files.context(verifying: verification)
+            loaded.contexts[verification] = context
+            return context
+        }
     }
 
     /// Returns why a handshake has failed; `nil` for other errors.
     package static func problem(_ error: any Error) -> TLSProblem? {
         switch error {
+        case let problem as TLSProblem: problem
         case NIOSSLError.handshakeFailed, is NIOSSLExtraError, NIOSSLError.unableToValidateCertificate,
             is BoringSSLError:
             TLSProblem(description: Self.reason(String(describing: error)))
@@ -99,11 +99,12 @@ package struct TLSContext: Sendable {
         if text.contains("CERTIFICATE_VERIFY_FAILED") {
             return "its certificate has expired, or is not signed by a trusted authority; set one with ca=FILE"
         }
-        if text.contains("ailedToValidateHostname") || text.contains("HostnameImpossible") {
-            return "its certificate is for another name; if that is correct, set the name with sni=NAME"
-        }
+        if text.contains("ailedToValidateHostname") { return ServerName.mismatch.description }
         if text.contains("WRONG_VERSION_NUMBER") {
             return "it does not speak TLS on this port; use another port, or the scheme without TLS"
+        }
+        if text.contains("ALERT_CERTIFICATE_EXPIRED") {
+            return "it says that the client certificate has expired; renew the files of cert= and key="
         }
         if ["CERTIFICATE_REQUIRED", "HANDSHAKE_FAILURE", "BAD_CERTIFICATE", "UNKNOWN_CA"].contains(where: text.contains)
         {

@@ -2,7 +2,7 @@
 
 /// The TLS settings of connections to Memcached, NATS or Hazelcast.
 ///
-/// Connections use TLS 1.2 or later. TLS needs the package trait `TLS`.
+/// Connections use TLS 1.2 or later. TLS needs the package trait `TLS`. The files are read again for each connection.
 public struct TLSSettings: Sendable, Hashable {
     /// How the certificate of the server is verified.
     public enum Verification: String, Sendable, Hashable {

@@ -40,7 +40,7 @@ public final class MemcachedClient: Sendable {
         try configuration.check()
         self.configuration = configuration
         self.ring = ServerRing(configuration.servers.map(\.node), placement: configuration.placement)
-        // All connections share what is read from the files for TLS.
+        // All connections share one context for TLS.
         var secured = configuration
         secured.secure = try configuration.securing()
         self.pools = configuration.servers.map { MemcachedPool(to: $0, configuration: secured) }

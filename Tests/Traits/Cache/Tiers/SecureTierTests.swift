@@ -70,6 +70,41 @@ struct SecureTierTests {
     }
 
     @Test(arguments: TierKind.allCases)
+    func `the name to expect can have an underscore, or be an address`(_ kind: TierKind) async throws {
+        let certificates = try await TestCertificates(
+            names: "DNS:shop_cache,DNS:*.shop_net,IP:192.0.2.7,IP:2001:db8::7"
+        )
+        let server = try await kind.start(with: certificates)
+        defer { withExtendedLifetime(certificates) { server.kill() } }
+        let url = self.url(kind, of: server) + "&ca=\(certificates.path("ca.crt"))"
+        for name in ["shop_cache", "Shop_Cache.", "a.shop_net", "192.0.2.7", "2001:db8:0::7"] {
+            try await self.expectRoundTrip(kind.tier(url + "&sni=\(name)"))
+        }
+        for name in ["shop_cach", "a.shop_cache", "shop_net", "a.b.shop_net", "192.0.2.8", "2001:db8::8"] {
+            let failure = try await self.failure(kind, at: url + "&sni=\(name)")
+            #expect(failure.hasPrefix("tierRefused") && failure.contains("another name"), "\(name): \(failure)")
+        }
+        let foreign = self.url(kind, of: server) + "&ca=\(certificates.path("other-ca.crt"))&sni=shop_cache"
+        #expect(try await self.failure(kind, at: foreign).contains("ca=FILE"))
+    }
+
+    @Test(arguments: TierKind.allCases)
+    func `renewed files are used, and half-renewed ones are not`(_ kind: TierKind) async throws {
+        let (files, renewed) = (try await TestCertificates(), try await TestCertificates())
+        let server = try await kind.start(with: files, asksClients: true)
+        defer { withExtendedLifetime((files, renewed)) { server.kill() } }
+        let client = "&cert=\(files.path("client.crt"))&key=\(files.path("client.key"))"
+        let tier = try kind.tier(self.url(kind, of: server) + "&ca=\(files.path("ca.crt"))" + client)
+        try await self.expectRoundTrip(tier)
+        for names in [["client.crt"], ["client.key", "ca.crt", "server.crt", "server.key"]] {
+            server.kill()
+            for name in names { try #require(rename(renewed.path(name), files.path(name)) == 0) }
+            try await server.start()
+            try await eventually { (try? await tier.read(["k"], in: "n")) != nil }
+        }
+    }
+
+    @Test(arguments: TierKind.allCases)
     func `a server can ask for a client certificate`(_ kind: TierKind) async throws {
         let certificates = try await TestCertificates()
         let server = try await kind.start(with: certificates, asksClients: true)
