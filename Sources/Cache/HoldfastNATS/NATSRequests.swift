@@ -59,7 +59,7 @@ struct NATSRequests: ClientProtocol {
         guard size <= self.session.maximumPayload else {
             throw CacheError(
                 .invalidArgument,
-                "the entry has \(size) bytes, and the NATS server accepts \(self.session.maximumPayload); raise its max_payload"
+                "the entry has \(size) bytes, and the NATS server accepts \(self.session.maximumPayload); raise the max_payload of the server or account"
             )
         }
         let address = "\(request.subject) \(self.inbox)\(number)"

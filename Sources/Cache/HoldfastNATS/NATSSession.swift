@@ -22,9 +22,10 @@ struct NATSMessage: Sendable {
 
 /// The protocol of one connection to a NATS server, as a machine without I/O.
 ///
-/// The server sends a line with its properties. The client answers with its login and a subscription, and sends a
-/// `PING`; the `PONG` means that the login was accepted. A message counts as sent when the server has answered a `PING`
-/// after it. Source: the NATS client protocol.
+/// The server sends a line with its properties. The client answers with its login and a subscription, and sends two
+/// `PING`s. The first `PONG` means that the login was accepted. The server then tells the limits of the account, so the
+/// session begins at the second. A message counts as sent when the server has answered a `PING` after it.
+/// Source: the NATS client protocol.
 struct NATSSession<Promise: Sendable>: Sendable {
     /// What the machine is told.
     enum Event: Sendable {
@@ -127,7 +128,7 @@ struct NATSSession<Promise: Sendable>: Sendable {
     private var buffer = ByteBuffer()
     private var pings: Deque<Ping> = []
     private var nextHeartbeat: NIODeadline
-    /// The largest message that the server accepts, with its headers.
+    /// The largest message that the server accepts from this account, with its headers.
     private(set) var maximumPayload = Int.max
 
     /// Creates the session of a new connection, with the result of reading the credentials file if there is one.
@@ -137,7 +138,7 @@ struct NATSSession<Promise: Sendable>: Sendable {
         self.credentials = credentials
         self.nextHeartbeat = now + Self.heartbeat
         // The greeting of the server has a deadline too.
-        self.pings = [Ping(deadline: now + TimeAmount(configuration.timeout))]
+        self.pings = Deque(repeating: Ping(deadline: now + TimeAmount(configuration.timeout)), count: 2)
     }
 
     /// Whether the subscription works.
@@ -175,7 +176,7 @@ struct NATSSession<Promise: Sendable>: Sendable {
         guard message.count <= self.maximumPayload else {
             let error = CacheError(
                 .tierRefused,
-                "the NATS server takes messages of at most \(self.maximumPayload) bytes; raise its max_payload"
+                "the NATS server takes messages of at most \(self.maximumPayload) bytes; raise the max_payload of the server or account"
             )
             return [.resume(promise, .failure(error))]
         }
@@ -258,11 +259,12 @@ struct NATSSession<Promise: Sendable>: Sendable {
         )
     }
 
-    /// Handles the properties of the server, which it sends first, and again when its cluster changes.
+    /// Handles the properties of the server, which it sends first, and again after the login and when its cluster changes.
     private mutating func inform(_ line: String) -> [Effect] {
         guard let properties = try? JSONDecoder().decode(Properties.self, from: Data(line.dropFirst(5).utf8)) else {
             return self.phase == .greeting ? [self.unreadable()] : []
         }
+        if let limit = properties.maximumPayload, limit >= 0 { self.maximumPayload = limit }
         // The greeting is not encrypted, and a public authority certifies the address of an attacker too.
         let isTrusted =
             self.phase != .greeting || !self.configuration.isSecured || self.configuration.tls?.authorityFile != nil
@@ -290,7 +292,6 @@ struct NATSSession<Promise: Sendable>: Sendable {
 
     /// Logs in after the first line of the server.
     private mutating func greet(_ properties: Properties) -> [Effect] {
-        self.maximumPayload = properties.maximumPayload ?? .max
         let isSecured = self.configuration.isSecured
         guard isSecured || properties.requiresTLS != true else {
             return [self.close(as: .tierRefused, message: "the NATS server requires TLS; write tls://")]
@@ -316,14 +317,14 @@ struct NATSSession<Promise: Sendable>: Sendable {
         self.phase = .login
         var bytes = ByteBuffer(string: "CONNECT ")
         bytes.writeBytes(json)
-        bytes.writeString("\r\nSUB \(self.configuration.subject) 1\r\nPING\r\n")
+        bytes.writeString("\r\nSUB \(self.configuration.subject) 1\r\nPING\r\nPING\r\n")
         return (isSecured ? [.secure] : []) + [.write(bytes)]
     }
 
     private mutating func answered() -> [Effect] {
         guard let ping = self.pings.popFirst() else { return [self.unreadable()] }
         if let promise = ping.promise { return [.resume(promise, .success(()))] }
-        guard self.phase == .login else { return [] }
+        guard self.phase == .login, self.pings.isEmpty else { return [] }
         self.phase = .listening
         return [.listen] + self.announce()
     }

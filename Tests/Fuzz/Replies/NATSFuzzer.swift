@@ -13,8 +13,8 @@ extension Fuzzer {
         words: ["PING\r\n", "PONG\r\n", "+OK\r\n", #""tls_required":true,"#, "Timeout", "Invalid Subject"],
         seeds: {
             [
-                #"INFO {"max_payload":1048576,"headers":true}"# + "\r\nPONG\r\nPING\r\n", "+OK\r\nPONG\r\n",
-                #"INFO {"connect_urls":["a:1","[::1]:2"],"nonce":"n"}"# + "\r\nPONG\r\n",
+                #"INFO {"max_payload":1048576,"headers":true}"# + "\r\nPONG\r\nPONG\r\nPING\r\n", "+OK\r\nPONG\r\n",
+                #"INFO {"connect_urls":["a:1","[::1]:2"],"nonce":"n"}"# + "\r\nPONG\r\nPONG\r\n",
                 "MSG a.b 1 5\r\nhello\r\nMSG a 1 reply 0\r\n\r\n",
                 "HMSG _INBOX.1 1 16 18\r\nNATS/1.0 503\r\n\r\nab\r\n",
                 "-ERR 'Permissions Violation for Publish to a'\r\nPONG\r\n", "-ERR 'Authorization Violation'\r\n",
@@ -55,7 +55,7 @@ extension Fuzzer {
 /// A session that waits for the confirmation of a message.
 private let publishing: NATSSession<Int> = {
     var session = NATSSession<Int>(NATSConfiguration(), now: .uptimeNanoseconds(0))
-    _ = session.handle(.received(ByteBuffer(string: "INFO {}\r\nPONG\r\n")))
+    _ = session.handle(.received(ByteBuffer(string: "INFO {}\r\nPONG\r\nPONG\r\n")))
     _ = session.handle(.publish([1], 1, deadline: .distantFuture))
     return session
 }()

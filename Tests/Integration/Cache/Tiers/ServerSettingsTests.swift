@@ -54,6 +54,16 @@ struct ServerSettingsTests {
         #expect(try await tier.read(["k"], in: "n").entries[0].payload == [1])
     }
 
+    @Test func `a value beyond the limit of a NATS account is refused without being sent`() async throws {
+        let account = "jetstream: enabled, users: [{ user: u, password: p }], limits: { max_payload: 65536 }"
+        let server = try await self.nats("accounts { shop { \(account) } }")
+        defer { server.kill() }
+        let tier = try NATSCacheTier(url: server.url(as: "u:p@") + "&size=4MB")
+        let large = TierWrite(key: "k", payload: Array(repeating: 0, count: 100_000), timeToLive: .seconds(600))
+        let error = await #expect(throws: CacheError.self) { try await tier.write([large], in: "n") }
+        #expect(error?.code == .invalidArgument && error?.message.contains("65536") == true, "\(error as Any)")
+    }
+
     @Test func `a value that was loaded before a removal is refused after a full bucket dropped the tombstone`()
         async throws
     {

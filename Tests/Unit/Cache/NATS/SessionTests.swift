@@ -11,6 +11,7 @@ import Testing
     private typealias Session = NATSSession<Int>
 
     private static let greeting = #"INFO {"server_id":"a","max_payload":1048576,"headers":true}"# + "\r\n"
+    private static let accepted = "PONG\r\nPONG\r\n"
 
     private func session(_ change: (inout NATSConfiguration) -> Void = { _ in }) -> Session {
         var configuration = NATSConfiguration()
@@ -43,14 +44,14 @@ import Testing
         let first = self.say(Self.greeting, to: &session)
         #expect(first.count == 1 && first[0].hasPrefix("write CONNECT {"))
         #expect(first[0].contains(#""user":"u""#) && first[0].contains(#""pass":"p""#))
-        #expect(first[0].hasSuffix("}\r\nSUB holdfast.cache 1\r\nPING\r\n"))
-        #expect(self.say("PONG\r\n", to: &session) == ["listen"])
+        #expect(first[0].hasSuffix("}\r\nSUB holdfast.cache 1\r\nPING\r\nPING\r\n"))
+        #expect(self.say(Self.accepted, to: &session) == ["listen"])
         #expect(self.say("PING\r\n", to: &session) == ["write PONG\r\n"])
     }
 
     @Test func `messages arrive whole, however the bytes are divided`() {
         let stream =
-            Self.greeting + "PONG\r\nMSG holdfast.cache 1 8\r\na\r\nPING\r\r\n"
+            Self.greeting + Self.accepted + "MSG holdfast.cache 1 8\r\na\r\nPING\r\r\n"
             + "HMSG holdfast.cache 1 reply 12 15\r\nNATS/1.0\r\n\r\nxyz\r\nMSG holdfast.cache 1 0\r\n\r\n"
         for size in [1, 2, 3, 7, 1000] {
             var session = self.session()
@@ -71,7 +72,7 @@ import Testing
         var session = self.session()
         let later = NIODeadline.uptimeNanoseconds(1_000_000_000)
         #expect(self.words(session.handle(.publish([65], 1, deadline: later))) == ["failed 1 tierUnavailable"])
-        _ = self.say(Self.greeting + "PONG\r\n", to: &session)
+        _ = self.say(Self.greeting + Self.accepted, to: &session)
         #expect(
             self.words(session.handle(.publish([65], 2, deadline: later)))
                 == ["write PUB holdfast.cache 1\r\nA\r\nPING\r\n"]
@@ -87,7 +88,7 @@ import Testing
 
     @Test func `a silent server is asked, and left when it does not answer`() {
         var session = self.session()
-        _ = self.say(Self.greeting + "PONG\r\n", to: &session)
+        _ = self.say(Self.greeting + Self.accepted, to: &session)
         #expect(self.words(session.handle(.time(.uptimeNanoseconds(5_000_000_000)))) == ["write PING\r\n"])
         #expect(self.words(session.handle(.time(.uptimeNanoseconds(9_000_000_000)))) == [])
         #expect(self.words(session.handle(.time(.uptimeNanoseconds(10_000_000_000)))) == ["close tierUnavailable"])
@@ -116,7 +117,7 @@ import Testing
 
     @Test func `a message without permission fails, and the subscription goes on`() {
         var session = self.session()
-        _ = self.say(Self.greeting + "PONG\r\n", to: &session)
+        _ = self.say(Self.greeting + Self.accepted, to: &session)
         for number in 1...2 { _ = session.handle(.publish([65], number, deadline: .distantFuture)) }
         let lines = "-ERR 'Permissions Violation for Publish to \"a\"'\r\nPONG\r\nPONG\r\nMSG a 1 1\r\nx\r\n"
         #expect(self.say(lines, to: &session) == ["failed 1 tierRefused", "sent 2", "deliver x"])
@@ -124,7 +125,7 @@ import Testing
 
     @Test func `changes beyond the limit of the server become a message that no cache can read`() {
         var session = self.session()
-        _ = self.say(#"INFO {"max_payload":10}"# + "\r\nPONG\r\n", to: &session)
+        _ = self.say(#"INFO {"max_payload":10}"# + "\r\n" + Self.accepted, to: &session)
         let changes = BusMessage(origin: 1, sequence: 1, namespace: "n", changes: [.changed(key: "k", version: 1)])
         #expect(
             self.words(session.handle(.publish(changes.encoded, 1, deadline: .distantFuture)))
@@ -133,6 +134,14 @@ import Testing
         let other = [UInt8](repeating: 0, count: 11)
         #expect(self.words(session.handle(.publish(other, 2, deadline: .distantFuture))) == ["failed 2 tierRefused"])
         #expect(BusMessage([]) == nil)
+    }
+
+    @Test func `the limit of the account is known before the first message`() {
+        var session = self.session()
+        _ = self.say(Self.greeting, to: &session)
+        #expect(self.say("PONG\r\n", to: &session) == [])
+        #expect(self.say(#"INFO {"max_payload":10}"# + "\r\nPONG\r\nINFO {}\r\n", to: &session) == ["listen"])
+        #expect(session.maximumPayload == 10)
     }
 
     @Test func `TLS begins after the greeting`() {
@@ -146,7 +155,7 @@ import Testing
         var other = session
         let planted = "PONG\r\nMSG a 1 1\r\nx\r\n"
         #expect(self.say(#"INFO {"tls_available":true}"# + "\r\n" + planted, to: &session).count == 2)
-        #expect(self.say("PONG\r\n", to: &session) == ["listen"])
+        #expect(self.say(Self.accepted, to: &session) == ["listen"])
         #expect(self.say("MSG a 1 1\r\nx\r\n", to: &other) == ["close tierUnavailable"])
     }
 
@@ -155,18 +164,18 @@ import Testing
     @Test func `announced servers count after the login, and later lists too`() {
         var session = self.session()
         #expect(self.say(Self.cluster, to: &session).count == 1)
-        #expect(self.say("PONG\r\n", to: &session) == ["listen", "announce [a:1, [::1]:2]"])
+        #expect(self.say(Self.accepted, to: &session) == ["listen", "announce [a:1, [::1]:2]"])
         let odd = #"INFO {"connect_urls":["","b:0","u@b:1","b:1,c:1","b :1",":1","b:3"]}"# + "\r\n"
         #expect(self.say(odd, to: &session) == ["announce [b:3]"])
         #expect(self.say(#"INFO {"connect_urls":["a:1"]}"# + "\r\nINFO {}\r\nINFO ?\r\n", to: &session) == [])
         var deaf = self.session { $0.discoversServers = false }
-        #expect(self.say(Self.cluster + "PONG\r\n" + Self.cluster, to: &deaf).last == "listen")
+        #expect(self.say(Self.cluster + Self.accepted + Self.cluster, to: &deaf).last == "listen")
     }
 
     @Test func `with the authorities of the system, only an encrypted list of servers counts`() {
         var session = self.session { $0.tls = TLSSettings() }
         _ = self.say(Self.cluster, to: &session)
-        #expect(self.say("PONG\r\n", to: &session) == ["listen"])
+        #expect(self.say(Self.accepted, to: &session) == ["listen"])
         #expect(self.say(Self.cluster, to: &session) == ["announce [a:1, [::1]:2]"])
     }
 }
