@@ -99,24 +99,37 @@ public struct NATSConfiguration: Sendable {
     /// `storage` (`memory` or `file`), `creds`, `discover` (`on` or `off`), `timeout` in seconds or with a unit as in
     /// `500ms`, and `keepalive`. `tls://` adds TLS, with the settings `ca`, `cert`, `key`, `sni` and `verify`.
     ///
+    /// A list of complete URLs with commas between them works too, as in `NATS_URL`. They must have the same scheme. The
+    /// login and the settings of any of them apply to all servers.
+    ///
     /// - Parameter url: The URL. Errors never quote it, because it may contain a password.
     /// - Throws: `CacheError` with code `invalidArgument` if the URL is invalid.
     public init(url: String) throws(CacheError) {
         let form = "write nats://[user:password@]host[:port][,host[:port]…]"
-        let parts = try ServerURL(url) { Self.invalid("\($0); \(form)") }
-        let (path, login) = try (parts.path(), parts.login())
-        let (servers, settings) = try (parts.servers(defaultPort: Server.defaultPort), parts.settings())
-        guard ["nats", Self.secureScheme].contains(parts.scheme) else {
-            throw Self.invalid("its scheme is unknown; \(form)")
-        }
-        guard !servers.isEmpty else { throw Self.invalid("it has no host; \(form)") }
-        guard path.isEmpty || path == "/" else {
-            throw Self.invalid("NATS has no databases; write ?subject= and ?bucket= to keep applications apart")
-        }
-        self.init(servers: servers.map { Server(host: $0.host, port: $0.port) })
-        if parts.scheme == Self.secureScheme { self.tls = TLSSettings() }
-        if let user = login.user {
-            self.login = login.password.map { .password(user: user, password: $0) } ?? .token(user)
+        var settings: [URLSetting] = []
+        self.init(servers: [])
+        for text in Self.urls(in: url) {
+            let parts = try ServerURL(text) { Self.invalid("\($0); \(form)") }
+            let (path, login) = try (parts.path(), parts.login())
+            let servers = try parts.servers(defaultPort: Server.defaultPort)
+            settings += try parts.settings()
+            guard ["nats", Self.secureScheme].contains(parts.scheme) else {
+                throw Self.invalid("its scheme is unknown; \(form)")
+            }
+            guard !servers.isEmpty else { throw Self.invalid("it has no host; \(form)") }
+            guard path.isEmpty || path == "/" else {
+                throw Self.invalid("NATS has no databases; write ?subject= and ?bucket= to keep applications apart")
+            }
+            let tls = parts.scheme == Self.secureScheme ? TLSSettings() : nil
+            guard self.servers.isEmpty || tls == self.tls else {
+                throw Self.invalid("it has both nats:// and tls://; give all servers the same scheme")
+            }
+            self.tls = tls
+            self.servers += servers.map { Server(host: $0.host, port: $0.port) }
+            guard let user = login.user else { continue }
+            let own: Login = login.password.map { .password(user: user, password: $0) } ?? .token(user)
+            guard self.login ?? own == own else { throw Self.invalid("its servers have different logins; give one") }
+            self.login = own
         }
         for setting in settings {
             switch setting.name {
@@ -181,6 +194,20 @@ public struct NATSConfiguration: Sendable {
 
     /// Reads the credentials file as it is now; `nil` if there is none.
     func readCredentials() -> Result<NATSCredentials, CacheError>? { self.credentialsFile.map(NATSCredentials.read) }
+
+    /// Splits a list of complete URLs at each comma that a scheme follows.
+    private static func urls(in list: String) -> [String] {
+        var urls: [String] = []
+        for piece in URLText.trimmed(list).split(separator: ",", omittingEmptySubsequences: false) {
+            let start = piece.drop(while: \.isWhitespace).lowercased()
+            if urls.isEmpty || start.hasPrefix("nats://") || start.hasPrefix("\(Self.secureScheme)://") {
+                urls.append(String(piece))
+            } else {
+                urls[urls.count - 1] += ",\(piece)"
+            }
+        }
+        return urls
+    }
 
     /// Reads a size; its units are powers of two, as in the configuration of NATS.
     private static func bytes(_ text: String) -> Int? {

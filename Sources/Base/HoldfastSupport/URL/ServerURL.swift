@@ -15,10 +15,11 @@ package struct ServerURL<Failure: Error> {
     /// - Parameters:
     ///   - text: The URL; white space and quotation marks around it are ignored.
     ///   - invalid: Makes an error of the end of a sentence that begins with `this address cannot be used:`.
-    /// - Throws: That error if the URL has no scheme, or has a `#`.
+    /// - Throws: That error if the URL has no scheme or several, or has a `#`.
     package init(_ text: String, invalid: @escaping (String) -> Failure) throws(Failure) {
         guard let parts = URLParts(URLText.trimmed(text)) else { throw invalid("it has no scheme") }
         guard !text.contains("#") else { throw invalid("a # must be written as %23") }
+        guard !parts.repeatsScheme else { throw invalid(URLParts.repeatedScheme) }
         self.parts = parts
         self.invalid = invalid
     }

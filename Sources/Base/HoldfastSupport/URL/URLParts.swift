@@ -4,6 +4,9 @@
 ///
 /// The form is `scheme://[login@]hosts[/path][?query]`. ``ServerURL`` decodes and checks the parts.
 package struct URLParts: Sendable {
+    /// What is wrong if ``repeatsScheme``.
+    package static let repeatedScheme = "it has several schemes, and a list of servers has one, before the first"
+
     /// The scheme in lower case.
     package let scheme: String
     /// The user and the password, without the `@`.
@@ -38,6 +41,11 @@ package struct URLParts: Sendable {
             let name = setting.prefix { $0 != "=" }
             return (name, setting[name.endIndex...].dropFirst())
         }
+    }
+
+    /// Whether another URL follows a comma before the settings, as in `redis://a,redis://b`.
+    package var repeatsScheme: Bool {
+        "\(self.hostList)\(self.path)".split(separator: ",").dropFirst().contains { $0.firstRange(of: "://") != nil }
     }
 
     /// Whether an `@` follows the hosts, as it does if a password contains an unescaped `/` or `?`.

@@ -66,6 +66,7 @@ extension RedisConfiguration {
 
     private static func parts(of url: String) throws(LockError) -> URLParts {
         guard let parts = URLParts(url) else { throw Self.invalid("it has no scheme; \(Self.form)") }
+        guard !parts.repeatsScheme else { throw Self.invalid(URLParts.repeatedScheme) }
         return parts
     }
 

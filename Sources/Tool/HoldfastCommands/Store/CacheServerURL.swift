@@ -44,13 +44,9 @@ package struct CacheServerURL: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    private var settings: [URLSetting] {
-        (try? ServerURL(self.text, invalid: StoreURL.Problem.init(description:)).settings()) ?? []
-    }
-
     /// Creates the tier; see ``CacheParts/make(_:timeout:mayCreate:)``.
     func tier(timeout: Duration?, mayCreate: Bool) throws -> any CacheTier {
-        let timeout = self.settings.contains { $0.name == "timeout" } ? nil : timeout
+        let timeout = URLParts(self.text)?.settings.contains { $0.name == "timeout" } == true ? nil : timeout
         switch self.kind {
         case .memcached:
             var configuration = try MemcachedConfiguration(url: self.text)

@@ -44,6 +44,13 @@ import Testing
         #expect(!"\(error)".contains("canary") && !"\(error)".contains("77777"))
     }
 
+    @Test(arguments: schemes, ["a:1,@://b:1", "u:canary@a/, @://u:canary@b/"])
+    func `a list of complete URLs is refused for its schemes`(scheme: String, list: String) throws {
+        let url = "\(scheme)://" + list.replacing("@://", with: "\(scheme)://")
+        let error = try #require(throws: (any Error).self) { try self.login(of: url) }
+        #expect("\(error)".contains("several schemes") && !"\(error)".contains("canary"))
+    }
+
     @Test func `an empty login is none, except for Memcached`() throws {
         #expect(try self.login(of: "redis://:@h") == [nil, nil])
         #expect(try self.login(of: "redis://@h") == [nil, nil])

@@ -197,13 +197,26 @@ import Testing
     }
 
     @Test(arguments: [
+        "tls://u:p@a,tls://u:p@b:5,tls://u:p@c?bucket=x&ca=/c", "'tls://u:p@a/, TLS://b:5,c/?ca=/c&bucket=x'",
+        "tls://a?bucket=x&ca=/c,tls://u:p@b:5?bucket=x,tls://c",
+    ])
+    func `a list of complete URLs is one cluster`(_ list: String) throws {
+        let configuration = try NATSConfiguration(url: list)
+        #expect("\(configuration)" == "tls://a:4222,b:5,c:4222")
+        #expect(configuration.login == .password(user: "u", password: "p"))
+        #expect(configuration.bucket == "x" && configuration.tls?.authorityFile == "/c")
+    }
+
+    @Test(arguments: [
         ("a", "scheme"), ("redis://a", "scheme"), ("nats://secret@a?ca=/c", "tls://"), ("nats://", "host"),
         ("nats://a/1", "subject"),
         ("nats://a?subject=a.*", "wildcards"), ("nats://a?subject=", "words"), ("nats://a?timeout=1h", "60s"),
         ("nats://a?secret=1", "unknown"), ("nats://a:0", "port"), ("nats://a?bucket=a.b", "letters"),
         ("nats://a?size=1.5GB", "512MB"), ("nats://a?size=99999999999GB", "size"), ("nats://a?replicas=x", "1 to 5"),
         ("nats://a?storage=disk", "memory or file"), ("nats://a?discover=no", "on or off"),
-        ("nats://a?creds=", "empty"),
+        ("nats://a?creds=", "empty"), ("nats://a,tls://b", "same scheme"),
+        ("nats://a,ws://secret@b", "several schemes"),
+        ("nats://u:secret@a,nats://u:other@b", "different logins"), ("nats://a,nats://", "host"),
     ])
     func `an invalid URL is refused with the reason and without its text`(_ url: String, reason: String) {
         let error = #expect(throws: CacheError.self) { try NATSConfiguration(url: url) }
