@@ -32,18 +32,21 @@ struct HazelcastMap: KeyValueStore {
 
     /// Writes the item `clock` and reads when it expires, because members keep the time of a write only on request.
     ///
-    /// Also checks the settings of the map. The item `probe` is for that, because a replacement would change the time to
+    /// Also checks the settings of the map. The item `comparison` is for that, because a replacement would change the time to
     /// live of `clock` while another client reads it.
     func time() async throws -> Duration {
-        let (key, probe, empty) = (Self.key("clock"), Self.key("probe"), SerializedData.byteArray.encode([]))
-        _ = try await self.send(
-            [key, probe].map { self.requests.set($0, value: empty, timeToLive: Self.clockTimeToLive) }
-        )
+        let (key, probe) = (Self.key("clock"), Self.key("comparison"))
+        // In the format OBJECT, byte arrays are compared by identity, and all empty ones are the same object.
+        let value = SerializedData.byteArray.encode([0])
+        _ = try await self.send([
+            self.requests.set(key, value: SerializedData.byteArray.encode([]), timeToLive: Self.clockTimeToLive),
+            self.requests.set(probe, value: value, timeToLive: Self.clockTimeToLive),
+        ])
         let replies = try await self.send([
-            self.requests.getEntryView(key), self.requests.replaceIfSame(probe, expected: empty, value: empty),
+            self.requests.getEntryView(key), self.requests.replaceIfSame(probe, expected: value, value: value),
         ])
         // The item may also have been evicted.
-        if try !replies[1].boolean(), try await self.send([self.requests.get(probe)])[0].data() == empty {
+        if try !replies[1].boolean(), try await self.send([self.requests.get(probe)])[0].data() == value {
             throw self.refusal("cannot compare values; set its in-memory-format to BINARY instead of OBJECT")
         }
         let view = try replies[0].entryView()

@@ -10,8 +10,8 @@ package import HoldfastKeyValue
 /// let caches = try CacheService(tier: tier)
 /// ```
 ///
-/// **It has not been tested against a real member**, only against the reference messages of the Open Binary Client
-/// Protocol and a scripted member.
+/// **It has not been tested against a released version of Hazelcast.** Its tests use the reference messages of the Open
+/// Binary Client Protocol and a scripted member. An earlier version of it passed the contract on a development build of 5.4.
 ///
 /// The client talks to one member at a time, which passes requests on. Times have the resolution of Hazelcast, one
 /// second. The loss of the whole map costs loads, and never makes a removed or invalidated value valid again. A

@@ -109,8 +109,8 @@ class Map:
         match method:
             case 0x02:  # get
                 return b"", plain(old)
-            case 0x05:  # replaceIfSame; as objects, two byte arrays are never equal
-                is_same = old == values[0] and self.options.format == "BINARY"
+            case 0x05:  # replaceIfSame; as objects, two byte arrays are equal only if they are empty
+                is_same = old == values[0] and (self.options.format == "BINARY" or old[8:] == bytes(4))
                 if is_same:
                     self.put(slot, values[1], -1)
                 return bytes([is_same]), []
