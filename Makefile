@@ -6,9 +6,10 @@ SWIFT ?= swift
 PREFIX ?= /usr/local
 # Where `make package` puts the package.
 OUTPUT ?= .build
-# Where `make test` and `make traits` compile.
+# Where `make test`, `make traits` and `make optimised` compile.
 BUILD ?= .build
 TRAITS_BUILD ?= .build-traits
+OPTIMISED_BUILD ?= .build-optimised
 # SwiftPM passes the definitions of several traits in random order; without this nearly every build compiles all anew.
 export SWIFT_DETERMINISTIC_HASHING := 1
 
@@ -53,7 +54,7 @@ COMPRESSIONS := liblz4-dev libsnappy-dev libzstd-dev
 SERVERS := less tmux xz-utils redis-server postgresql pgbouncer memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples test traits conformance server-faults faults chaos mutants fuzz sanitize lint api release portability docs check-docs format bench command program install install-server package clean
+.PHONY: help demo examples check-examples test traits optimised conformance server-faults faults chaos mutants fuzz sanitize lint api release portability docs check-docs format bench command program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -92,6 +93,14 @@ traits: ## Test what needs further packages: macros, Hummingbird, encryption, â€
 	@HOLDFAST_TESTS=trait,$(ALSO) .ci/quietly $(SWIFT) test $(EXTRAS) --skip-build --disable-xctest --filter 'TraitTests\.' \
 		--skip 'BrowserTests|ClientTableTests' --experimental-maximum-parallelization-width 4
 	@[ -n "$(ONLY)" ] || PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Examples/run CacheGuard
+
+# Without traits and debug information, and only the modules of HoldfastKit.
+optimised: ## Check locks and shared caches on SQLite and Redis in a program that is compiled with -O
+	@.ci/bootstrap libhiredis-dev libsqlite3-dev redis-server
+	@echo "compiling an optimised program" >&2
+	@HOLDFAST_TESTS=optimised $(COMPILE) .ci/quietly $(SWIFT) build --scratch-path "$(OPTIMISED_BUILD)" -c release \
+		-debug-info-format none $(UNCHECKED) --product HoldfastOptimisedChecks
+	@Tests/Optimised/run "$(OPTIMISED_BUILD)/release/HoldfastOptimisedChecks"
 
 conformance: ## Test the page in Chromium, and the server against openapi.yaml, after `make traits`
 	@.ci/bootstrap chromium nginx-light python3-venv

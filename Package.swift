@@ -292,6 +292,11 @@ if kinds.contains("fault") {
         program("HoldfastChaos", uses: uses + stores + ["PostgresTestSupport"], at: "Tests/Chaos/Runner")
     )
 }
+if kinds.contains("optimised") {
+    let checks = program("HoldfastOptimisedChecks", uses: cache + ["HoldfastKit"], at: "Tests/Optimised")
+    checks.exclude = ["run"]
+    package.targets.append(checks)
+}
 // The fuzzers are a program for `make fuzz`, where libFuzzer supplies `main`, and a library where they are only compiled.
 if kinds.contains("fuzzer") || kinds.contains("fuzz") {
     let uses: Uses = ["HoldfastCommands"]
