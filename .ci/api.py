@@ -7,6 +7,7 @@
 BUILD is a finished debug build with all traits, as `make traits` leaves it. Tests/API has a page for each library of
 Package.swift, with a line for each declaration that programs can use. A line that is gone is a break: keep the declaration,
 deprecated if need be, and add the better one. --new lists what the pages do not have yet, and --write adds it, for a release.
+A missing page is an error; that of a library that is not released yet is empty.
 With --exact, as in `make release`, a declaration that they do not have is an error too.
 """
 
@@ -107,14 +108,13 @@ def declarations(module: str, build: pathlib.Path) -> list[str]:
 
 def main() -> int | str:
     build = pathlib.Path(sys.argv[1])
-    breaks, unwritten = 0, []
+    breaks, unwritten, missing = 0, [], []
     for library in sorted({page.stem for page in PAGES.glob("*.txt")} - set(LIBRARIES)):
         print(f"{library}: the library is gone")
         breaks += 1
     for library in LIBRARIES:
         present = {line for module in [library, *EXPORTED.get(library, [])] for line in declarations(module, build)}
         page = PAGES / f"{library}.txt"
-        # A library that is not released yet has no page.
         released = set(page.read_text(encoding="utf-8").splitlines()) if page.exists() else set()
         for line in sorted(released - present):
             print(f"{library}: gone or changed: {line}")
@@ -127,10 +127,14 @@ def main() -> int | str:
             # What is gone stays on the page, so that writing hides no break.
             PAGES.mkdir(exist_ok=True)
             page.write_text("".join(f"{line}\n" for line in sorted(present | released)), encoding="utf-8")
-        elif present - released or not page.exists():
+        elif not page.exists():
+            missing.append(library)
+        elif present - released:
             unwritten.append(library)
     if breaks:
         return "api.py: released programs use what is gone; put it back, deprecated if need be"
+    if missing:
+        return f"api.py: Tests/API has no page for {', '.join(missing)}; restore it, or add an empty one for a new library"
     if unwritten and "--exact" in sys.argv:
         return f"api.py: Tests/API lacks declarations of {', '.join(unwritten)}; run `.ci/api.py {build} --write` and commit"
     return 0

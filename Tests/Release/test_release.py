@@ -128,6 +128,11 @@ class ReleaseTests(unittest.TestCase):
         self.shell(".ci/api.py .build-traits/debug --write", succeeds=False)
         self.refuses("gone or changed: struct Lease")
 
+    def test_needs_a_page_for_each_library(self):
+        self.shell("swift build && rm Tests/API/Holdfast.txt")
+        self.assertIn("no page for Holdfast", self.shell("make api", succeeds=False))
+        self.shell("touch Tests/API/Holdfast.txt && make api")
+
     def test_refuses_a_lost_library(self):
         self.commit({"Tests/API/HoldfastRedis.txt": "struct Store\n"})
         self.refuses("HoldfastRedis: the library is gone")
