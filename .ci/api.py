@@ -30,6 +30,7 @@ EXPORTED = {
     "HoldfastHTTPClient": ["HoldfastHTTP"],
     "HoldfastHummingbird": ["HoldfastHTTP"],
     "HoldfastMemcached": ["HoldfastMemcachedClient", "HoldfastConnection"],
+    "HoldfastPostgres": ["HoldfastPostgresClient"],
     "HoldfastRedis": ["HoldfastRedisClient"],
     # The client is not exported, but the page lists conformances to its internal protocol SQLiteValue.
     "HoldfastSQLite": ["HoldfastSQLiteLocks", "HoldfastSQLiteClient"],
