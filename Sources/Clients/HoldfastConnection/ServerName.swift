@@ -20,8 +20,11 @@ struct ServerName: Sendable {
         self.address = try? SocketAddress(ipAddress: text, port: 0)
     }
 
-    /// The name to request (SNI), which is never an IP address.
-    var indication: String? { self.address == nil ? self.text : nil }
+    /// The name to request (SNI), which is never an IP address, and has no dot at its end (RFC 6066).
+    var indication: String? {
+        guard self.address == nil else { return nil }
+        return self.text.hasSuffix(".") ? String(self.text.dropLast()) : self.text
+    }
 
     /// Whether this is a host name of ASCII letters, digits, hyphens and dots.
     var isPlain: Bool {
