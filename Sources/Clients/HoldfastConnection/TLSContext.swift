@@ -20,7 +20,7 @@ package struct TLSProblem: Error, CustomStringConvertible {
 /// Each connection uses the files as they are then. While they cannot be used, as in the middle of their renewal, it
 /// uses the last ones that could.
 package final class TLSContext: Sendable {
-    /// The contexts for one content of the files, by what NIOSSL verifies. They are slow to create.
+    /// The contexts, which are slow to create, for one content of the files and by what NIOSSL verifies.
     private struct Loaded {
         let files: TLSFiles
         var contexts: [CertificateVerification: NIOSSLContext]
