@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
-import HoldfastCore
+package import HoldfastCore
 import HoldfastRedisClient
 
 /// Advice in error messages for programmers, which command-line tools leave out.
@@ -36,7 +36,7 @@ enum CacheFailure {
                 underlying: error
             )
         }
-        if error.underlying is ReplicaBacklog {
+        if error.leavesTierUsable {
             return CacheError(.tierUnavailable, error.message, underlying: UnconfirmedChange())
         }
         if let change = error.underlying as? UnconfirmedChange {
@@ -58,6 +58,11 @@ enum CacheFailure {
         .storeCorrupted,
         "the Redis server gave an unexpected reply; check that it is Redis and no proxy that changes replies"
     )
+}
+
+extension LockError {
+    /// Whether the server answers, and only its replicas or Sentinels do not, so that other calls can go on.
+    package var leavesTierUsable: Bool { self.underlying is ReplicaBacklog || self.underlying is MasterDoubt }
 }
 
 /// Runs calls of the Redis client and converts their errors to errors of a cache.

@@ -21,7 +21,7 @@ import HoldfastCore
 ///
 /// The numbers are version, token and base version, and for `G` the end by the clock of the server. The base version is
 /// the version that the writer expected to replace. A writer that expected the same version and has a higher token may
-/// replace the entry.
+/// replace the entry. A conditional write without a token stores its ``WriteID`` there.
 ///
 /// The last eight digits are the start of the SHA-1 of the text up to the space before them. They protect the head
 /// only, since the envelope has its own checksum. The hash is SHA-1 because Redis offers it to scripts. Any other value

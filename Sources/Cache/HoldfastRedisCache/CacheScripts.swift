@@ -8,7 +8,10 @@ import HoldfastRedisClient
 ///
 /// Each file in `Scripts` describes the arguments and the reply of its script. The text and hash of a script are
 /// computed at its first use.
-enum CacheScripts {
+package enum CacheScripts {
+    /// The lines that check an `ExecutionWindow` against `now`, the server's time in µs.
+    package static let window = text(PackageResources.window_lua)
+
     /// The limits that the scripts share with the Swift code.
     private static let constants = """
         local HIGHEST_VERSION, FURTHEST_AHEAD = \(CacheRecord.highestVersion), \(CacheRecord.furthestAhead)
@@ -16,18 +19,24 @@ enum CacheScripts {
         local TOMBSTONE_TTL = \(CacheLimits.tombstoneTTL.millisecondsRoundedUp)
         local GENERATION_TTL = \(CacheLimits.markLife.millisecondsRoundedUp)
         local EPOCH = '\\0\(GenerationRecord.epochPrefix.dropFirst())'
+        local MINIMUM = '\\0\(GenerationRecord.minimumPrefix.dropFirst())'
 
         """
     private static let common = constants + text(PackageResources.common_lua)
-    private static let entry = common + text(PackageResources.entry_lua)
-    private static let generations = common + text(PackageResources.generations_lua)
+    private static let entry = text(PackageResources.entry_lua)
+    private static let generations = text(PackageResources.generations_lua)
+    private static let change = common + window
 
-    static let write = RedisScript(entry + text(PackageResources.write_lua), keys: 1, arguments: 5)
-    static let remove = RedisScript(entry + text(PackageResources.remove_lua), keys: 1, arguments: 1)
-    static let peek = RedisScript(entry + text(PackageResources.peek_lua), keys: 1, arguments: 2)
-    static let invalidate = RedisScript(generations + text(PackageResources.invalidate_lua), keys: 2, arguments: 3)
-    static let epoch = RedisScript(generations + text(PackageResources.epoch_lua), keys: 2, arguments: 1)
-    static let tags = RedisScript(generations + text(PackageResources.tags_lua), keys: 4, arguments: 1)
+    static let write = RedisScript(change + entry + text(PackageResources.write_lua), keys: 1, arguments: 9)
+    static let remove = RedisScript(change + entry + text(PackageResources.remove_lua), keys: 1, arguments: 3)
+    static let peek = RedisScript(common + entry + text(PackageResources.peek_lua), keys: 1, arguments: 3)
+    static let invalidate = RedisScript(
+        change + generations + text(PackageResources.invalidate_lua),
+        keys: 2,
+        arguments: 5
+    )
+    static let epoch = RedisScript(common + generations + text(PackageResources.epoch_lua), keys: 2, arguments: 2)
+    static let tags = RedisScript(common + generations + text(PackageResources.tags_lua), keys: 4, arguments: 1)
     static let append = RedisScript(text(PackageResources.append_lua), keys: 1, arguments: 7)
 
     private static func text(_ file: [UInt8]) -> String { String(decoding: file, as: UTF8.self) }

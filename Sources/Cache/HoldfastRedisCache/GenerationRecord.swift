@@ -17,6 +17,8 @@ import HoldfastCore
 /// **The server may lose any key.** The value has all invalidations since its epoch, and entries from before are invalid.
 /// The scripts replace a value that is missing or has no epoch.
 ///
+/// After a master has lost changes, a line `␀minimum` follows the epoch; see ``LossDetector``.
+///
 /// Each invalidated tag has a key with its generation. An index tells whether a tag without a key has lost it:
 ///
 /// ```
@@ -29,6 +31,8 @@ import HoldfastCore
 struct GenerationRecord: Sendable {
     /// The prefix whose line has the epoch.
     static let epochPrefix = "\0epoch"
+    /// The prefix whose line has the minimum.
+    static let minimumPrefix = "\0minimum"
     private static let head = 40
     private static let prefixHead = 39
     private static let space = UInt8(ascii: " ")
@@ -41,6 +45,8 @@ struct GenerationRecord: Sendable {
 
     /// The generations of invalidations.
     let marks: TierMarks
+    /// The version and generation below which caches use no entry; 0 if no master has lost changes.
+    private(set) var minimum: UInt64 = 0
     private let epoch: UInt64
     /// When the epoch expires by the server's clock, in µs; 0 without an epoch.
     private let end: UInt64
@@ -57,7 +63,12 @@ struct GenerationRecord: Sendable {
     ///
     /// Programs that know no epoch write the generation 0 until the first invalidation. Such entries stay valid,
     /// because the scripts invalidate everything if the server may have lost generations.
-    func reading(_ entries: [TierEntry]) -> TierReading {
+    ///
+    /// - Parameters:
+    ///   - entries: The entries.
+    ///   - minimum: The version and generation below which they are invalid too.
+    /// - Returns: The result.
+    func reading(_ entries: [TierEntry], minimum: UInt64) -> TierReading {
         var reading = TierReading(entries: entries, marks: self.marks)
         let generations = entries.map { $0.payload.flatMap(Envelope.generation) }
         if self.marks.all == 0, generations.contains(0) {
@@ -68,6 +79,9 @@ struct GenerationRecord: Sendable {
         } else {
             reading.marks.all = max(self.marks.all, self.epoch)
         }
+        reading.marks.all = max(reading.marks.all, minimum)
+        // The generation of an entry says nothing if another shard has the generations.
+        for index in entries.indices where entries[index].version < minimum { reading.entries[index].payload = nil }
         return reading
     }
 
@@ -78,7 +92,7 @@ struct GenerationRecord: Sendable {
             let all = CacheRecord.decimal(bytes[23..<39]), all <= current
         else { return nil }
         var generations = TierMarks(current: current, all: all)
-        var (epoch, epochEnd): (UInt64, UInt64) = (0, 0)
+        var (epoch, epochEnd, minimum): (UInt64, UInt64, UInt64) = (0, 0, 0)
         var rest = bytes[Self.head...]
         while !rest.isEmpty {
             let start = rest.startIndex
@@ -97,12 +111,23 @@ struct GenerationRecord: Sendable {
                 (epoch, epochEnd) = (generation, end)
                 continue
             }
+            if prefix == Self.minimumPrefix {
+                minimum = generation
+                continue
+            }
             // Swift's `String` can treat different bytes as equal. In this case, invalidate everything rather than too
             // little.
             if let other = generations.prefixes[prefix] { generations.all = max(generations.all, generation, other) }
             generations.prefixes[prefix] = generation
         }
-        return GenerationRecord(marks: generations, epoch: epoch, end: epochEnd)
+        var record = GenerationRecord(marks: generations, epoch: epoch, end: epochEnd)
+        record.minimum = minimum
+        return record
+    }
+
+    /// Parses the current generation at the start of the value, or the generation of a tag; `nil` for other bytes.
+    static func generation(atStartOf bytes: [UInt8]) -> UInt64? {
+        bytes.count == 16 ? CacheRecord.decimal(bytes[...]) : self.parse(Array(bytes.prefix(Self.head)))?.marks.current
     }
 
     /// Parses the generation of a tag; a damaged one makes all entries with the tag invalid.

@@ -81,14 +81,8 @@ public final class RedisCacheBus: CacheBus {
     public func publish(_ message: [UInt8]) async throws {
         try CacheLimits.check(message: message)
         let channel = self.connection.channel
-        _ = try await withCacheErrors(channel: channel) { () async throws(LockError) in
-            // On a cluster, use one node for all messages, because two nodes would not keep their order.
-            try await self.connection.client.send(to: .slot(RedisSlot(of: channel))) { encoder, _ in
-                encoder.begin(3)
-                encoder.part("PUBLISH")
-                encoder.part(channel)
-                encoder.part(message)
-            }
+        try await withCacheErrors(channel: channel) { () async throws(LockError) in
+            try await self.connection.client.publish(message, on: channel)
         }
     }
 
@@ -98,5 +92,18 @@ public final class RedisCacheBus: CacheBus {
     /// - Returns: The subscription, which can be cancelled.
     public func subscribe(_ onEvent: @escaping @Sendable (CacheBusEvent) -> Void) -> SignalSubscription {
         self.connection.hub.add(onEvent)
+    }
+}
+
+extension RedisClient {
+    /// Sends a message to the subscribers of a channel.
+    func publish(_ message: [UInt8], on channel: String) async throws(LockError) {
+        // On a cluster, use one node for all messages, because two nodes would not keep their order.
+        _ = try await self.send(to: .slot(RedisSlot(of: channel))) { encoder, _ in
+            encoder.begin(3)
+            encoder.part("PUBLISH")
+            encoder.part(channel)
+            encoder.part(message)
+        }
     }
 }

@@ -5,7 +5,8 @@ public enum RedisCachePermissions {
     /// The commands: scripts and the commands in them, reads, messages, and the setup of a connection.
     ///
     /// Some are optional. Without `role`, a replica is only detected when it refuses a write. Without `info`, the
-    /// server counts as one that evicts keys. Without `del`, a server without free memory refuses removals and
+    /// server counts as one that evicts keys, and what it loses in a failover or a restart is noticed less often.
+    /// Without `del`, a server without free memory refuses removals and
     /// invalidations. `scan` lists keys, `select` chooses a database other than 0, and `client|setname` names the
     /// connection for operators. `wait` is for `replicas=`.
     static let commands = [

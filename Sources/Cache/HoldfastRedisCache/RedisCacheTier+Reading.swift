@@ -38,34 +38,40 @@ extension RedisCacheTier {
         try CacheLimits.check(keys, in: namespace)
         let names = self.keys(namespace)
         let entries = keys.map { names.entry($0) }
-        let isInspection = purpose == .inspection
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
-            var found = try await self.fetch(entries, names: names)
-            if !found.record.lasts(from: found.time) {
+            var found = try await self.fetch(entries, names: names, for: purpose)
+            // Other users of the tier, such as a store of sessions, cannot load their values again, and keep them.
+            let isCache = purpose != .storage
+            var minimum =
+                isCache ? try await self.losses.minimum(in: namespace, checking: [names.generations] + entries) : 0
+            if !found.record.lasts(from: found.time) || found.record.minimum < minimum {
                 // The error of a plain command names a missing permission, which that of a script does not.
                 for value in found.values { _ = try Self.bytes(value) }
-                let keys = [names.generations, names.index]
                 let reply = try await self.client.run(
                     CacheScripts.epoch,
-                    keys: keys,
-                    arguments: [isInspection ? "0" : "1"]
+                    keys: [names.generations, names.index],
+                    arguments: [purpose == .inspection ? "read" : "try", String(minimum)]
                 )
                 // The generations must not be newer than the entries.
-                if !entries.isEmpty { found = try await self.fetch(entries, names: names) }
+                if !entries.isEmpty { found = try await self.fetch(entries, names: names, for: purpose) }
                 found.record = try Self.generationRecord(reply)
             }
-            if purpose.reservation != nil { await self.decideOnLoadLocks() }
-            if !isInspection {
-                self.seen.withLock { seen in
-                    if seen.count >= Self.namespaces { seen = [:] }
-                    seen[Array(names.generations.utf8)] = found.record.marks.current
-                }
+            if isCache {
+                self.losses.learn(minimum: found.record.minimum, in: namespace)
+                minimum = max(minimum, found.record.minimum)
             }
-            var reading = found.record.reading(
-                try await self.entries(found.values, at: entries, time: found.time, for: purpose)
-            )
-            reading.entries = try await self.removingRestored(reading.entries, at: entries, for: purpose)
-            return reading
+            if purpose.reservation != nil { await self.decideOnLoadLocks() }
+            if purpose != .inspection { self.remember(found.record.marks.current, of: names, isCache: isCache) }
+            let values = try await self.entries(in: found, at: entries, for: purpose, minimum: minimum)
+            return found.record.reading(values, minimum: minimum)
+        }
+    }
+
+    private func remember(_ generation: UInt64, of names: CacheKeys, isCache: Bool) {
+        let name = Array(names.generations.utf8)
+        self.seen.withLock { seen in
+            if seen.count >= Self.namespaces { seen = [:] }
+            seen[name] = (generation, isCache || seen[name]?.isCache == true)
         }
     }
 
@@ -77,12 +83,14 @@ extension RedisCacheTier {
         let time: UInt64
     }
 
-    private func fetch(_ keys: [String], names: CacheKeys) async throws(LockError) -> Found {
+    private func fetch(_ keys: [String], names: CacheKeys, for purpose: TierReadPurpose) async throws(LockError)
+        -> Found
+    {
         guard case .one(let master) = self.connection.access.servers else {
             return try await self.fetchFromCluster(keys, names: names)
         }
         let commands = [["GET", names.generations]] + keys.map { Self.get($0) } + [["TIME"]]
-        let replies = try await self.client.read(on: master.connection, commands)
+        let replies = try await self.client.read(on: master, commands, isConfirmed: purpose == .confirmation)
         guard replies.count == keys.count + 2 else { throw CacheFailure.unreadable }
         let time = try Self.time(replies[keys.count + 1])
         return Found(record: try Self.generationRecord(replies[0]), values: replies.dropFirst().dropLast(), time: time)
@@ -97,7 +105,7 @@ extension RedisCacheTier {
 
     private func fetchFromCluster(_ keys: [String], names: CacheKeys) async throws(LockError) -> Found {
         let namespace = Array(names.generations.utf8)
-        let before = self.seen.withLock { $0[namespace] }
+        let before = self.seen.withLock { $0[namespace]?.generation }
         // Use one clock for all ages, that of the node with the generations. The clocks of a cluster agree within about
         // a second.
         let questions = [Question.time, .generations] + (before == nil ? [] : keys.map { .entry($0) })
@@ -169,12 +177,14 @@ extension RedisCacheTier {
         guard !tags.isEmpty else { return [] }
         let names = self.keys(namespace)
         let keys = [names.generations, names.index] + tags.flatMap { names.tag($0) }
-        let hasRead = self.seen.withLock { $0[Array(names.generations.utf8)] != nil }
+        let seen = self.seen.withLock { $0[Array(names.generations.utf8)] }
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
-            let reply = try await self.client.run(CacheScripts.tags, keys: keys, arguments: [hasRead ? "1" : "0"])
+            let reply = try await self.client.run(CacheScripts.tags, keys: keys, arguments: [seen == nil ? "0" : "1"])
             guard let replies = reply.elements, replies.count == tags.count else { throw CacheFailure.unreadable }
+            // The master may have changed since the entries were read.
+            let minimum = seen?.isCache == true ? try await self.losses.minimum(in: namespace, checking: [keys[0]]) : 0
             var generations: [UInt64] = []
-            for reply in replies { generations.append(GenerationRecord.tag(try Self.bytes(reply))) }
+            for reply in replies { generations.append(max(minimum, GenerationRecord.tag(try Self.bytes(reply)))) }
             return generations
         }
     }
@@ -197,12 +207,11 @@ extension RedisCacheTier {
         CacheRecord(try Self.bytes(try await self.get(key)))
     }
 
-    private func entries(
-        _ replies: ArraySlice<RedisReply>,
-        at keys: [String],
-        time: UInt64,
-        for purpose: TierReadPurpose
-    ) async throws(LockError) -> [TierEntry] {
+    private func entries(in found: Found, at keys: [String], for purpose: TierReadPurpose, minimum: UInt64)
+        async throws(LockError) -> [TierEntry]
+    {
+        let (replies, time) = (found.values, found.time)
+        let replacesBelow = purpose == .inspection ? 0 : minimum
         guard replies.count == keys.count else { throw CacheFailure.unreadable }
         var entries: [TierEntry] = []
         entries.reserveCapacity(keys.count)
@@ -213,7 +222,8 @@ extension RedisCacheTier {
             let record = CacheRecord(bytes)
             entries.append(record?.entry(at: time, isForLoad: reservation != nil) ?? .absent)
             // Only the server can tell whether an entry that was written over a tombstone has ended.
-            if record?.kind == .ending {
+            // A record below the minimum becomes a tombstone, whose version a write can be based on.
+            if let record, record.kind == .ending || record.version < replacesBelow {
                 again.append(index)
             } else if let timeout = purpose.loadTimeout,
                 record?.mayExpire(duringLoadAt: time, timeout: timeout) ?? bytes.isEmpty
@@ -224,6 +234,7 @@ extension RedisCacheTier {
         guard !again.isEmpty else { return entries }
         let arguments = [
             String(Self.maximumPayload + CacheRecord.longestHead), String(reservation?.millisecondsRoundedUp ?? 0),
+            String(replacesBelow),
         ]
         let now = try await self.client.atOnce(again) { index throws(LockError) in
             let reply = try await self.client.run(CacheScripts.peek, keys: [keys[index]], arguments: arguments)

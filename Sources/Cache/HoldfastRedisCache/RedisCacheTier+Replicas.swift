@@ -7,21 +7,6 @@ import Synchronization
 
 /// Changes that wait for replicas.
 extension RedisCacheTier {
-    /// Runs a script that changes a key.
-    func change(
-        _ key: String,
-        awaitsReplicas: Bool,
-        encode: @escaping @Sendable (inout CommandEncoder, Bool) -> Void
-    ) async throws(LockError) -> RedisClient.Answer {
-        // A call that fails may have taken effect too.
-        defer { self.changes.note(key) }
-        return try await self.client.send(
-            to: .slot(RedisSlot(of: key)),
-            awaitsReplicas: awaitsReplicas,
-            .command(encode)
-        )
-    }
-
     /// Throws if too few replicas have confirmed one of the commands of a call.
     func requireConfirmations(of answers: [RedisClient.Answer], removing keys: [String] = []) throws(LockError) {
         var receipts: [String: UnconfirmedChange.Receipt] = [:]
@@ -89,7 +74,9 @@ extension RedisCacheTier: ReplicaReadingTier {
         let time = max(time, self.changes.last(of: all))
         var parts: [Part] = []
         for (index, key) in all.enumerated() {
-            guard let master = self.knownMaster(of: key) else { return nil }
+            guard let master = self.connection.access.knownMaster(of: key), self.losses.trusts(master) else {
+                return nil
+            }
             if let known = parts.firstIndex(where: { $0.master === master }) {
                 parts[known].indices.append(index)
             } else {
@@ -101,34 +88,28 @@ extension RedisCacheTier: ReplicaReadingTier {
         // The generations and at least one entry must have a replica.
         let usable = parts.filter { $0.replica != nil }
         guard parts[0].replica != nil, usable.contains(where: { $0.indices != [0] }) else { return nil }
-        return { try? await self.read(all, from: usable) }
-    }
-
-    private func knownMaster(of key: String) -> RedisMaster? {
-        switch self.connection.access.servers {
-        case .one(let master): master
-        case .cluster(let cluster): cluster.knownMaster(of: RedisSlot(of: key))
-        }
+        return { try? await self.read(all, in: namespace, from: usable) }
     }
 
     /// Reads the generations at the first key and the entries at the others; the first part has the generations.
-    private func read(_ keys: [String], from parts: [Part]) async throws(LockError) -> TierReading? {
+    private func read(_ keys: [String], in namespace: String, from parts: [Part]) async throws(LockError)
+        -> TierReading?
+    {
         let replies = try await self.client.atOnce(parts) { part throws(LockError) in
             await part.replica?.read(part.indices.map { $0 == 0 ? ["GET", keys[0]] : Self.get(keys[$0]) }) ?? []
         }
         guard case .string(let bytes)? = replies[0].first, let generations = GenerationRecord.parse(bytes),
-            let time = parts[0].replica?.masterTime, generations.lasts(from: time)
+            let time = parts[0].replica?.masterTime, generations.lasts(from: time),
+            generations.minimum >= self.losses.minimum(in: namespace)
         else { return nil }
         var entries = Array(repeating: TierEntry.absent, count: keys.count - 1)
         for (part, replies) in zip(parts, replies) {
             for case (let index, .string(let bytes)) in zip(part.indices, replies) where index > 0 {
                 // Only the master can tell whether an entry that was written over a tombstone has ended.
-                guard let record = CacheRecord(bytes), record.kind == .entry,
-                    try await !self.restored.contains(record.version, of: part.master, client: self.client)
-                else { continue }
+                guard let record = CacheRecord(bytes), record.kind == .entry else { continue }
                 entries[index - 1] = record.entry(at: time, isForLoad: false)
             }
         }
-        return generations.reading(entries)
+        return generations.reading(entries, minimum: generations.minimum)
     }
 }

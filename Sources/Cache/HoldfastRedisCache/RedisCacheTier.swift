@@ -13,9 +13,8 @@ import Synchronization
 ///
 /// **Repeated calls.** If a connection fails before the reply arrives, the call is sent again within the configured
 /// timeout. A removal or invalidation can therefore take effect twice, which is harmless. A conditional write is not
-/// refused because of its own first copy: the tier recognises the token and envelope of the stored entry. If the server
-/// processes a copy after the call has ended, the condition refuses it. Only a write with the condition `always` can
-/// then overwrite a later one.
+/// refused because of its own first copy, which it recognises by an id or its fencing token. No copy takes effect after
+/// the call has ended: the server refuses one that is late, and the call lasts until then, also if it is cancelled.
 ///
 /// **Eviction.** The server may evict any key, under any policy. This costs loads, and never makes a removed or
 /// invalidated value valid again: lost generations are replaced by higher ones, and a loaded value is stored only while
@@ -25,11 +24,10 @@ import Synchronization
 /// **A full server** that evicts nothing refuses new values. Removals, expiries and invalidations work, and a value that
 /// could not be replaced is removed.
 ///
-/// **Failovers and restarts.** A new master can lack the latest entries, tombstones and generations, because
-/// replication is asynchronous. Entries that were removed or invalidated last can then become valid again. The bus
-/// reports `interrupted` in this case. With ``RedisConfiguration/replicas``, a change returns only when that many replicas
-/// have it. Otherwise it throws `tierUnavailable`, although the master has it. Caches do not use the entries that a server has read from a snapshot at its
-/// start, unless it keeps an append-only file.
+/// **Failovers and restarts.** A new master can lack the latest changes, because replication is asynchronous. If it lacks
+/// one that a running process has made or has heard of, or has started from a snapshot, caches load their entries again.
+/// With ``RedisConfiguration/replicas``, a change returns only when that many replicas have it. Otherwise it throws
+/// `tierUnavailable`, although the master has it.
 ///
 /// The Redis user needs only the permissions of ``RedisCachePermissions/rules(prefix:channel:isCluster:)``.
 public final class RedisCacheTier: CacheTier {
@@ -52,7 +50,7 @@ public final class RedisCacheTier: CacheTier {
     /// The prefix of all keys.
     public let prefix: String
     /// The number of the database and the prefix.
-    public var keyspace: String { "\(self.connection.configuration.database)/\(self.prefix)" }
+    public var keyspace: String { self.losses.keyspace }
     /// The connections.
     public let connection: RedisCacheConnection
 
@@ -71,12 +69,12 @@ public final class RedisCacheTier: CacheTier {
 
     /// Whether the tier keeps the locks of loads; `nil` until the server has told its eviction policy.
     private let locksLoads: Mutex<Bool?>
-    let restored = RestoredEntries()
+    let losses: LossDetector
     /// When this tier has changed the keys of entries and generations, which a replica must have.
     let changes = RecentChanges()
 
-    /// The current generations of namespaces as of their last read.
-    let seen = Mutex<[[UInt8]: UInt64]>([:])
+    /// The current generations of namespaces as of their last read, and whether a cache has read them.
+    let seen = Mutex<[[UInt8]: (generation: UInt64, isCache: Bool)]>([:])
 
     /// Creates a tier with connections that others can use too, and the keys of their ``RedisConfiguration/prefix``.
     ///
@@ -131,6 +129,7 @@ public final class RedisCacheTier: CacheTier {
         self.connection = connection
         self.prefix = prefix
         self.locksLoads = Mutex(keepsLoadLocks)
+        self.losses = LossDetector(connection, prefix: prefix)
     }
 
     /// Creates a tier with its own connections, and keys as for ``init(_:)``, without connecting yet.
@@ -199,21 +198,20 @@ public final class RedisCacheTier: CacheTier {
                 "the redis tier takes at most \(Self.maximumPayload) bytes per entry, not \(write.payload.count)"
             )
         }
-        let keys = self.keys(namespace)
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             try await self.client.atOnce(writes) { write throws(LockError) in
-                try await self.write(write, at: keys.entry(write.key))
+                try await self.write(one: write, in: namespace)
             }
         }
     }
 
-    private func write(_ write: TierWrite, at key: String) async throws(LockError) -> TierWriteReply {
-        let awaitsReplicas = write.purpose != .expendable
-        // The server has restarted since the writer's read, and may have lost a removal.
-        if case .version(let seen) = write.condition, write.purpose != .storage,
-            try await self.isRestored(seen, at: key)
-        {
-            return .refused(version: seen)
+    private func write(one write: TierWrite, in namespace: String) async throws(LockError) -> TierWriteReply {
+        let key = self.keys(namespace).entry(write.key)
+        var minimum = write.purpose == .storage ? 0 : self.losses.minimum(in: namespace)
+        if case .version(let seen) = write.condition, seen > 0, write.purpose != .storage {
+            // The master may have lost a removal that came after the writer's read.
+            minimum = try await self.losses.minimum(in: namespace, checking: [key])
+            guard seen >= minimum else { return .refused(version: seen) }
         }
         let condition =
             switch write.condition {
@@ -224,33 +222,35 @@ public final class RedisCacheTier: CacheTier {
         let ttl = Self.milliseconds(write.timeToLive)
         let content =
             CacheRecord.times(of: write.payload[...]).map { $0.fresh > .zero ? "fresh" : "expired" } ?? "other"
-        let answer = try await self.change(key, awaitsReplicas: awaitsReplicas) { encoder, isKnown in
-            CacheScripts.write.begin(&encoder, keys: 1, arguments: 5, isKnown: isKnown)
+        let id = WriteID(of: write)
+        let step = Step(
+            key: key,
+            namespace: namespace,
+            keptFor: write.timeToLive,
+            isExpendable: write.purpose == .expendable
+        )
+        let answer = try await self.send(step) { [minimum] encoder, isKnown, window in
+            CacheScripts.write.begin(&encoder, keys: 1, arguments: 9, isKnown: isKnown)
             encoder.part(key)
             encoder.part(condition)
             encoder.part(token)
             encoder.part(ttl)
             encoder.part(write.payload)
             encoder.part(content)
+            encoder.part(Int64(id.number))
+            encoder.part(Int64(clamping: minimum))
+            window.encode(&encoder)
         }
-        guard let parts = answer.reply.elements, parts.count == 2, let version = parts[1].version else {
-            throw CacheFailure.unreadable
-        }
-        let needsReplicas = awaitsReplicas && write.purpose != .queuedChange
-        if parts[0] == .integer(1) {
-            if needsReplicas { try self.requireConfirmations(of: [answer]) }
-            return .written(version: version)
-        }
-        if answer.isRepeat, let record = try await self.record(at: key), record.kind != .tombstone,
-            record.token == write.token, record.payload.elementsEqual(write.payload)
-        {
+        guard let reply = try id.reply(to: answer) else { throw CacheFailure.unreadable }
+        guard case .written(let version) = reply else { return reply }
+        self.note(step, version: version, by: answer)
+        guard !step.isExpendable, write.purpose != .queuedChange else { return reply }
+        if answer.reply.elements?.first == .integer(0), self.connection.configuration.replicas > 0 {
             // The first copy of the call took effect, but its reply was lost, and with it the confirmations.
-            if needsReplicas, self.connection.configuration.replicas > 0 {
-                throw self.shortfall(0, of: UnconfirmedChange())
-            }
-            return .written(version: record.version)
+            throw self.shortfall(0, of: UnconfirmedChange())
         }
-        return .refused(version: version)
+        try self.requireConfirmations(of: [answer])
+        return reply
     }
 
     /// Removes entries; see ``CacheTier/remove(_:in:keepFor:)``.
@@ -266,25 +266,23 @@ public final class RedisCacheTier: CacheTier {
     /// - Throws: `CacheError`; any of the keys may have been removed then.
     public func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
         try CacheLimits.check(keys, in: namespace)
-        let names = self.keys(namespace)
+        let (names, ttl) = (self.keys(namespace), Self.milliseconds(keepFor))
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             let answers = try await self.client.atOnce(keys) { key throws(LockError) in
-                try await self.remove(at: names.entry(key), keepFor: keepFor, awaitsReplicas: true)
+                let step = Step(key: names.entry(key), namespace: namespace, keptFor: keepFor)
+                let answer = try await self.send(step) { encoder, isKnown, window in
+                    CacheScripts.remove.begin(&encoder, keys: 1, arguments: 3, isKnown: isKnown)
+                    encoder.part(step.key)
+                    encoder.part(ttl)
+                    window.encode(&encoder)
+                }
+                if let version = answer.reply.version { self.note(step, version: version, by: answer) }
+                return answer
             }
             let versions = answers.compactMap(\.reply.version)
             guard versions.count == keys.count else { throw CacheFailure.unreadable }
             try self.requireConfirmations(of: answers, removing: keys)
             return versions
-        }
-    }
-
-    /// Leaves a tombstone at a key of the server; the reply is its version.
-    func remove(at key: String, keepFor: Duration, awaitsReplicas: Bool) async throws(LockError) -> RedisClient.Answer {
-        let ttl = Self.milliseconds(keepFor)
-        return try await self.change(key, awaitsReplicas: awaitsReplicas) { encoder, isKnown in
-            CacheScripts.remove.begin(&encoder, keys: 1, arguments: 1, isKnown: isKnown)
-            encoder.part(key)
-            encoder.part(ttl)
         }
     }
 
@@ -316,16 +314,51 @@ public final class RedisCacheTier: CacheTier {
             case .tag(let tag): (names.tag(tag), "tag", "")
             }
         let keys = [names.generations, names.index] + tagKeys
-        let key = tagKeys.first ?? names.generations
+        let step = Step(key: tagKeys.first ?? names.generations, namespace: namespace, keptFor: keepFor)
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
-            let answer = try await self.change(key, awaitsReplicas: true) { encoder, isKnown in
-                CacheScripts.invalidate.begin(&encoder, keys: keys.count, arguments: 3, isKnown: isKnown)
+            let answer = try await self.send(step) { encoder, isKnown, window in
+                CacheScripts.invalidate.begin(&encoder, keys: keys.count, arguments: 5, isKnown: isKnown)
                 for part in keys + [word, String(ttl), prefix] { encoder.part(part) }
+                window.encode(&encoder)
             }
             guard let generation = answer.reply.version else { throw CacheFailure.unreadable }
+            self.note(step, version: generation, by: answer)
             try self.requireConfirmations(of: [answer])
             return generation
         }
+    }
+
+    // MARK: - One change
+
+    /// The change of one key on the server.
+    private struct Step: Sendable {
+        let key: String
+        let namespace: String
+        /// How long the key stays at least.
+        let keptFor: Duration
+        /// Whether its loss would only cost a load.
+        var isExpendable = false
+        let start = ContinuousClock.now
+    }
+
+    /// Runs the script of a change.
+    private func send(_ step: Step, encode: @escaping RedisClient.ExpiringCommand) async throws(LockError)
+        -> RedisClient.Answer
+    {
+        // A call that fails may have taken effect too.
+        defer { self.changes.note(step.key) }
+        let slot = RedisSlot(of: step.key)
+        return try await self.client.sendExpiring(to: .slot(slot), awaitsReplicas: !step.isExpendable, encode)
+    }
+
+    /// Remembers a change that a failover must not undo.
+    private func note(_ step: Step, version: UInt64, by answer: RedisClient.Answer) {
+        guard !step.isExpendable else { return }
+        let end = step.start + min(step.keptFor, Self.longest)
+        self.losses.note(
+            .init(key: step.key, version: version, server: answer.server, keptUntil: end),
+            in: step.namespace
+        )
     }
 
     private static func milliseconds(_ duration: Duration) -> Int64 {

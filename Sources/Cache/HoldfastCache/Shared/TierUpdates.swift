@@ -46,7 +46,8 @@ extension Cache {
         defer { for (name, watch) in zip(names, watches) { tierClient.watches.end(watch, of: name) } }
         let generation = self.generations.current
         let outer = RunningLoader.reading(self.dependents)
-        let lookups = await tierClient.lookUp(names, mayUseReplica: level == .memory)
+        let purpose: TierReadPurpose = level == .confirmed ? .confirmation : .lookup
+        let lookups = await tierClient.lookUp(names, for: purpose, mayUseReplica: level == .memory)
         for (index, lookup) in lookups.enumerated() {
             self.count(lookup)
             if case .unavailable(let error) = lookup { throw error }

@@ -5,7 +5,7 @@
 /// A tier that forwards calls passes it on; see ``CacheTier/read(_:in:for:)``.
 public struct TierReadPurpose: Sendable, Hashable {
     private enum Kind: Hashable {
-        case storage, lookup, inspection
+        case storage, lookup, confirmation, inspection
         case load(timeout: Duration)
     }
 
@@ -15,6 +15,8 @@ public struct TierReadPurpose: Sendable, Hashable {
     package static let storage = TierReadPurpose(kind: .storage)
     /// A cache reads, and no load follows.
     package static let lookup = TierReadPurpose(kind: .lookup)
+    /// A cache reads at the level `confirmed`, so a server that may have been replaced must not answer.
+    package static let confirmation = TierReadPurpose(kind: .confirmation)
     /// An operator looks at entries, so the tier writes nothing.
     package static let inspection = TierReadPurpose(kind: .inspection)
 

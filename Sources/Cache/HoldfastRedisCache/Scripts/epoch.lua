@@ -1,8 +1,13 @@
 -- SPDX-License-Identifier: Apache-2.0
--- Returns the generations of a namespace with an epoch, and renews their time to live.
+-- Returns the generations of a namespace with an epoch, raises their minimum, and renews their time to live.
 --
--- KEYS: the generations of the namespace, the index of its tags. ARGV: 1 to write, 0 to change nothing.
---
--- If the server accepts no writes, the read succeeds all the same.
-if ARGV[1] == '1' then pcall(save, 0) end
+-- KEYS: the generations of the namespace, the index of its tags. ARGV: 'write', 'try' to succeed also on a server that
+-- accepts no writes, or 'read' to change nothing; the minimum that the caller knows.
+generations.minimum = math.max(generations.minimum, tonumber(ARGV[2]))
+generations.current = math.max(generations.current, generations.minimum)
+if ARGV[1] == 'write' then
+  save(0)
+elseif ARGV[1] == 'try' then
+  pcall(save, 0)
+end
 return encoded()

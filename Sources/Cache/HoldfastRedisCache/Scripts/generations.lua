@@ -23,7 +23,7 @@ local function has_evicted() return not reports('stats', 'evicted_keys:0') end
 local function may_evict() return not reports('memory', 'maxmemory_policy:noeviction') or has_evicted() end
 
 local function parse(text)
-  local generations = { current = 0, all = 0, prefixes = {}, exists = text ~= '', is_damaged = text ~= '' }
+  local generations = { current = 0, all = 0, minimum = 0, prefixes = {}, exists = text ~= '', is_damaged = text ~= '' }
   local current, all = string.match(text, '^HFC1M ' .. NUMBER .. ' ' .. NUMBER .. '\n')
   if not current or tonumber(current) >= HIGHEST_VERSION then return generations end
   generations.current, generations.all = tonumber(current), tonumber(all)
@@ -38,6 +38,8 @@ local function parse(text)
       generations.is_damaged = true
     elseif prefix == EPOCH then
       generations.epoch = tonumber(generation)
+    elseif prefix == MINIMUM then
+      generations.minimum = tonumber(generation)
     elseif tonumber(ends) > now then
       local prefixes = generations.prefixes
       prefixes[#prefixes + 1] = { generation = tonumber(generation), ends = tonumber(ends), text = prefix }
@@ -56,6 +58,7 @@ if generations.is_damaged or (not generations.epoch and generations.all == 0 and
   -- Any invalidation may be lost.
   generations.current = math.max(generations.current + 1, math.min(index.current, now + FURTHEST_AHEAD) + 1, now)
   generations.all, generations.epoch, generations.prefixes = generations.current, generations.current, {}
+  generations.minimum = math.min(generations.minimum, generations.current)
   index.minimum = generations.current
 elseif not generations.exists then
   generations.current, generations.epoch = now, now
@@ -73,6 +76,7 @@ local function encoded()
     lines[#lines + 1] = digits(generation) .. ' ' .. digits(ends) .. string.format(' %04d ', #text) .. text .. '\n'
   end
   add(generations.epoch, now + GENERATION_TTL * 1000, EPOCH)
+  if generations.minimum > 0 then add(generations.minimum, now + GENERATION_TTL * 1000, MINIMUM) end
   for _, prefix in ipairs(generations.prefixes) do add(prefix.generation, prefix.ends, prefix.text) end
   return table.concat(lines)
 end

@@ -2,7 +2,7 @@
 -- Invalidates entries by a new generation.
 --
 -- KEYS: the generations of the namespace, the index of its tags; for a tag also its generation and its group. ARGV:
--- 'tag', 'prefix' or 'all'; how long to keep the generation, in ms; the prefix.
+-- 'tag', 'prefix' or 'all'; how long to keep the generation, in ms; the prefix; the window.
 --
 -- Returns the new generation. The generation of a prefix replaces those of longer prefixes that start with it. 'all'
 -- replaces the generations of all prefixes, and is also used when there are too many prefixes. If the generations are
@@ -37,7 +37,7 @@ elseif scope == 'prefix' then
   for _, other in ipairs(generations.prefixes) do
     if string.sub(other.text, 1, #prefix) ~= prefix then kept[#kept + 1] = other end
   end
-  if prefix == '' or prefix == EPOCH or #kept >= MAXIMUM_PREFIXES then scope = 'all' end
+  if prefix == '' or prefix == EPOCH or prefix == MINIMUM or #kept >= MAXIMUM_PREFIXES then scope = 'all' end
   kept[#kept + 1] = { generation = generation, ends = now + keep * 1000, text = prefix }
   generations.prefixes = kept
 end

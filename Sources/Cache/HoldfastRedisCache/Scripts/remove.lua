@@ -1,7 +1,8 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Replaces the value of a key by a tombstone.
 --
--- KEYS: the entry. ARGV: how long to keep the tombstone, in ms. A tombstone that is already there is never shortened.
+-- KEYS: the entry. ARGV: how long to keep the tombstone, in ms; the window. A tombstone that is already there is never
+-- shortened.
 --
 -- Returns the version of the tombstone. A server without free memory gets no additional key: a load whose key is
 -- missing is not stored anyway.

@@ -2,34 +2,37 @@
 -- Writes an entry.
 --
 -- KEYS: the entry. ARGV: 'always' or the expected version (16 digits), the token (20 digits), the time to live in ms,
--- the payload, and what it is: a 'fresh' or an 'expired' entry of a cache, or 'other' bytes.
+-- the payload, and what it is: a 'fresh' or an 'expired' entry of a cache, or 'other' bytes; the id of the write (16
+-- digits) or 0; the minimum of the namespace; the window.
 --
--- Returns { 1, new version }, or { 0, current version } if the condition is not met. An entry that ends before the
--- tombstone it replaces leaves the tombstone for the remaining time. A writer with a higher token may replace an entry
--- with the same or an older base version, because the writer of that entry had lost the lock.
-local base, content = ARGV[1], ARGV[5]
+-- Returns { 1, new version }, or 0 and the version, token and base of the entry if the condition is not met. An entry
+-- that ends before the tombstone it replaces leaves the tombstone for the remaining time. A writer with a higher token
+-- may replace an entry with the same or an older base version, because the writer of that entry had lost the lock.
+local base, content, id, minimum = ARGV[1], ARGV[5], ARGV[6], tonumber(ARGV[7])
+local refusal = { 0, entry.version, entry.token, entry.base == '' and '0' or entry.base }
 local is_empty = entry.kind == 'N' or entry.kind == 'P'
 if base ~= 'always' and is_empty then
   -- What the writer has read is gone. The server may have evicted a tombstone or a newer entry.
   if content ~= 'other' and tonumber(base) ~= 0 and base ~= entry.text then
     -- This changes nothing, and reports a server that could not store the placeholder.
     if entry.kind == 'N' then redis.call('SET', KEYS[1], '', 'XX') end
-    return { 0, 0 }
+    return { 0, 0, '0', '0' }
   end
 elseif base ~= 'always' then
   local have_tokens = entry.token ~= ZERO and ARGV[2] ~= ZERO
-  if have_tokens and entry.token > ARGV[2] then return { 0, entry.version } end
+  if have_tokens and entry.token > ARGV[2] then return refusal end
   if entry.text ~= base then
     local is_outdated = have_tokens and entry.token < ARGV[2] and entry.base <= base
-    if not is_outdated then return { 0, entry.version } end
+    if not is_outdated then return refusal end
     base = entry.base
   end
 end
 local ttl = tonumber(ARGV[3])
-local version = math.max(entry.version + 1, now)
+local version = math.max(entry.version + 1, now, minimum)
 -- The version is odd if the tombstone may be needed again, when an entry with a shorter TTL replaces this one.
 if entry.remaining <= ttl and (version % 2 == 1) ~= (entry.remaining > 0) then version = version + 1 end
 if base == 'always' then base = digits(version) end
+if id ~= '0' then base = id end
 local head = ' ' .. digits(version) .. ' ' .. ARGV[2] .. ' ' .. base
 if entry.remaining > ttl then
   head, ttl = sealed('HFC2G' .. head .. ' ' .. digits(now + ttl * 1000)), entry.remaining

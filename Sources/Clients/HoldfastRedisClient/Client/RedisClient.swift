@@ -18,6 +18,8 @@ package final class RedisClient: Sendable {
         package let confirmations: Int
         /// The receipt of a command that too few replicas confirmed.
         package fileprivate(set) var unconfirmed: ReplicationReceipt?
+        /// The id of the run of the server that has answered an expiring command; `nil` if it does not tell.
+        package fileprivate(set) var server: String?
 
         /// Creates an answer.
         package init(reply: RedisReply, isRepeat: Bool, confirmations: Int = 0) {
@@ -144,9 +146,17 @@ package final class RedisClient: Sendable {
 
     // MARK: - One command
 
+    /// Writes a script call whose last arguments are its window; the flag is that of ``Request/command(_:)``.
+    package typealias ExpiringCommand = @Sendable (inout CommandEncoder, Bool, ExecutionWindow) -> Void
+
+    private enum Content {
+        case request(Request)
+        case expiring(ExpiringCommand)
+    }
+
     /// The state of a command that is being sent, possibly more than once.
     private struct Exchange {
-        let request: Request
+        let content: Content
         let destination: Destination
         let isRepeatable: Bool
         let awaitsReplicas: Bool
@@ -156,6 +166,25 @@ package final class RedisClient: Sendable {
         /// Whether an earlier copy of the command may have taken effect.
         var isRepeat = false
         var route = ClusterRoute()
+        /// The length of the window of an expiring command.
+        var windowLength = ExecutionWindow.initialLength
+        /// Until when the server may run a copy of the command that it has not answered.
+        var mayRunUntil: NIODeadline?
+
+        /// Returns the request for one attempt; `nil` if it needs the server's clock, which is unknown.
+        func request(on connection: CommandConnection) -> Request? {
+            switch self.content {
+            case .request(let request): return request
+            case .expiring(let encode):
+                guard let clock = connection.serverClock.withLock({ $0 }) else { return nil }
+                let (length, deadline) = (self.windowLength, self.deadline)
+                // The window begins when the command is written, which can be after a wait for replicas.
+                return .command { encoder, isKnown in
+                    let now = NIODeadline.now()
+                    encode(&encoder, isKnown, clock.window(from: now, to: min(now + length, deadline)))
+                }
+            }
+        }
     }
 
     /// The next step after an attempt to send a command.
@@ -192,12 +221,52 @@ package final class RedisClient: Sendable {
         _ request: Request
     ) async throws(LockError) -> Answer {
         var exchange = Exchange(
-            request: request,
+            content: .request(request),
             destination: destination,
             isRepeatable: isRepeatable,
             awaitsReplicas: awaitsReplicas,
             deadline: self.deadline
         )
+        return try await self.complete(&exchange)
+    }
+
+    /// Runs a script that has no effect after the call has ended, however it ends.
+    ///
+    /// Each copy of the command has an ``ExecutionWindow``, which ends within the timeout. If a copy gets no reply, the
+    /// call lasts until its window has ended, also if the task is cancelled or a later copy has succeeded.
+    ///
+    /// The first call on a connection takes another round trip to read the server's clock.
+    ///
+    /// - Parameters:
+    ///   - destination: The node of a cluster that the command is for.
+    ///   - awaitsReplicas: Whether to wait for the replicas that the configuration requires.
+    ///   - encode: Writes the command, whose script must check the window before it changes anything.
+    /// - Returns: The reply, never an error reply.
+    /// - Throws: ``LockError``.
+    package func sendExpiring(
+        to destination: Destination,
+        awaitsReplicas: Bool = false,
+        _ encode: @escaping ExpiringCommand
+    ) async throws(LockError) -> Answer {
+        var exchange = Exchange(
+            content: .expiring(encode),
+            destination: destination,
+            isRepeatable: true,
+            awaitsReplicas: awaitsReplicas,
+            deadline: self.deadline
+        )
+        let outcome: Result<Answer, LockError>
+        do throws(LockError) {
+            outcome = .success(try await self.complete(&exchange))
+        } catch {
+            outcome = .failure(error)
+        }
+        if let end = exchange.mayRunUntil { await self.pause(until: end) }
+        return try outcome.get()
+    }
+
+    /// Sends a command until it is answered or its time has ended.
+    private func complete(_ exchange: inout Exchange) async throws(LockError) -> Answer {
         // A late reply closes the connection for all callers, so the last attempt must start slightly before the
         // deadline.
         let lastStart = exchange.deadline - .nanoseconds(min(10_000_000, self.configuration.timeout.nanoseconds / 10))
@@ -225,10 +294,22 @@ package final class RedisClient: Sendable {
         }
         let sentAt = NIODeadline.now()
         guard sentAt < exchange.deadline else { throw self.nothingSent(to: target) }
-        let outcomes = await self.exchange(exchange, with: target)
+        let request = exchange.request(on: target.connection)
+        let outcomes =
+            if let request {
+                await self.send(request, of: exchange, to: target)
+            } else {
+                Outcomes(own: await target.connection.send(.strings(["TIME"]), by: exchange.deadline), confirmations: 0)
+            }
         switch outcomes.own {
         case .success(.error(let line)):
             let error = RedisErrorLine(line)
+            if error.kind == ExecutionWindow.refusal {
+                let time = line.split(separator: " ").last.flatMap { UInt64($0) }.flatMap { $0 < 1 << 60 ? $0 : nil }
+                target.connection.serverClock.withLock { $0 = time.map { .init(time: $0, receivedAt: .now()) } }
+                exchange.windowLength = min(exchange.windowLength * 2, exchange.deadline - sentAt)
+                return .sendLater(error.error)
+            }
             if error.kind == "NOSCRIPT", exchange.isKnown {
                 // The server stores the script when it receives the text.
                 exchange.isKnown = false
@@ -236,9 +317,16 @@ package final class RedisClient: Sendable {
             }
             if try await self.follow(line, from: target.connection, exchange: &exchange) { return .sendAgain }
             return .sendLater(try await self.retryReason(for: error, from: target.connection, sentAt: sentAt))
+        case .success(let reply) where request == nil:
+            guard let time = reply.microseconds else {
+                throw LockError(.storeCorrupted, "the Redis server gave an unexpected reply to TIME")
+            }
+            target.connection.serverClock.withLock { $0 = ServerClockReading(time: time, receivedAt: .now()) }
+            return .sendAgain
         case .success(let reply):
             var answer = Answer(reply: reply, isRepeat: exchange.isRepeat, confirmations: outcomes.confirmations)
             answer.unconfirmed = outcomes.unconfirmed
+            if case .expiring = exchange.content { answer.server = target.connection.report.id }
             return .finish(answer)
         case .failure(let error) where error.code == .notRunning && self.isClusterOpen:
             exchange.route.reset()
@@ -251,7 +339,10 @@ package final class RedisClient: Sendable {
             )
         case .failure(let error):
             guard error.code == .storeUnavailable, exchange.isRepeatable, !self.isOneOfSeveral else { throw error }
-            exchange.isRepeat = true
+            if request != nil {
+                exchange.isRepeat = true
+                exchange.mayRunUntil = min(.now() + exchange.windowLength, exchange.deadline)
+            }
             exchange.route.reset()
             await self.refreshCluster(by: exchange.deadline)
             return .sendLater(error)
@@ -291,8 +382,8 @@ package final class RedisClient: Sendable {
     }
 
     /// Sends a command, after `ASKING` if a redirection requires it, and before `WAIT` if replicas must confirm it.
-    private func exchange(_ exchange: Exchange, with target: Target) async -> Outcomes {
-        let request = exchange.request.encoded(
+    private func send(_ request: Request, of exchange: Exchange, to target: Target) async -> Outcomes {
+        let request = request.encoded(
             isKnown: exchange.isKnown,
             keys: exchange.route.encoding,
             isAlone: target.confirming != nil

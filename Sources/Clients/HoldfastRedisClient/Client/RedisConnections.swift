@@ -72,6 +72,19 @@ package final class RedisConnections: Sendable {
         }
     }
 
+    /// Returns the master that has a key; `nil` if a cluster does not know it yet.
+    package func knownMaster(of key: String) -> RedisMaster? {
+        switch self.servers {
+        case .one(let master): master
+        case .cluster(let cluster): cluster.knownMaster(of: RedisSlot(of: key))
+        }
+    }
+
+    /// Whether a cluster has closed its connections to a node, because it is no master any more.
+    package func isRetired(_ master: RedisMaster) -> Bool {
+        if case .cluster(let cluster) = self.servers { !cluster.knownNodes.contains { $0 === master } } else { false }
+    }
+
     /// Closes all connections permanently.
     package func close() {
         self.connector.close()

@@ -32,6 +32,8 @@ package final class CommandConnection: RedisConnectionDelegate {
     private let keyspace = Mutex(Keyspace())
     /// The promises of callers that wait for the connection.
     private let openings = Mutex<[ObjectIdentifier: EventLoopPromise<Void>]>([:])
+    /// The clock of the connected server; `nil` until a command has needed it.
+    let serverClock = Mutex<ServerClockReading?>(nil)
     private let isAwake = Atomic(false)
     private let hasAnswered = Atomic(false)
     private let wasOpen = Atomic(false)
@@ -74,6 +76,12 @@ package final class CommandConnection: RedisConnectionDelegate {
     /// The address of the master that Sentinels reported last, if they are used.
     var found: RedisAddress? { self.connection.found }
 
+    /// The address that the connection leads to, if Sentinels reported it.
+    var target: RedisAddress? { self.connection.target }
+
+    /// Asks the Sentinels, if they are used.
+    var sentinels: SentinelClient? { self.connection.sentinels }
+
     /// The error for commands that were not sent because there is no connection.
     var unsent: LockError { self.connection.unsent }
 
@@ -81,7 +89,7 @@ package final class CommandConnection: RedisConnectionDelegate {
     package var isReady: Bool { self.connection.channel != nil }
 
     /// A number that differs for each time that the connection is opened; `nil` if it is not ready.
-    var session: Int? { self.connection.session }
+    package var session: Int? { self.connection.session }
 
     /// The event loop of the connection.
     package var loop: any EventLoop { self.connection.loop }
@@ -560,6 +568,7 @@ package final class CommandConnection: RedisConnectionDelegate {
         self.hasAnswered.store(false, ordering: .relaxed)
         // The next connection may lead to another server.
         self.keyspace.withLock { ($0.finding, $0.nextProbe) = (.unknown, .distantPast) }
+        self.serverClock.withLock { $0 = nil }
         let promises = self.pending.withLock { pending in
             pending.joinsCalls = false
             return isRefusal || self.failsFast ? pending.failAll() : pending.connectionLost()

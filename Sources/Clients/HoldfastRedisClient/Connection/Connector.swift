@@ -18,7 +18,8 @@ package struct Connector: Sendable {
     /// The event loop of the connections.
     package let loop: any EventLoop
     private let security: TransportSecurity?
-    private let sentinelClient: SentinelClient?
+    /// Asks the Sentinels, if they are used.
+    let sentinelClient: SentinelClient?
     /// Receives warnings about the configuration of the server.
     let warnings: ServerWarnings?
 

@@ -58,6 +58,9 @@ final class RedisConnection: Sendable {
     var loop: any EventLoop { self.connector.loop }
     /// The address of the master that Sentinels reported last, if they are used.
     var found: RedisAddress? { self.connector.found }
+    /// The address that the connection leads to, if Sentinels reported it.
+    var target: RedisAddress? { self.state.withLock { $0.target } }
+    var sentinels: SentinelClient? { self.connector.sentinelClient }
     private var configuration: RedisConfiguration { self.connector.configuration }
 
     /// Sets the delegate.

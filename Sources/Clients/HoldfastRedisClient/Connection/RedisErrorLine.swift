@@ -134,6 +134,7 @@ package struct RedisErrorLine: Error, Hashable {
         "NOSCRIPT": (.here, .storeUnavailable, "it lost its scripts; they are sent again"),
         "BUSY": (.here, .storeUnavailable, "a script of another client has been running for too long; see SCRIPT KILL"),
         "LOADING": (.here, .storeUnavailable, "it is loading its data; wait until it is ready"),
+        ExecutionWindow.refusal: (.here, .storeUnavailable, "the command has arrived too late, and was not run"),
         "TRYAGAIN": (.here, .storeUnavailable, "keys are moving between cluster nodes; try again"),
         "CLUSTERDOWN": (.here, .storeUnavailable, "the cluster does not serve all slots; see CLUSTER INFO"),
         "MASTERDOWN": (.elsewhere, .storeUnavailable, "it is a replica without its master; connect to the master"),

@@ -59,6 +59,9 @@ package struct ReplicaProgress: Sendable {
         guard Handshake.field("role", of: info) == "slave", self.replicas.contains(address),
             Handshake.field("master_replid", of: info) == self.history
         else { return "it does not follow this master" }
+        guard Handshake.field("replica_announced", of: info) != "0" else {
+            return "it is hidden from clients (replica-announced no)"
+        }
         guard Handshake.field("master_link_status", of: info) == "up" else { return "it is cut off from its master" }
         guard let offset = Handshake.field("slave_repl_offset", of: info).flatMap({ Int64($0) }),
             let sample = self.samples.last(where: { $0.offset <= offset })

@@ -23,6 +23,8 @@ final class SentinelClient: Sendable {
         var onFind: (@Sendable (RedisAddress) -> Void)?
         /// The last address that a Sentinel announced.
         var announced: RedisAddress?
+        /// The callers that wait for the next poll; `nil` while none is running.
+        var nextPoll: [CheckedContinuation<RedisAddress?, Never>]?
         var isWatching = false
         var isClosed = false
     }
@@ -110,7 +112,39 @@ final class SentinelClient: Sendable {
         return promise.futureResult
     }
 
-    private func ask(_ done: @escaping @Sendable (MasterReport?, [SentinelAnswer]) -> Void) {
+    /// Returns the master by the answers of all Sentinels that can be reached; `nil` unless most of them name one.
+    ///
+    /// They are asked after the call has begun. Callers that arrive during one poll share the next one.
+    func poll() async -> RedisAddress? {
+        await withCheckedContinuation { continuation in
+            let isRunning = self.state.withLock { state in
+                defer { state.nextPoll?.append(continuation) }
+                guard state.nextPoll == nil else { return true }
+                state.nextPoll = []
+                return false
+            }
+            if !isRunning { self.runPoll() }
+        }
+    }
+
+    private func runPoll() {
+        let callers = self.state.withLock { state in
+            let callers = state.nextPoll ?? []
+            state.nextPoll = callers.isEmpty ? nil : []
+            return callers
+        }
+        guard !callers.isEmpty else { return }
+        // One Sentinel knows of a failover before the others, and another process may have heard it from that one.
+        self.ask(awaitingAll: true) { report, answers in
+            let isKnown = answers.count { $0.report != nil } > answers.count / 2
+            let address = isKnown ? report?.address : nil
+            if let address, address != self.found { self.note(address) }
+            for caller in callers { caller.resume(returning: address) }
+            self.loop.execute { self.runPoll() }
+        }
+    }
+
+    private func ask(awaitingAll: Bool = false, _ done: @escaping @Sendable (MasterReport?, [SentinelAnswer]) -> Void) {
         let name = self.sentinels.name
         let command = RedisCommand<MasterReport?> { encoder, _ in
             encoder.command(["SENTINEL", "MASTER", name])
@@ -118,8 +152,14 @@ final class SentinelClient: Sendable {
             MasterReport(answer.reply)
         }
         let announced = self.state.withLock { $0.announced }
-        let collector = AnswerCollector(count: self.connections.count, announced: announced, done: done)
-        let deadline = NIODeadline.now() + .nanoseconds(self.timeout.nanoseconds)
+        let collector = AnswerCollector(
+            count: self.connections.count,
+            announced: announced,
+            awaitsAll: awaitingAll,
+            done: done
+        )
+        // A caller can wait for the rest of one poll and for the next one.
+        let deadline = NIODeadline.now() + .nanoseconds(self.timeout.nanoseconds / (awaitingAll ? 2 : 1))
         for (index, connection) in self.connections.enumerated() {
             connection.run(command, by: deadline) { collector.put(SentinelAnswer($0), at: index) }
         }
@@ -174,15 +214,17 @@ final class SentinelClient: Sendable {
 
         private let state: Mutex<State>
         private let announced: RedisAddress?
+        private let awaitsAll: Bool
 
-        init(count: Int, announced: RedisAddress?, done: @escaping Done) {
-            self.announced = announced
+        init(count: Int, announced: RedisAddress?, awaitsAll: Bool, done: @escaping Done) {
+            (self.announced, self.awaitsAll) = (announced, awaitsAll)
             self.state = Mutex(State(answers: Array(repeating: nil, count: count), done: done))
         }
 
         func put(_ answer: SentinelAnswer, at index: Int) {
             let outcome = self.state.withLock { state -> Outcome? in
                 state.answers[index] = answer
+                if self.awaitsAll, state.answers.contains(nil) { return nil }
                 let reports = state.answers.map { answer -> MasterReport?? in answer.map(\.report) }
                 guard let done = state.done, let choice = MasterReport.choice(reports, announced: self.announced) else {
                     return nil

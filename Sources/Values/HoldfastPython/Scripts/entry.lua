@@ -2,9 +2,9 @@
 -- Reads an entry: the plain value of the partner at the first key, and the note of Holdfast about it at the second.
 --
 -- The note has five numbers of 20 digits: the version; the fencing token; the base, the version that the writer
--- expected to replace; when the value ends, 0 for never; and until when a removal rejects older values. Times are in
--- µs. The digest of the value follows, with 40 digits, and the envelope without the value, which is empty for a value
--- of the partner.
+-- expected to replace, or the id of its write; when the value ends, 0 for never; and until when a removal rejects older
+-- values. Times are in µs. The digest of the value follows, with 40 digits, and the envelope without the value, which
+-- is empty for a value of the partner.
 local NO_VALUE = string.rep('-', 40)
 -- How much the noted end of a value may differ from that of Redis, which counts in ms.
 local TOLERANCE = 5000

@@ -2,7 +2,7 @@
 -- Invalidates entries by a new generation.
 --
 -- KEYS: the generations of the namespace; for a tag also the generation of the tag. ARGV: 'tag', 'prefix' or 'all'; how
--- long to keep the generation, in ms; the prefix. Returns the new generation.
+-- long to keep the generation, in ms; the prefix; the window. Returns the new generation.
 --
 -- The generations are a hash: current, the highest one; all, that of the last invalidation of everything; and for each
 -- prefix, after the letter p, its generation and its end in µs. The generation of a prefix replaces those of longer

@@ -1,8 +1,8 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Removes a value, and remembers that.
 --
--- KEYS: the value, the note. ARGV: for how long to reject values that were loaded before, in ms. Returns the new
--- version.
+-- KEYS: the value, the note. ARGV: for how long to reject values that were loaded before, in ms; the window.
+-- Returns the new version.
 local entry = read_entry()
 redis.call('DEL', KEYS[1])
 entry.version = math.max(entry.version + 1, now)

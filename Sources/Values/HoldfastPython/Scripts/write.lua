@@ -2,12 +2,13 @@
 -- Writes an entry.
 --
 -- KEYS: the value, the note, the generations. ARGV: 'always' or the expected version (20 digits), the token (20 digits),
--- the TTL in ms, the invalidation generation (20 digits), the head of the envelope, what to store, the value.
+-- the TTL in ms, the invalidation generation (20 digits), the head of the envelope, what to store, the value,
+-- the id of the write (20 digits, all 0 for none), the window.
 -- What to store is 'none', 'value', or 'dated' for a value after the metadata of dogpile.cache, which contain the time.
 --
--- Returns { 1, new version }, or { 0, current version } if the condition is not met, or if something was invalidated
--- after the value was loaded: the partner does not know generations and would read it. Without a head and a value, the
--- write is a removal that has to be remembered for its TTL.
+-- Returns { 1, new version }, or 0 and the version, token and base of the entry if the condition is not met, or if
+-- something was invalidated after the value was loaded: the partner does not know generations and would read it. Without
+-- a head and a value, the write is a removal that has to be remembered for its TTL.
 local entry = read_entry()
 local condition, token, ttl, head = ARGV[1], ARGV[2], tonumber(ARGV[3]), ARGV[5]
 local has_value, base, is_refused = ARGV[6] ~= 'none', condition, false
@@ -32,10 +33,10 @@ if is_lost and head ~= '' and tonumber(ARGV[4]) < 2 ^ 53 then
 end
 if is_refused then
   if entry.is_changed then save(entry) end
-  return { 0, entry.version }
+  return { 0, entry.version, entry.token, entry.base }
 end
 entry.version = math.max(entry.version + 1, now)
-entry.base = condition == 'always' and digits(entry.version) or base
+entry.base = condition == 'always' and digits(entry.version) or ARGV[8] ~= ZERO and ARGV[8] or base
 entry.token, entry.head, entry.ends, entry.digest = token, head, now + ttl * 1000, NO_VALUE
 if has_value then
   local value = ARGV[7]

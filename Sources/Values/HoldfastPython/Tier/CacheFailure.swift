@@ -2,6 +2,7 @@
 
 import HoldfastCache
 import HoldfastCore
+import HoldfastRedisCache
 
 extension LockError {
     /// The error for callers of the cache.
@@ -12,7 +13,7 @@ extension LockError {
             case .storeRefused, .storeCorrupted: .tierRefused
             default: .tierUnavailable
             }
-        return CacheError(code, self.message, underlying: self)
+        return CacheError(code, self.message, underlying: self.leavesTierUsable ? UnconfirmedChange() : self)
     }
 
     /// The error for a reply that no Redis server sends.

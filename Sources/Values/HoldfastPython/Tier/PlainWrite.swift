@@ -2,14 +2,16 @@
 
 import HoldfastCache
 import HoldfastCore
+import HoldfastRedisCache
 import HoldfastRedisClient
 
 /// A write of a shared cache, taken apart into the plain value for the partner and the note for Holdfast.
 struct PlainWrite: Sendable {
     /// What the shared cache wrote.
-    let original: TierWrite
+    private let original: TierWrite
     /// The key on the server.
     let key: String
+    let id: WriteID
     /// The plain value; `nil` if the key has none from now on.
     private let value: ValueSeal.Closed?
     /// The envelope without the value; empty for a removal.
@@ -46,6 +48,7 @@ struct PlainWrite: Sendable {
             )
         }
         self.original = write
+        self.id = WriteID(of: write)
         self.key = tier.keys(namespace).value(write.key)
         self.generation = envelope.generation
         let isFresh = envelope.freshFor > 0
@@ -73,6 +76,7 @@ struct PlainWrite: Sendable {
         encoder.part(self.head)
         encoder.part(self.value.map { $0.isDated ? "dated" : "value" } ?? "none")
         encoder.part(self.value?.bytes ?? [])
+        encoder.part(Self.digits(self.id.number))
     }
 
     /// A number with as many digits as the largest one, so that strings compare like numbers.

@@ -39,7 +39,7 @@ extension PythonCacheTier {
         }
     }
 
-    func reading(of keys: [String], in namespace: String, for purpose: TierReadPurpose = .lookup)
+    private func reading(of keys: [String], in namespace: String, for purpose: TierReadPurpose)
         async throws(LockError) -> TierReading
     {
         let names = self.keys(namespace)
@@ -47,7 +47,8 @@ extension PythonCacheTier {
         // A note is read before its value, so that a change in between makes them differ.
         let replies = try await self.readInOrder(
             [["HGETALL", names.generations], ["TIME"]] + valueKeys.map { ["GET", names.note($0)] }
-                + valueKeys.map { ["PTTL", $0] } + valueKeys.map { Self.get($0) }
+                + valueKeys.map { ["PTTL", $0] } + valueKeys.map { Self.get($0) },
+            isConfirmed: purpose == .confirmation
         )
         guard replies.count == 2 + 3 * keys.count, let time = replies[1].elements, time.count == 2,
             let seconds = time[0].text.flatMap({ Int64($0) }), let rest = time[1].text.flatMap({ Int64($0) }),
@@ -220,7 +221,13 @@ extension PythonCacheTier {
             cursor = page.next
             var keys = page.keys
             if case .tag(let tag) = scope { keys = try await self.keys(keys, with: tag, in: namespace) }
-            if !keys.isEmpty { _ = try await self.client.run(["UNLINK"] + keys.map { names.value($0) }) }
+            guard !keys.isEmpty else { continue }
+            let valueKeys = keys.map { names.value($0) }
+            _ = try await self.client.sendExpiring(to: .any) { encoder, isKnown, window in
+                PythonTierScripts.delete.begin(&encoder, keys: valueKeys.count, arguments: 2, isKnown: isKnown)
+                for key in valueKeys { encoder.part(key) }
+                window.encode(&encoder)
+            }
         }
     }
 

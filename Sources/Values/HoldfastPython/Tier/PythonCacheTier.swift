@@ -102,6 +102,8 @@ public final class PythonCacheTier: CacheTier {
         var configuration = connection.configuration
         // An invalidated value that stays on the server is valid again when its note is evicted.
         if deletesInvalidated { configuration.allowsEviction = true }
+        // Changes do not wait for replicas here.
+        configuration.replicas = 0
         do throws(LockError) {
             self.access = try RedisConnections(
                 configuration,
@@ -119,9 +121,9 @@ public final class PythonCacheTier: CacheTier {
     var client: RedisClient { self.access.client }
 
     /// Sends reading commands, and no others in between.
-    func readInOrder(_ commands: [[String]]) async throws(LockError) -> [RedisReply] {
+    func readInOrder(_ commands: [[String]], isConfirmed: Bool) async throws(LockError) -> [RedisReply] {
         guard case .one(let master) = self.access.servers else { return [] }
-        let replies = try await self.client.read(on: master.connection, commands)
+        let replies = try await self.client.read(on: master, commands, isConfirmed: isConfirmed)
         for case .error(let line) in replies {
             let error = RedisErrorLine(line)
             // A value of another type belongs to the partner and is no entry of a cache.
@@ -166,23 +168,14 @@ public final class PythonCacheTier: CacheTier {
         let keys = self.keys(namespace)
         return try await withCacheErrors { () async throws(LockError) in
             try await self.client.concurrently(plain) { write throws(LockError) in
-                let answer = try await self.client.send(to: .any) { encoder, isKnown in
-                    PythonTierScripts.write.begin(&encoder, keys: 3, arguments: 7, isKnown: isKnown)
+                let answer = try await self.client.sendExpiring(to: .any) { encoder, isKnown, window in
+                    PythonTierScripts.write.begin(&encoder, keys: 3, arguments: 10, isKnown: isKnown)
                     for key in [write.key, keys.note(write.key), keys.generations] { encoder.part(key) }
                     write.encode(&encoder)
+                    window.encode(&encoder)
                 }
-                guard let parts = answer.reply.elements, parts.count == 2, let version = parts[1].version else {
-                    throw .unreadableReply
-                }
-                if parts[0] == .integer(1) { return .written(version: version) }
-                if answer.isRepeat {
-                    let present = try await self.reading(of: [write.original.key], in: namespace).entries.first
-                    // The first copy of the call took effect, but its reply was lost.
-                    if let present, present.payload == write.original.payload {
-                        return .written(version: present.version)
-                    }
-                }
-                return .refused(version: version)
+                guard let reply = try write.id.reply(to: answer) else { throw .unreadableReply }
+                return reply
             }
         }
     }
@@ -201,11 +194,12 @@ public final class PythonCacheTier: CacheTier {
         return try await withCacheErrors { () async throws(LockError) in
             try await self.client.concurrently(keys) { key throws(LockError) in
                 let valueKey = names.value(key)
-                let answer = try await self.client.send(to: .any) { encoder, isKnown in
-                    PythonTierScripts.remove.begin(&encoder, keys: 2, arguments: 1, isKnown: isKnown)
+                let answer = try await self.client.sendExpiring(to: .any) { encoder, isKnown, window in
+                    PythonTierScripts.remove.begin(&encoder, keys: 2, arguments: 3, isKnown: isKnown)
                     encoder.part(valueKey)
                     encoder.part(names.note(valueKey))
                     encoder.part(keepFor.redisMilliseconds)
+                    window.encode(&encoder)
                 }
                 guard let version = answer.reply.version else { throw .unreadableReply }
                 return version
@@ -236,12 +230,13 @@ public final class PythonCacheTier: CacheTier {
             case .tag(let tag): ([names.generations, names.tag(tag)], "tag", "")
             }
         return try await withCacheErrors { () async throws(LockError) in
-            let answer = try await self.client.send(to: .any) { encoder, isKnown in
-                PythonTierScripts.invalidate.begin(&encoder, keys: keys.count, arguments: 3, isKnown: isKnown)
+            let answer = try await self.client.sendExpiring(to: .any) { encoder, isKnown, window in
+                PythonTierScripts.invalidate.begin(&encoder, keys: keys.count, arguments: 5, isKnown: isKnown)
                 for key in keys { encoder.part(key) }
                 encoder.part(word)
                 encoder.part(keepFor.redisMilliseconds)
                 encoder.part(prefix)
+                window.encode(&encoder)
             }
             guard let generation = answer.reply.version else { throw .unreadableReply }
             if self.deletesInvalidated { try await self.delete(scope, in: namespace) }

@@ -2,6 +2,7 @@
 
 import HoldfastCache
 import HoldfastCore
+import HoldfastRedisCache
 import HoldfastRedisClient
 
 /// The Lua scripts of the tier, for operations that must be atomic.
@@ -16,13 +17,15 @@ enum PythonTierScripts {
 
         """
     private static let common = constants + text(PackageResources.common_lua)
-    private static let entry = common + text(PackageResources.entry_lua)
+    private static let entry = text(PackageResources.entry_lua)
+    private static let change = common + CacheScripts.window
 
-    static let read = RedisScript(entry + text(PackageResources.read_lua), keys: 2, arguments: 1)
-    static let write = RedisScript(entry + text(PackageResources.write_lua), keys: 3, arguments: 7)
-    static let remove = RedisScript(entry + text(PackageResources.remove_lua), keys: 2, arguments: 1)
+    static let read = RedisScript(common + entry + text(PackageResources.read_lua), keys: 2, arguments: 1)
+    static let write = RedisScript(change + entry + text(PackageResources.write_lua), keys: 3, arguments: 10)
+    static let remove = RedisScript(change + entry + text(PackageResources.remove_lua), keys: 2, arguments: 3)
     static let begin = RedisScript(common + text(PackageResources.begin_lua), keys: 1, arguments: 0)
-    static let invalidate = RedisScript(common + text(PackageResources.invalidate_lua), keys: 1, arguments: 3)
+    static let invalidate = RedisScript(change + text(PackageResources.invalidate_lua), keys: 1, arguments: 5)
+    static let delete = RedisScript(change + text(PackageResources.delete_lua), keys: 1, arguments: 2)
 
     private static func text(_ file: [UInt8]) -> String { String(decoding: file, as: UTF8.self) }
 }

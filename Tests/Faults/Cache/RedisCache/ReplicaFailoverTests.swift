@@ -85,7 +85,7 @@ struct ReplicaFailoverTests {
     }
 
     @Test(.row("R9"), arguments: Kind.allCases, [0, 1])
-    func `a failover to a lagging replica brings back a removed entry, unless the removal waits for replicas`(
+    func `a failover to a lagging replica brings back no entry whose removal a running process knows of`(
         kind: Kind,
         replicas: Int
     ) async throws {
@@ -100,12 +100,44 @@ struct ReplicaFailoverTests {
             // The repetition of the removal reaches the old master too.
             try await Task.sleep(for: .seconds(1))
             try await servers.failOver()
-            guard !isDone else { return #expect(try await servers.find() == "old") }
             try await eventually("the removal is not repeated") {
                 #expect((try? await caches[0].reread("k")) == nil)
                 return try await servers.find() == nil
             }
             try await servers.recover()
+        }
+    }
+
+    @Test(.row("R9"), arguments: Kind.allCases)
+    func `a planned failover keeps the entries, also for a process that has changed some`(kind: Kind) async throws {
+        let servers = try await Deployment(kind, key: "hfc:faults:k")
+        try await withSharedCaches(1, url: servers.url + "?timeout=3s") { caches in
+            try await caches[0].set("kept", for: "k")
+            try await caches[0].invalidate(tag: "other")
+            try await servers.catchUp()
+            if kind == .cluster {
+                try servers.replicas[0].execute("CLUSTER", "FAILOVER")
+            } else {
+                try await servers.failOver()
+            }
+            try await eventually("no failover") { servers.replicas.contains { Deployment.role(of: $0) == "master" } }
+            try await eventually { (try? await caches[0].get("k", consistency: .confirmed)) == "kept" }
+            #expect(try await servers.find() == "kept")
+        }
+    }
+
+    @Test(.row("R9"))
+    func `a confirmed read behind Sentinel needs most Sentinels, and other reads do not`() async throws {
+        let servers = try await RedisSentinelServers()
+        try await withSharedCaches(1, url: servers.url + "?timeout=3s") { caches in
+            try await caches[0].set("1", for: "k")
+            servers.killSentinel(0)
+            #expect(try await caches[0].get("k", consistency: .confirmed) == "1")
+            servers.killSentinel(1)
+            for _ in 0..<4 {
+                await #expect(throws: CacheError.self) { try await caches[0].get("k", consistency: .confirmed) }
+            }
+            #expect(try await caches[0].reread("k") == "1")
         }
     }
 

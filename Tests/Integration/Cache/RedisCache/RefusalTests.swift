@@ -64,7 +64,7 @@ struct RefusalTests {
 
     @Test(arguments: [
         ("-evalsha", "+evalsha"), ("-set", "ACL LOG"), ("-getrange", "ACL LOG"), ("resetkeys", "~cache"),
-        ("-time", "ACL LOG"),
+        ("-time", "+time"),
     ])
     func `a permission that lacks is named`(rule: String, advice: String) async throws {
         let user = try await User([rule])

@@ -155,7 +155,8 @@ struct ReplicaTests {
         await #expect(throws: Never.self) { try await shards.read(["k"], in: "sharded") }
         try await Self.withCache(url) { cache, _, tier in
             await #expect(throws: Never.self) { try await cache.saveKeys() }
-            let report = TierWrite(key: "k", payload: [1], timeToLive: .seconds(60))
+            var report = TierWrite(key: "k", payload: [1], timeToLive: .seconds(60))
+            report.purpose = .expendable
             await #expect(throws: Never.self) { try await tier.write([report], in: "holdfast:reports") }
         }
     }
@@ -251,7 +252,7 @@ struct ReplicaTests {
         }
     }
 
-    @Test(arguments: ["lagging", "cut off", "promoted", "paused", "killed"])
+    @Test(arguments: ["lagging", "cut off", "hidden", "promoted", "paused", "killed"])
     func `a replica that is out of order is left, and its state says why`(fault: String) async throws {
         let pair = try await Pair()
         try await Self.withCache(pair.url("reads=replicas&replica-timeout=1s")) { cache, _, tier in
@@ -260,6 +261,12 @@ struct ReplicaTests {
             switch fault {
             case "lagging": pair.link.hold()
             case "cut off": try pair.replica.cutOff()
+            case "hidden":
+                try pair.replica.execute("CONFIG", "SET", "replica-announced", "no")
+                try await eventually("it is still read") {
+                    try await cache.reread("k") == "1"
+                        && tier.replicas.contains { $0.problem?.contains("hidden") == true }
+                }
             case "promoted": try pair.replica.execute("REPLICAOF", "NO", "ONE")
             case "paused": pair.replica.pause()
             default: pair.replica.kill()
@@ -278,6 +285,7 @@ struct ReplicaTests {
             switch fault {
             case "lagging": pair.link.pass()
             case "cut off": try pair.replica.rejoin()
+            case "hidden": try pair.replica.execute("CONFIG", "SET", "replica-announced", "yes")
             case "promoted": try pair.replica.execute("REPLICAOF", "127.0.0.1", "\(pair.master.port)")
             case "paused": pair.replica.resume()
             default: try await pair.replica.start()

@@ -6,6 +6,7 @@ import HoldfastPython
 import HoldfastRedisCache
 import HoldfastTestSupport
 import HoldfastTesting
+import RedisTestSupport
 import Testing
 
 /// Among Holdfast processes the plain layout keeps all guarantees of a tier.
@@ -29,6 +30,33 @@ struct PythonTierContractTests {
                 return EnvelopingTier(tier: tier)
             }
         )
+    }
+
+    @Test(arguments: [false, true])
+    func `a write or a removal has no effect after its call has ended`(isRemoval: Bool) async throws {
+        let server = try await SharedServers.redis.value
+        let (detour, prefix) = (try await Detour(to: server.port), SharedServers.uniqueName("late") + ":")
+        let partner = PythonPartner(name: "bytes", keys: PythonKeyRule(prefix: prefix), values: PythonValueRule(.json))
+        let tier = EnvelopingTier(
+            tier: try PythonCacheTier(RedisCacheConnection(url: detour.url + "?timeout=60s"), partner: partner)
+        )
+        @Sendable func change() async throws {
+            guard isRemoval else {
+                _ = try await tier.put(CacheEntry.write("k", "late"))
+                return
+            }
+            _ = try await tier.remove(["k"], in: "n", keepFor: .seconds(600))
+        }
+        // The server knows the script.
+        try await change()
+        detour.keepRequest(containing: "EVALSHA")
+        let call = Task { try await change() }
+        try await eventually { detour.hasRequest }
+        detour.cut()
+        try await call.value
+        _ = try await tier.put(CacheEntry.write("k", "next"))
+        try await detour.deliver()
+        #expect(try await tier.get("k").payload == Array("next".utf8))
     }
 }
 

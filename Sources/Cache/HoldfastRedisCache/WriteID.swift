@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import HoldfastCache
+package import HoldfastCore
+package import HoldfastRedisClient
+
+/// Lets a conditional write that is sent twice recognise the entry of its first copy.
+///
+/// A write with a fencing token is known by that. Any other stores an id in place of its base version, which only counts
+/// between two tokens. The id has 16 digits: 9, the last 7 digits of the expected version, and 8 random ones.
+package struct WriteID: Sendable {
+    private static let lowest: UInt64 = 9_000_000_000_000_000
+    private static let randoms: UInt64 = 100_000_000
+
+    /// The number to store as the base version; 0 if the write has no id.
+    package let number: UInt64
+    private let condition: TierWrite.Condition
+    private let token: UInt64
+    private let isExpendable: Bool
+
+    /// Creates the id of a write.
+    package init(of write: TierWrite) {
+        (self.condition, self.token, self.isExpendable) = (write.condition, write.token, write.purpose == .expendable)
+        guard case .version(let expected) = write.condition, write.token == 0 else {
+            self.number = 0
+            return
+        }
+        self.number = Self.lowest + expected % 10_000_000 * Self.randoms + .random(in: 0..<Self.randoms)
+    }
+
+    /// Reads the answer of a script that writes: 1 and the new version, or 0 and version, token and base of the entry.
+    ///
+    /// - Returns: The reply to the write; `nil` if the answer has another form.
+    /// - Throws: ``LockError`` if an earlier copy may have been written and replaced since. A refusal would make the
+    ///   caller apply its change a second time.
+    package func reply(to answer: RedisClient.Answer) throws(LockError) -> TierWriteReply? {
+        guard let parts = answer.reply.elements, parts.count >= 2, let version = parts[1].version else { return nil }
+        if parts[0] == .integer(1) { return .written(version: version) }
+        guard answer.isRepeat, case .version(let expected) = self.condition else { return .refused(version: version) }
+        let numbers = parts.dropFirst(2).compactMap { $0.text.flatMap { UInt64($0) } }
+        guard numbers.count == 2 else { return nil }
+        let (token, base) = (numbers[0], numbers[1])
+        let isUnchanged = version == expected
+        let isOwn = self.token == 0 ? base == self.number : token == self.token && base <= expected
+        if isOwn, !isUnchanged { return .written(version: version) }
+        // Another write has replaced the expected version itself, so no copy of this one has.
+        let isBeaten = base == expected && version != 0 || base / Self.randoms == self.number / Self.randoms
+        guard isUnchanged || isBeaten || self.token != 0 || self.isExpendable else {
+            throw LockError(
+                .storeUnavailable,
+                "the reply to a write was lost, and the entry has changed since; the write may have taken effect"
+            )
+        }
+        return .refused(version: version)
+    }
+}
