@@ -50,6 +50,24 @@ package final class MemoryTier: CacheTier {
             self.prefixes = [:]
         }
 
+        mutating func add(_ new: Invalidation, of scope: InvalidationScope, at now: ContinuousClock.Instant) {
+            self.current = new.generation
+            switch scope {
+            case .all: self.setAll(new.generation)
+            case .tag(let tag):
+                let bytes = Array(tag.utf8)
+                let end = max(new.end, self.tags[bytes]?.end ?? new.end)
+                self.tags[bytes] = Invalidation(generation: new.generation, end: end)
+            case .prefix(let prefix):
+                let bytes = Array(prefix.utf8)
+                self.prefixes = self.prefixes.filter { $0.value.end > now && !$0.key.starts(with: bytes) }
+                if bytes.isEmpty || self.prefixes.count >= CacheLimits.maximumPrefixes {
+                    self.setAll(new.generation)
+                } else {
+                    self.prefixes[bytes] = new
+                }
+            }
+        }
     }
 
     private struct State {
@@ -272,26 +290,9 @@ package final class MemoryTier: CacheTier {
             state.grow(by: Self.overhead, at: now)
             let generation = state.next()
             let end = now.advanced(by: Self.clampedTTL(keepFor))
-            var known = state.namespaces[Array(namespace.utf8)] ?? Namespace()
-            known.current = generation
-            switch scope {
-            case .all: known.setAll(generation)
-            case .tag(let tag):
-                let bytes = Array(tag.utf8)
-                known.tags[bytes] = Invalidation(
-                    generation: generation,
-                    end: max(end, known.tags[bytes]?.end ?? end)
-                )
-            case .prefix(let prefix):
-                let bytes = Array(prefix.utf8)
-                known.prefixes = known.prefixes.filter { $0.value.end > now && !$0.key.starts(with: bytes) }
-                if bytes.isEmpty || known.prefixes.count >= CacheLimits.maximumPrefixes {
-                    known.setAll(generation)
-                } else {
-                    known.prefixes[bytes] = Invalidation(generation: generation, end: end)
-                }
-            }
-            state.namespaces[Array(namespace.utf8)] = known
+            // In place, because a change of a copy would copy all tags.
+            state.namespaces[Array(namespace.utf8), default: Namespace()]
+                .add(Invalidation(generation: generation, end: end), of: scope, at: now)
             return generation
         }
     }

@@ -40,6 +40,17 @@ struct MemoryTierTests {
         #expect(try tier.read(["0"], in: "n").entries.first?.payload != nil)
     }
 
+    /// Takes less than a second, and many minutes if each call goes through the earlier tags.
+    @Test("adds a tag without work for the earlier ones", .timeLimit(.minutes(1)))
+    func addsTagsInPlace() throws {
+        let tier = MemoryTier(clock: self.clock)
+        for tag in 0..<120_000 {
+            try Task.checkCancellation()
+            _ = try tier.invalidate(.tag("\(tag)"), in: "n", keepFor: .seconds(600))
+        }
+        #expect(try tier.marks(of: ["0", "119999"], in: "n") == [1, 120_000])
+    }
+
     @Test("invalidates everything when it forgets tags")
     func boundsTags() throws {
         let tier = MemoryTier(maximumSize: 100_000, clock: self.clock)
