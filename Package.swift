@@ -161,7 +161,7 @@ area("Cache") {
     module("HoldfastCache", uses: locks + heap + telemetry)
     module("HoldfastRedisCache", uses: cache + ["HoldfastRedisClient"] + nio, embeds: "Scripts")
     module("HoldfastFileCache", uses: cache + ["HoldfastSQLiteClient"])
-    module("HoldfastMemcached", uses: cache + ["HoldfastMemcachedClient"] + nio)
+    module("HoldfastMemcached", uses: cache + ["HoldfastMemcachedClient", "HoldfastKeyValue"] + nio)
     module("HoldfastKeyValue", uses: cache + ["HoldfastConnection"] + nio)
     module("HoldfastPostgresCache", uses: cache + ["HoldfastPostgresClient", "HoldfastKeyValue"], embeds: "SQL")
     module("HoldfastNATS", uses: cache + ["HoldfastConnection", "HoldfastKeyValue"] + deque + nio + signatures)

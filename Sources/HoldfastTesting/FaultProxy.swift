@@ -75,6 +75,29 @@ package final class FaultProxy: Sendable {
         self.loop.change { $0.addresses = (Array(address.utf8), Array(other.utf8)) }
     }
 
+    /// Keeps the next request that contains some bytes, and closes the client's end of its connection.
+    ///
+    /// Only for servers without frames.
+    package func intercept(requestWith marker: [UInt8]) { self.loop.change { $0.marker = marker } }
+
+    /// Whether a request waits for ``deliverIntercepted()``.
+    package var hasIntercepted: Bool { self.loop.intercepted.withLock { $0 != nil } }
+
+    /// Passes the intercepted request to the server on its old connection, and waits for the reply.
+    package func deliverIntercepted() async throws {
+        guard let (server, bytes) = self.loop.intercepted.withLock({ $0.take() }) else {
+            throw LockError(.invalidArgument, "the proxy has intercepted no request")
+        }
+        defer { close(server) }
+        var earlier = [UInt8](repeating: 0, count: 65_536)
+        _ = recv(server, &earlier, earlier.count, Int32(MSG_DONTWAIT))
+        guard SystemSocket.sendAll(bytes, on: server) else {
+            throw LockError(.storeUnavailable, "the server has closed the connection of the intercepted request")
+        }
+        var reply = pollfd(fd: server, events: Int16(POLLIN), revents: 0)
+        while poll(&reply, 1, 0) <= 0 { try await Task.sleep(for: .milliseconds(2)) }
+    }
+
     /// Forwards requests and discards replies.
     package func dropReplies() { self.loop.change { $0.behaviour = .dropReplies } }
 
@@ -132,13 +155,15 @@ private final class ProxyLoop: Sendable {
         var news: [News] = []
         var requestsLeft: Int?
         var addresses: (old: [UInt8], new: [UInt8])?
+        var marker: [UInt8]?
         var isOver = false
     }
 
     /// Both ends of a connection, and the data in transit.
     private struct Pair {
         let client: Int32
-        let server: Int32
+        /// -1 once an intercepted request has taken it.
+        var server: Int32
         var toServer: [UInt8] = []
         var hasBegun = false
         var isHeld = false
@@ -175,6 +200,7 @@ private final class ProxyLoop: Sendable {
     let port: UInt16
     let requestBytes = Atomic(0)
     let replyBytes = Atomic(0)
+    let intercepted = Mutex<(server: Int32, bytes: [UInt8])?>(nil)
 
     init(to target: UInt16, isFramed: Bool) throws {
         self.target = target
@@ -192,6 +218,7 @@ private final class ProxyLoop: Sendable {
         close(self.listener)
         close(self.bell.read)
         close(self.bell.write)
+        if let server = self.intercepted.withLock({ $0?.server }) { close(server) }
     }
 
     func change(_ change: (inout Orders) -> Void) {
@@ -274,6 +301,12 @@ private final class ProxyLoop: Sendable {
             guard var bytes = Self.receive(pair.client) else { return false }
             self.requestBytes.add(bytes.count, ordering: .relaxed)
             if let (old, new) = orders.addresses { bytes.replace(old, with: new, maxReplacements: 1) }
+            if let marker = orders.marker, bytes.firstRange(of: marker) != nil {
+                self.orders.withLock { $0.marker = nil }
+                self.intercepted.withLock { $0 = (pair.server, bytes) }
+                pair.server = -1
+                return false
+            }
             if self.isFramed {
                 pair.toServer += bytes
                 guard self.passRequests(&pair) else { return false }

@@ -101,6 +101,13 @@ struct HazelcastMap: KeyValueStore {
         return outcomes
     }
 
+    func reserve(_ placeholders: [KeyValueSwap]) async throws -> [KeyValueItem?] {
+        zip(placeholders, try await self.swap(placeholders)).map { swap, isStored in
+            let revision = SerializedData.byteArray.encode(swap.value)
+            return isStored ? KeyValueItem(name: swap.item.name, value: swap.value[...], revision: revision) : nil
+        }
+    }
+
     /// Goes through the partitions; the cursor is a partition and its iteration pointers, with commas between them.
     func scan(prefix: String, after cursor: String?) async throws -> (items: [KeyValueItem], next: String?) {
         var (partition, pointers) = try cursor.map(Self.position) ?? (0, Self.firstPointers)

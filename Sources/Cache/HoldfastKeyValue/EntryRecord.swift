@@ -7,7 +7,16 @@ import HoldfastCore
 ///
 /// The record has its own times, because the servers cannot end an entry and its tombstone separately. The value is
 /// `HFK1`, the seven numbers of ``encoded``, their FNV-1a checksum (8 bytes each, big-endian), and the envelope.
+///
+/// Only writes with a fencing token are ever compared by their base version. A record without a token has the id of its
+/// write in that field.
 struct EntryRecord: Sendable {
+    /// Tells a write from all others, also from those with equal bytes.
+    struct WriteID: Sendable {
+        /// Higher than any version, and not the number that stands for no base version.
+        fileprivate let number = UInt64.random(in: 1 << 63 ..< .max)
+    }
+
     /// What becomes of a change.
     enum Decision: Sendable {
         case store(EntryRecord)
@@ -17,8 +26,6 @@ struct EntryRecord: Sendable {
 
     private static let magic: UInt64 = 0x4846_4B31
     private static let headLength = 4 + 7 * 8
-    /// How long a record outlasts its end, so that the next version is higher even if the writer's time is behind.
-    private static let grace: Duration = .seconds(60)
 
     private(set) var version: UInt64 = 0
     private var origin = EntryOrigin(token: 0, baseVersion: nil)
@@ -31,6 +38,9 @@ struct EntryRecord: Sendable {
 
     /// Creates the record of a key that has nothing.
     init() {}
+
+    /// Creates a placeholder: a record that says nothing about its key, with bytes that no other has.
+    init(placeholderOf id: WriteID) { self.origin.baseVersion = id.number }
 
     /// Reads the value of an item; `nil` if it is damaged or of another program.
     init?(_ value: ArraySlice<UInt8>) {
@@ -67,6 +77,9 @@ struct EntryRecord: Sendable {
 
     func hasTombstone(at now: ServerTime) -> Bool { now.earliest < self.tombstoneEnd }
 
+    /// Whether the record is the entry or tombstone of a write; always `false` for one with a fencing token.
+    func isResult(of id: WriteID) -> Bool { self.version > 0 && self.origin.baseVersion == id.number }
+
     /// Returns what a read finds; an entry of another epoch has ended, because its invalidations are unknown.
     func entry(in epoch: UInt64, at now: ServerTime) -> TierEntry {
         let isValid = self.hasEntry(at: now) && self.epoch == epoch
@@ -76,43 +89,47 @@ struct EntryRecord: Sendable {
     }
 
     /// Returns how long the server has to keep the record.
+    ///
+    /// It outlasts its end, so that the next version is higher even if the writer's time is behind.
     func timeToLive(at now: ServerTime) -> Duration {
         let left = Duration.microseconds(max(self.entryEnd, self.tombstoneEnd, now.earliest) - now.earliest)
-        return min(left, CacheLimits.markLife) + Self.grace
+        return min(left, CacheLimits.markLife) + KeyValueSwap.shortestTimeToLive
     }
 
     // MARK: - Changing
 
     /// Applies the rules of `TierWrite.Condition`.
-    func applying(_ write: TierWrite, in epoch: UInt64, at now: ServerTime) -> Decision {
-        var next = self.successor(at: now)
+    func applying(_ write: TierWrite, id: WriteID, in epoch: UInt64, at now: ServerTime) -> Decision {
+        var next = self.successor(id: id, at: now)
         (next.epoch, next.entryEnd, next.payload) = (epoch, now.end(after: write.timeToLive), write.payload[...])
-        next.origin.token = write.token
-        guard case .version(let seen) = write.condition else { return .store(next) }
-        next.origin.baseVersion = seen
-        let isValid = self.hasEntry(at: now) && self.epoch == epoch
-        guard isValid || self.hasTombstone(at: now) else { return .store(next) }
-        let origin = EntryOrigin(token: isValid ? self.origin.token : 0, baseVersion: self.origin.baseVersion)
-        guard let baseVersion = origin.baseVersionOfReplacement(token: write.token, seen: seen, version: self.version)
-        else {
-            // An earlier copy of the same write, whose reply was lost.
-            let isOwn = isValid && self.origin == next.origin && self.payload == next.payload
-            return .reply(isOwn ? .written(version: self.version) : .refused(version: self.version))
+        var baseVersion: UInt64?
+        if case .version(let seen) = write.condition {
+            baseVersion = self.baseVersionOfReplacement(token: write.token, seen: seen, in: epoch, at: now)
+            guard baseVersion != nil else { return .reply(.refused(version: self.version)) }
         }
-        next.origin.baseVersion = baseVersion
+        if write.token != 0 { next.origin = EntryOrigin(token: write.token, baseVersion: baseVersion) }
         return .store(next)
     }
 
+    /// Returns the version on which a conditional write is based; `nil` if it must not replace the record.
+    private func baseVersionOfReplacement(token: UInt64, seen: UInt64, in epoch: UInt64, at now: ServerTime) -> UInt64?
+    {
+        let isValid = self.hasEntry(at: now) && self.epoch == epoch
+        guard isValid || self.hasTombstone(at: now) else { return seen }
+        let origin = EntryOrigin(token: isValid ? self.origin.token : 0, baseVersion: self.origin.baseVersion)
+        return origin.baseVersionOfReplacement(token: token, seen: seen, version: self.version)
+    }
+
     /// Returns the tombstone that replaces the record.
-    func removed(for timeToLive: Duration, at now: ServerTime) -> EntryRecord {
-        var next = self.successor(at: now)
+    func removed(for timeToLive: Duration, id: WriteID, at now: ServerTime) -> EntryRecord {
+        var next = self.successor(id: id, at: now)
         next.tombstoneEnd = max(self.tombstoneEnd, now.end(after: timeToLive))
         return next
     }
 
     /// Versions follow the clock of the server, so that they also grow when it has lost the record.
-    private func successor(at now: ServerTime) -> EntryRecord {
-        var next = EntryRecord()
+    private func successor(id: WriteID, at now: ServerTime) -> EntryRecord {
+        var next = EntryRecord(placeholderOf: id)
         next.version = max(self.version + 1, now.earliest)
         (next.writtenAt, next.tombstoneEnd) = (now.earliest, self.tombstoneEnd)
         return next

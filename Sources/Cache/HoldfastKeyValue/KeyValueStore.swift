@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
-import HoldfastCore
+package import HoldfastCore
 
 /// A server that stores bytes by name, and replaces them on the condition that they have not changed.
 ///
 /// ``KeyValueTier`` makes a cache tier of it. Calls throw `CacheError`, end within the timeout of the store, and are not
 /// interrupted by cancellation. The parts of one call take effect in any order.
+///
+/// The server may get a swap long after its call has failed. That swap must not undo a later one, so no revision of a name
+/// ever comes back. Only the absence of an item can come back; see ``reserve(_:)``.
 package protocol KeyValueStore: Sendable {
     /// By how much ``time()`` can be behind the clock of the server.
     var timeResolution: Duration { get }
@@ -30,6 +33,16 @@ package protocol KeyValueStore: Sendable {
     /// - Returns: Whether each one was replaced, in order.
     func swap(_ swaps: [KeyValueSwap]) async throws -> [Bool]
 
+    /// Prepares the first swap of names that the server does not know, so that it is refused if it comes late.
+    ///
+    /// Such a swap would find the name unknown again once a later item has expired or was evicted. A store therefore
+    /// creates a placeholder, whose revision the swap can depend on. If its server refuses late swaps by a deadline, it
+    /// returns the items as they are.
+    ///
+    /// - Parameter placeholders: The swaps that create the placeholders.
+    /// - Returns: The item to replace for each, in order; `nil` if the server knows the name by now.
+    func reserve(_ placeholders: [KeyValueSwap]) async throws -> [KeyValueItem?]
+
     /// Reads a part of the items whose names begin with a prefix.
     ///
     /// - Parameters:
@@ -46,6 +59,14 @@ extension KeyValueStore {
 
     /// The store cannot tell.
     package func keptSince() async throws -> Duration { .zero }
+
+    /// Creates the placeholders, and reads their revisions in a second round trip.
+    package func reserve(_ placeholders: [KeyValueSwap]) async throws -> [KeyValueItem?] {
+        _ = try await self.swap(placeholders)
+        return zip(placeholders, try await self.get(placeholders.map(\.item.name))).map { placeholder, item in
+            item.value.elementsEqual(placeholder.value) ? item : nil
+        }
+    }
 }
 
 /// What a server has under a name.
@@ -65,6 +86,9 @@ package struct KeyValueItem: Sendable {
 
 /// The replacement of an item.
 package struct KeyValueSwap: Sendable {
+    /// The shortest time for which the server is asked to keep a value.
+    package static let shortestTimeToLive: Duration = .seconds(60)
+
     /// The item as it was read.
     package let item: KeyValueItem
     /// The new value.
@@ -74,21 +98,24 @@ package struct KeyValueSwap: Sendable {
 }
 
 /// Repeats a read and a swap while others change the same item.
-struct SwapAttempts {
+package struct SwapAttempts {
     private static let maximum = 200
 
+    private let clock: any LeaseClock
     private var count = 0
     private var pauses = CacheLimits.pausesBetweenAttempts
 
+    package init(on clock: any LeaseClock) { self.clock = clock }
+
     /// Pauses before the next attempt.
     ///
-    /// - Throws: `CacheError` with code `conflict` after the last one.
-    mutating func pause() async throws(CacheError) {
+    /// - Throws: `CacheError` with code `conflict` after the last one, or `CancellationError`.
+    package mutating func pause() async throws {
         self.count += 1
         guard self.count < Self.maximum else {
             throw CacheError(.conflict, "others changed an item during each attempt to write it")
         }
         var generator = SystemRandomNumberGenerator()
-        if self.count > 2 { try? await Task.sleep(for: self.pauses.next(using: &generator)) }
+        if self.count > 2 { try await self.clock.sleep(for: self.pauses.next(using: &generator)) }
     }
 }

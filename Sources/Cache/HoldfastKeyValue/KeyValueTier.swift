@@ -5,17 +5,21 @@ package import HoldfastCache
 /// The operations of a `CacheTier` on a server that can only compare and swap.
 ///
 /// The client reads an item, decides by the rules of ``EntryRecord``, and writes on the condition that the item has not
-/// changed. A read takes one round trip, and a change two.
+/// changed. A read takes one round trip, and a change two, or three if the store has to reserve the name first.
 package struct KeyValueTier: Sendable {
+    /// A swap, and the position of its key in the call.
+    private typealias IndexedSwap = (index: Int, swap: KeyValueSwap)
+
     private let store: any KeyValueStore
     private let clock: ServerClock
     private let generations: StoredGenerations
+    private let invalidations = InvalidationBatcher()
     private let misses = Misses()
 
     package init(_ store: any KeyValueStore, clock: ServerClock) {
         self.store = store
         self.clock = clock
-        self.generations = StoredGenerations(in: store)
+        self.generations = StoredGenerations(in: store, pauses: clock.pauses)
     }
 
     private func now() async throws -> ServerTime { try await self.clock.now(on: self.store) }
@@ -54,21 +58,25 @@ package struct KeyValueTier: Sendable {
         let keptSince = missedAt.contains { $0 != nil } ? try await self.store.keptSince() : .zero
         // Versions are times, so a lower one is not that of a record which the writer has read.
         let oldestVersion = max(1, (.microseconds(now.earliest) - CacheLimits.markLife * 2).microseconds)
-        return try await self.change(reading.items) { index, record, now in
+        let id = EntryRecord.WriteID()
+        return try await self.change(reading.items, id: id) { index, record, now in
             // Without a record, a tombstone may have been evicted since the writer's read.
             if record.version == 0, case .version(let seen) = writes[index].condition,
                 seen >= oldestVersion || missedAt[index] ?? keptSince < keptSince
             {
                 return .reply(.refused(version: max(now.earliest, seen &+ 1)))
             }
-            return record.applying(writes[index], in: reading.table.epoch, at: now)
+            return record.applying(writes[index], id: id, in: reading.table.epoch, at: now)
         }
     }
 
     package func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
         try CacheLimits.check(keys, in: namespace)
         let items = try await self.store.get(keys.map { ItemName(.entry(key: $0), in: namespace).text })
-        let replies = try await self.change(items) { _, record, now in .store(record.removed(for: keepFor, at: now)) }
+        let id = EntryRecord.WriteID()
+        let replies = try await self.change(items, id: id) { _, record, now in
+            .store(record.removed(for: keepFor, id: id, at: now))
+        }
         return replies.map { reply in
             switch reply {
             case .written(let version), .refused(let version): version
@@ -79,37 +87,63 @@ package struct KeyValueTier: Sendable {
     /// Changes items, and decides again about those that others have changed meanwhile.
     private func change(
         _ items: [KeyValueItem],
+        id: EntryRecord.WriteID,
         decide: (_ index: Int, EntryRecord, ServerTime) -> EntryRecord.Decision
     ) async throws -> [TierWriteReply] {
         var replies = items.map { _ in TierWriteReply.refused(version: 0) }
         var (indices, current) = (Array(items.indices), items)
-        var attempts = SwapAttempts()
+        var attempts = SwapAttempts(on: self.clock.pauses)
         while true {
             let now = try await self.now()
-            var (swapped, swaps): ([Int], [KeyValueSwap]) = ([], [])
+            var swaps: [IndexedSwap] = []
             for (index, item) in zip(indices, current) {
-                switch decide(index, EntryRecord(item.value) ?? EntryRecord(), now) {
+                let present = EntryRecord(item.value) ?? EntryRecord()
+                // A cluster can repeat a swap after the loss of a member, and then reports that the item has changed.
+                if present.isResult(of: id) { continue }
+                switch decide(index, present, now) {
                 case .reply(let reply): replies[index] = reply
                 case .store(let record):
                     replies[index] = .written(version: record.version)
-                    swapped.append(index)
-                    swaps.append(
-                        KeyValueSwap(item: item, value: record.encoded, timeToLive: record.timeToLive(at: now))
-                    )
+                    let timeToLive = record.timeToLive(at: now)
+                    swaps.append((index, KeyValueSwap(item: item, value: record.encoded, timeToLive: timeToLive)))
                 }
             }
-            let outcomes = try await self.store.swap(swaps)
-            indices = zip(swapped, outcomes).compactMap { index, isStored in isStored ? nil : index }
+            indices = try await self.perform(swaps, id: id)
             if indices.isEmpty { return replies }
             try await attempts.pause()
             current = try await self.store.get(indices.map { items[$0].name })
         }
     }
 
+    /// Makes swaps, after reserving the names that the server does not know.
+    ///
+    /// - Returns: The indices of those whose items have changed.
+    private func perform(_ swaps: [IndexedSwap], id: EntryRecord.WriteID) async throws -> [Int] {
+        var (ready, changed) = (swaps.filter { $0.swap.item.revision != nil }, [Int]())
+        let first = swaps.filter { $0.swap.item.revision == nil }
+        if !first.isEmpty {
+            let value = EntryRecord(placeholderOf: id).encoded
+            let placeholders = first.map {
+                KeyValueSwap(item: $0.swap.item, value: value, timeToLive: KeyValueSwap.shortestTimeToLive)
+            }
+            for ((index, swap), item) in zip(first, try await self.store.reserve(placeholders)) {
+                guard let item else {
+                    changed.append(index)
+                    continue
+                }
+                ready.append((index, KeyValueSwap(item: item, value: swap.value, timeToLive: swap.timeToLive)))
+            }
+        }
+        let outcomes = try await self.store.swap(ready.map(\.swap))
+        return changed + zip(ready, outcomes).compactMap { swap, isStored in isStored ? nil : swap.index }
+    }
+
     package func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64
     {
         try CacheLimits.check(scope, in: namespace)
-        return try await self.generations.invalidate(scope, in: namespace, keepFor: keepFor, at: self.now())
+        return try await self.invalidations.add(Invalidation(scope, keepFor: keepFor), in: namespace) { batch in
+            try await self.generations.add(batch, in: namespace, at: self.now())
+        }
     }
 
     package func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {

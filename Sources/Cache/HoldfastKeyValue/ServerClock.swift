@@ -33,13 +33,20 @@ package final class ServerClock: Sendable {
     private static let slowReading: Duration = .milliseconds(100)
     private static let shortInterval: Duration = .seconds(1)
 
+    /// The clock for the pauses between attempts.
+    let pauses: any LeaseClock
     private let clock: any LeaseClock
     private let reading = Mutex<Reading?>(nil)
 
     /// Creates a clock that asks the server at its first use.
     ///
-    /// - Parameter clock: The clock of this process; replace it in tests.
-    package init(following clock: any LeaseClock = ContinuousClock()) { self.clock = clock }
+    /// - Parameters:
+    ///   - clock: The clock of this process; replace it in tests.
+    ///   - pauses: The clock for the pauses between attempts; replace it only by one that advances by itself.
+    package init(following clock: any LeaseClock = ContinuousClock(), pauses: any LeaseClock = ContinuousClock()) {
+        self.clock = clock
+        self.pauses = pauses
+    }
 
     /// Returns the time of a server.
     func now(on store: any KeyValueStore) async throws -> ServerTime {

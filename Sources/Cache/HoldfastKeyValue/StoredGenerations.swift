@@ -67,17 +67,18 @@ final class StoredGenerations: Sendable {
     private static let refreshInterval: Duration = .seconds(60)
 
     private let store: any KeyValueStore
+    private let pauses: any LeaseClock
     /// The newest tables and archives that this process has read, by the names of their items.
     private let known = Mutex<[String: GenerationTable]>([:])
     /// The rollbacks of the store that each table covers, by the name of its item.
     private let covered = Mutex<[String: Int]>([:])
 
-    init(in store: any KeyValueStore) { self.store = store }
+    init(in store: any KeyValueStore, pauses: any LeaseClock) { (self.store, self.pauses) = (store, pauses) }
 
     /// Reads the table of a namespace and other items, usually in one round trip.
     func read(_ namespace: String, with names: [String] = [], at now: ServerTime) async throws -> Reading {
         let name = ItemName(.generations, in: namespace).text
-        var attempts = SwapAttempts()
+        var attempts = SwapAttempts(on: self.pauses)
         while true {
             let before = self.known.withLock { $0[name] }
             var items = try await self.store.get(names + [name])
@@ -109,22 +110,30 @@ final class StoredGenerations: Sendable {
         _ = try await self.replace(reading.item, with: reading.table, at: now)
     }
 
-    /// Adds an invalidation, and returns its generation.
-    func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration, at now: ServerTime)
-        async throws -> UInt64
-    {
-        var attempts = SwapAttempts()
+    /// Adds invalidations with one write of the table, and returns their generations.
+    func add(_ batch: [Invalidation], in namespace: String, at now: ServerTime) async throws -> [UInt64] {
+        var attempts = SwapAttempts(on: self.pauses)
         while true {
-            let reading = try await self.read(namespace, at: now)
-            if var table = try await self.makeRoom(in: reading.table, of: namespace, at: now) {
-                let generation = table.invalidate(scope, keepFor: keepFor, now: Record.instant(of: now))
-                if try await self.replace(reading.item, with: table, at: now) {
-                    self.remember(table, as: reading.item.name)
-                    return generation
-                }
+            if let (generations, table) = try await self.attempt(batch, in: namespace, at: now) {
+                // Each read fetches the table. Its tags can move only now, because the archive must have no generation
+                // that the table never had. If this fails, the next invalidation moves them.
+                if table.tagCount > Self.recentTags { _ = try? await self.attempt([], in: namespace, at: now) }
+                return generations
             }
             try await attempts.pause()
         }
+    }
+
+    /// Makes room in a table and adds invalidations; `nil` if another process has changed it meanwhile.
+    private func attempt(_ batch: [Invalidation], in namespace: String, at now: ServerTime) async throws
+        -> (generations: [UInt64], table: GenerationTable)?
+    {
+        let reading = try await self.read(namespace, at: now)
+        guard var table = try await self.makeRoom(in: reading.table, of: namespace, at: now) else { return nil }
+        let generations = table.add(batch, now: Record.instant(of: now))
+        guard try await self.replace(reading.item, with: table, at: now) else { return nil }
+        self.remember(table, as: reading.item.name)
+        return (generations, table)
     }
 
     /// Returns the generations of tags.
@@ -157,6 +166,7 @@ final class StoredGenerations: Sendable {
         return try await self.replace(item, with: archive, at: now) ? table : nil
     }
 
+    /// Needs no reservation: a table that is created late is like one that is created after a loss.
     private func replace(_ item: KeyValueItem, with table: GenerationTable, at now: ServerTime) async throws -> Bool {
         let swap = KeyValueSwap(item: item, value: Record(table, at: now).encoded, timeToLive: CacheLimits.markLife)
         return try await self.store.swap([swap]) == [true]

@@ -9,6 +9,9 @@ import NIOCore
 /// The servers cannot decide whether a change is allowed. The client therefore reads the item, decides, and writes on the
 /// condition that the item is still the same; or writes at once if it has read the item before.
 ///
+/// Every write depends on a CAS value, that of a placeholder if nothing else is there. No CAS value comes back, so a write
+/// that arrives after its call has failed cannot undo a later one. No write is sent twice, so its reply says whether it won.
+///
 /// The type is a value without side effects: it says which command comes next, and gets the answer.
 struct ItemChange: Sendable {
     /// What is changed.
@@ -23,18 +26,16 @@ struct ItemChange: Sendable {
     enum Step: Sendable {
         /// Read the item.
         case read
-        /// Write the item, if it still is what was read.
-        case write(StoredItem.Content, MetaSet.Condition, over: UInt32)
+        /// Write the item, if it still has the CAS value that was read.
+        case write(StoredItem.Content, cas: UInt64, over: UInt32)
         /// Nothing is there. Find out whether the server has ever lost an item; see ``confirm(hasLostNothing:)``.
         case confirm(StoredItem)
         /// Nothing.
         case done(TierWriteReply)
     }
 
-    /// The number of attempts after which a removal, or a write without a condition, no longer depends on the item.
-    private static let politeAttempts = 5
-    /// How long a placeholder stays that is made to refuse a write, in seconds.
-    private static let refusalTimeToLive: UInt32 = 60
+    /// How long the placeholder of a change stays, in seconds.
+    private static let placeholderTimeToLive: UInt32 = 60
 
     let name: ItemNames.Name
     private let purpose: Purpose
@@ -43,7 +44,6 @@ struct ItemChange: Sendable {
     private(set) var process: MemcachedProcess?
     /// Whether the write is based on a read that this process remembers.
     private let followsMiss: Bool
-    private var attempts = 0
 
     /// Prepares a change.
     ///
@@ -61,7 +61,7 @@ struct ItemChange: Sendable {
         self.process = miss.process
         self.step = .write(
             .entry(write, baseVersion: miss.version, epoch: epoch),
-            .unchanged(miss.cas),
+            cas: miss.cas,
             over: left < 0 ? 0 : UInt32(clamping: left + 1)
         )
     }
@@ -69,25 +69,23 @@ struct ItemChange: Sendable {
     /// The result; `nil` while there are further steps.
     var reply: TierWriteReply? { if case .done(let reply) = self.step { reply } else { nil } }
 
+    /// Whether the next command is a read.
+    var readsNext: Bool { if case .read = self.step { true } else { false } }
+
     /// The next command; `nil` if none is needed.
     var command: MemcachedCommand? {
         switch self.step {
         case .read:
-            guard case .write(let write, _) = self.purpose, case .version = write.condition else {
-                return .get(MetaGet(self.name.text, returnsValue: false))
-            }
-            return .get(MetaGet(self.name.text, placeholderLife: Self.refusalTimeToLive))
-        case .write(let content, let condition, let left):
-            return .set(StoredItem.command(content, name: self.name, over: left, if: condition))
+            let needsValue = if case .write(let write, _) = self.purpose { write.condition != .always } else { false }
+            return .get(MetaGet(self.name.text, returnsValue: needsValue, placeholderLife: Self.placeholderTimeToLive))
+        case .write(let content, let cas, let left):
+            return .set(StoredItem.command(content, name: self.name, over: left, if: .unchanged(cas)))
         case .confirm, .done: return nil
         }
     }
 
-    /// Begins anew, because the server was restarted.
-    mutating func restart() {
-        self.attempts += 1
-        (self.process, self.step) = (nil, .read)
-    }
+    /// Begins anew, because the item has changed or the server was restarted.
+    mutating func restart() { (self.process, self.step) = (nil, .read) }
 
     /// Processes the answer to the last command.
     ///
@@ -98,7 +96,11 @@ struct ItemChange: Sendable {
     mutating func receive(_ reply: MemcachedReply, from process: MemcachedProcess) throws(MemcachedError) {
         if reply.status == .failed { throw reply.failure }
         switch self.step {
-        case .read: self.decide(StoredItem(reply, long: self.name.long), process: process)
+        case .read:
+            guard reply.status == .done else {
+                throw MemcachedError(.unavailable, message: "the Memcached server is out of memory for a new item")
+            }
+            self.decide(StoredItem(reply, long: self.name.long), process: process)
         case .write:
             if reply.status == .done {
                 self.step = .done(.written(version: process.version(of: reply.cas)))
@@ -120,22 +122,20 @@ struct ItemChange: Sendable {
         else { return }
         self.step =
             hasLostNothing
-            ? .write(.entry(write, baseVersion: seen, epoch: epoch), .unchanged(item.cas), over: 0)
+            ? .write(.entry(write, baseVersion: seen, epoch: epoch), cas: item.cas, over: 0)
             : .done(.refused(version: process.version(of: item.cas)))
     }
 
     private mutating func decide(_ item: StoredItem, process: MemcachedProcess) {
         self.process = process
-        let isPolite = self.attempts < Self.politeAttempts
-        let condition: MetaSet.Condition = isPolite ? item.exists ? .unchanged(item.cas) : .absent : .always
         guard case .write(let write, let epoch) = self.purpose else {
             guard case .remove(let timeToLive) = self.purpose else { return }
-            self.step = .write(.tombstone(timeToLive: timeToLive), condition, over: item.tombstoneLeft)
+            self.step = .write(.tombstone(timeToLive: timeToLive), cas: item.cas, over: item.tombstoneLeft)
             return
         }
         guard case .version(let seen) = write.condition else {
             let content = StoredItem.Content.entry(write, baseVersion: StoredItem.noBaseVersion, epoch: epoch)
-            self.step = .write(content, condition, over: item.tombstoneLeft)
+            self.step = .write(content, cas: item.cas, over: item.tombstoneLeft)
             return
         }
         let version = process.version(of: item.cas)
@@ -145,19 +145,11 @@ struct ItemChange: Sendable {
         } else if let baseVersion = item.baseVersion(for: write.token, seen: seen, version: version) {
             self.step = .write(
                 .entry(write, baseVersion: baseVersion, epoch: epoch),
-                .unchanged(item.cas),
+                cas: item.cas,
                 over: item.tombstoneLeft
             )
-        } else if self.isOwn(item, seen: seen, write: write) {
-            self.step = .done(.written(version: version))
         } else {
             self.step = .done(.refused(version: version))
         }
-    }
-
-    /// Whether an entry is an earlier copy of this write, whose answer was lost.
-    private func isOwn(_ item: StoredItem, seen: UInt64, write: TierWrite) -> Bool {
-        item.kind == .entry && item.token == write.token && item.baseVersion == seen
-            && item.payload?.readableBytesView.elementsEqual(write.payload) == true
     }
 }

@@ -2,6 +2,7 @@
 
 import HoldfastCache
 import HoldfastCore
+import HoldfastKeyValue
 import HoldfastMemcachedClient
 import NIOCore
 import Synchronization

@@ -2,6 +2,7 @@
 
 public import HoldfastCache
 import HoldfastCore
+import HoldfastKeyValue
 import HoldfastMemcachedClient
 import NIOCore
 import Synchronization
@@ -27,12 +28,13 @@ extension MemcachedTier {
     ///
     /// An entry that is written under an earlier epoch is invalid.
     private static let epochValidity: Duration = .seconds(1)
-    /// How often a generation table is written when others change it at the same time.
+    /// How often a generation table is read when others change it at the same time.
     private static let tableAttempts = 200
 
     /// Invalidates entries by a new generation; see ``CacheTier/invalidate(_:in:keepFor:)``.
     ///
     /// Needs one round trip, and two more each time that another client has changed the generations meanwhile.
+    /// Concurrent calls share a write.
     ///
     /// - Parameters:
     ///   - scope: The entries.
@@ -46,24 +48,26 @@ extension MemcachedTier {
         keepFor: Duration
     ) async throws -> UInt64 {
         try CacheLimits.check(scope, in: namespace)
+        return try await self.invalidations.add(Invalidation(scope, keepFor: keepFor), in: namespace) { batch in
+            try await self.add(batch, in: namespace)
+        }
+    }
+
+    /// Adds invalidations with one write of the table, and returns their generations.
+    private func add(_ batch: [Invalidation], in namespace: String) async throws -> [UInt64] {
         let names = self.names(namespace)
-        var pauses = RetrySchedule(base: .milliseconds(1), cap: .milliseconds(20))
-        var generator = SystemRandomNumberGenerator()
-        for attempt in 0..<Self.tableAttempts {
-            if attempt > 2 { try await self.clock.sleep(for: pauses.next(using: &generator)) }
-            var cached: CachedGenerations
-            if attempt == 0, let last = self.cachedGenerations(of: namespace) {
-                cached = last
-            } else {
-                cached = try await self.refreshGenerations(namespace, names: names)
-            }
-            let generation = cached.table.invalidate(scope, keepFor: keepFor, now: self.clock.now)
+        var known = self.cachedGenerations(of: namespace)
+        var attempts = SwapAttempts(on: self.clock)
+        while true {
+            var cached = if let known { known } else { try await self.refreshGenerations(namespace, names: names) }
+            let generations = cached.table.add(batch, now: self.clock.now)
             if let new = try await self.write(cached, names: names) {
                 _ = self.adopt(new, for: namespace)
-                return generation
+                return generations
             }
+            known = nil
+            try await attempts.pause()
         }
-        throw CacheError(.conflict, "others changed the generations during each attempt to add one")
     }
 
     /// Reads the generations of tags; see ``CacheTier/marks(of:in:)``.

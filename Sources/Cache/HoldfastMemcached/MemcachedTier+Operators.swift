@@ -2,6 +2,7 @@
 
 public import HoldfastCache
 import HoldfastCore
+import HoldfastKeyValue
 import HoldfastMemcachedClient
 import HoldfastSupport
 import NIOCore

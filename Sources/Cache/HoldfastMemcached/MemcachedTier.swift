@@ -2,6 +2,7 @@
 
 public import HoldfastCache
 import HoldfastCore
+import HoldfastKeyValue
 public import HoldfastMemcachedClient
 import Synchronization
 
@@ -72,6 +73,7 @@ public final class MemcachedTier: CacheTier {
     let clock = ContinuousClock()
     let state = Mutex(State())
     let recentMisses = Mutex(RecentMisses())
+    let invalidations = InvalidationBatcher()
     /// Which servers are down; `nil` with one server, which the cache itself watches over.
     let breakers: ShardBreakers?
 
@@ -191,7 +193,8 @@ public final class MemcachedTier: CacheTier {
         var changes = changes
         var failure: CacheError?
         var failed: Set<Int> = []
-        var pauses = RetrySchedule(base: .milliseconds(1), cap: .milliseconds(20))
+        // The pauses grow until even hundreds of writers of one key rarely meet.
+        var pauses = RetrySchedule(base: .milliseconds(1), cap: .milliseconds(250))
         var generator = SystemRandomNumberGenerator()
         for attempt in 0..<(Self.maximumAttempts * 3) {
             let open = changes.indices.filter { changes[$0].reply == nil && !failed.contains($0) }
@@ -199,7 +202,8 @@ public final class MemcachedTier: CacheTier {
                 if let failure { throw failure }
                 return changes.compactMap(\.reply)
             }
-            if attempt > 8 {
+            // A pause between a read and its write would let others change the item.
+            if attempt > 4, open.allSatisfy({ changes[$0].readsNext }) {
                 do {
                     try await self.clock.sleep(for: pauses.next(using: &generator))
                 } catch {

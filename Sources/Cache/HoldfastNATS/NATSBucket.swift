@@ -76,7 +76,16 @@ final class NATSBucket: KeyValueStore {
         }
     }
 
-    func swap(_ swaps: [KeyValueSwap]) async throws -> [Bool] {
+    func swap(_ swaps: [KeyValueSwap]) async throws -> [Bool] { try await self.publish(swaps).map { $0 != nil } }
+
+    func reserve(_ placeholders: [KeyValueSwap]) async throws -> [KeyValueItem?] {
+        zip(placeholders, try await self.publish(placeholders)).map { swap, sequence in
+            sequence.map { KeyValueItem(name: swap.item.name, value: swap.value[...], revision: Array("\($0)".utf8)) }
+        }
+    }
+
+    /// Returns the sequence number of each new message; `nil` if the item has changed.
+    private func publish(_ swaps: [KeyValueSwap]) async throws -> [UInt64?] {
         let expires = self.expiresMessages.withLock { $0 }
         let requests = swaps.map { swap in
             let revision = swap.item.revision.map { String(decoding: $0, as: UTF8.self) } ?? "0"
@@ -85,10 +94,10 @@ final class NATSBucket: KeyValueStore {
             return Request(subject: self.start + swap.item.name, headers: headers, payload: swap.value)
         }
         return try await self.send(requests).map { reply in
-            if reply.error?.isConflict == true { return false }
+            if reply.error?.isConflict == true { return nil }
             try self.check(reply)
-            guard reply.seq != nil else { throw JetStreamReply.unreadable }
-            return true
+            guard let sequence = reply.seq else { throw JetStreamReply.unreadable }
+            return sequence
         }
     }
 

@@ -4,10 +4,12 @@ import HoldfastCache
 import HoldfastCore
 import HoldfastKeyValue
 import HoldfastPostgresClient
+import Synchronization
 
 /// The table `cache_entries`.
 ///
-/// The revision of an item is a random UUID, so none comes back after the table was emptied.
+/// The revision of an item is a random UUID, so none comes back after the table was emptied. Each statement with swaps
+/// has a deadline instead of placeholders, which would double the rows that are written.
 struct EntryTable: KeyValueStore {
     /// The size of the commands from which a call is split, far below the 1 GB of a statement.
     private static let mostBytes = 16 << 20
@@ -16,6 +18,7 @@ struct EntryTable: KeyValueStore {
     /// Reads have statements of their own, because rows stay locked until a large reply is sent.
     private let reads: PostgresBatcher
     private let swaps: PostgresBatcher
+    let deadlines: SwapDeadlines
 
     var timeResolution: Duration { .milliseconds(1) }
 
@@ -24,13 +27,20 @@ struct EntryTable: KeyValueStore {
         self.reads = PostgresBatcher { lines, _ throws(PostgresFailure) in
             try await pool.call("cache_read_v1(\(lines))")
         }
-        self.swaps = PostgresBatcher { lines, _ throws(PostgresFailure) in
-            try await pool.call("cache_swap_v1(\(lines))")
+        let deadlines = SwapDeadlines(timeout: pool.settings.timeout)
+        self.deadlines = deadlines
+        self.swaps = PostgresBatcher { lines, count throws(PostgresFailure) in
+            let rows = try await pool.call("cache_swap_v1(CASE WHEN \(deadlines.condition) THEN \(lines) ELSE '' END)")
+            // Without commands there is only the row of the sweep.
+            guard rows.count == 1 else { return rows }
+            deadlines.forgetTime()
+            return Array(repeating: "f", count: count)
         }
     }
 
     func time() async throws -> Duration {
         guard let time = Int64(try await self.read(["time"])[0]) else { throw CacheSchema.unreadable }
+        self.deadlines.note(serverTime: .microseconds(time))
         return .microseconds(time)
     }
 
@@ -42,6 +52,7 @@ struct EntryTable: KeyValueStore {
     }
 
     func swap(_ swaps: [KeyValueSwap]) async throws -> [Bool] {
+        if !self.deadlines.knowsTime { _ = try await self.time() }
         var (replies, lines, bytes): ([Bool], [String], Int) = ([], [], 0)
         for (index, swap) in swaps.enumerated() {
             let revision = String(decoding: swap.item.revision ?? [], as: UTF8.self)
@@ -55,6 +66,8 @@ struct EntryTable: KeyValueStore {
         }
         return replies
     }
+
+    func reserve(_ placeholders: [KeyValueSwap]) -> [KeyValueItem?] { placeholders.map(\.item) }
 
     /// The cursor is `>` and the last key of a page.
     func scan(prefix: String, after cursor: String?) async throws -> (items: [KeyValueItem], next: String?) {
@@ -80,4 +93,34 @@ struct EntryTable: KeyValueStore {
         guard fields.count == 3, let value = Hex.bytes(of: fields[2]) else { throw CacheSchema.unreadable }
         return KeyValueItem(name: fields[0], value: value[...], revision: Array(fields[1].utf8))
     }
+}
+
+/// The times on the clock of the server from which it ignores statements with swaps.
+///
+/// Nothing is evicted, so the row of a later call is still there before that time, and refuses a swap that expects none.
+final class SwapDeadlines: Sendable {
+    private struct Reading {
+        var time = Duration.zero
+        var receivedAt = ContinuousClock.now
+        /// `false` after a missed deadline, because the clock of the server may have jumped.
+        var isTrusted = false
+    }
+
+    /// How long a statement may be on its way.
+    private let limit: Duration
+    private let reading = Mutex(Reading())
+
+    init(timeout: Duration) { self.limit = min(timeout, KeyValueSwap.shortestTimeToLive / 2) }
+
+    var knowsTime: Bool { self.reading.withLock { $0.isTrusted } }
+
+    /// An expression of SQL that is true until the deadline of a statement that is sent now.
+    var condition: String {
+        let deadline = self.reading.withLock { $0.time + $0.receivedAt.duration(to: .now) } + self.limit
+        return "pg_catalog.date_part('epoch', pg_catalog.clock_timestamp()) * 1000 < \(deadline.millisecondsRoundedUp)"
+    }
+
+    func note(serverTime: Duration) { self.reading.withLock { $0 = Reading(time: serverTime, isTrusted: true) } }
+
+    func forgetTime() { self.reading.withLock { $0.isTrusted = false } }
 }

@@ -104,19 +104,6 @@ extension TierContract {
             try await bench.write("x", text: "new", token: 1)
             try bench.equal(try await bench.read("x").payload, to: Array("new".utf8))
         },
-        Case("Only one of several concurrent writes on the same version is accepted") { bench in
-            let version = try await bench.write("x", text: "0")
-            let written = try await withThrowingTaskGroup(of: TierWriteReply.self) { group in
-                for number in 0..<20 {
-                    group.addTask {
-                        let writer = number % 2 == 0 ? bench : bench.exchanged
-                        return try await writer.put("x", text: "\(number)", if: .version(version))
-                    }
-                }
-                return try await group.reduce(into: 0) { count, reply in if case .written = reply { count += 1 } }
-            }
-            try bench.equal(written, to: 1)
-        },
         Case("Each write of a batch is accepted or refused separately") { bench in
             let version = try await bench.write("b", text: "1")
             let held = try await bench.write("d", text: "1", token: 9)
@@ -149,6 +136,60 @@ extension TierContract {
             try bench.equal(Set(try await bench.keys()), to: Set(keys))
             let versions = try await bench.b.remove(keys, in: bench.namespace, keepFor: .seconds(60))
             try bench.equal(try await bench.a.read(keys, in: bench.namespace).entries.map(\.version), to: versions)
+        },
+    ]
+
+    /// Several writers of one key.
+    static let races: [Case] = [
+        Case("Only one of several concurrent writes on the same version is accepted") { bench in
+            let version = try await bench.write("x", text: "0")
+            let replies = try await bench.concurrently(20) { number, client in
+                try await client.put("x", text: "\(number)", if: .version(version))
+            }
+            try bench.equal(replies.count(where: \.isWritten), to: 1)
+        },
+        Case("Only one of several concurrent writes with equal bytes is accepted") { bench in
+            for token: UInt64 in [0, 5] {
+                try await bench.write("entry \(token)", text: "0")
+                _ = try await bench.remove("removed \(token)")
+                for key in ["entry \(token)", "removed \(token)", "missing \(token)"] {
+                    let version = try await bench.read(key).version
+                    let replies = try await bench.concurrently(10) { _, client in
+                        try await client.put(key, text: "1", if: .version(version), token: token)
+                    }
+                    let winners = replies.count(where: \.isWritten)
+                    try bench.check(winners == 1, message: "\(winners) writes of '\(key)' were accepted")
+                }
+            }
+        },
+        Case("A write is refused after an equal one on the same version") { bench in
+            let seen = try await bench.write("x", text: "0")
+            let version = try await bench.write("x", text: "1", if: .version(seen))
+            for client in [bench, bench.exchanged] {
+                try bench.equal(
+                    try await client.put("x", text: "1", if: .version(seen)),
+                    to: .refused(version: version)
+                )
+            }
+        },
+        Case("Concurrent updates that add 1 to an entry all count") { bench in
+            try await bench.write("x", text: "0")
+            _ = try await bench.concurrently(10) { _, client in
+                // Each refusal follows the success of another task.
+                for _ in 0..<10 {
+                    let entry = try await client.read("x", by: client.a)
+                    let count = Int(String(decoding: entry.payload ?? [], as: UTF8.self)) ?? 0
+                    if try await client.put("x", text: "\(count + 1)", if: .version(entry.version)).isWritten { return }
+                }
+            }
+            try bench.equal(String(decoding: try await bench.read("x").payload ?? [], as: UTF8.self), to: "10")
+        },
+        Case("Concurrent removals and writes without a condition all take effect, in some order") { bench in
+            let versions = try await bench.concurrently(20) { number, client in
+                number % 4 < 2 ? try await client.write("x", text: "1") : try await client.remove("x")
+            }
+            try bench.equal(Set(versions).count, to: 20)
+            try bench.equal(try await bench.read("x").version, to: versions.max())
         },
     ]
 
@@ -312,4 +353,8 @@ extension TierContract {
             try bench.equal(try await bench.read("x").payload, to: Array("1".utf8))
         },
     ]
+}
+
+extension TierWriteReply {
+    fileprivate var isWritten: Bool { if case .written = self { true } else { false } }
 }

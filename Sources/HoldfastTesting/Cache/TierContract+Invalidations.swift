@@ -21,18 +21,19 @@ extension TierContract {
             }
         },
         Case("Concurrent invalidations get different marks") { bench in
-            let generations = try await withThrowingTaskGroup(of: UInt64.self) { group in
-                for number in 0..<40 {
-                    group.addTask {
-                        let scope: InvalidationScope = [.all, .tag("t"), .prefix("p")][number % 3]
-                        let tier = number % 2 == 0 ? bench.a : bench.b
-                        return try await tier.invalidate(scope, in: bench.namespace, keepFor: Self.long)
-                    }
-                }
-                return try await group.reduce(into: Set<UInt64>()) { $0.insert($1) }
+            let generations = try await bench.concurrently(40) { number, client in
+                let scope: InvalidationScope = [.all, .tag("t"), .prefix("p")][number % 3]
+                return try await client.a.invalidate(scope, in: bench.namespace, keepFor: Self.long)
             }
-            try bench.equal(generations.count, to: 40)
+            try bench.equal(Set(generations).count, to: 40)
             try bench.equal(try await bench.generations().current, to: generations.max() ?? 0)
+        },
+        Case("Each of many concurrently invalidated tags has the mark of its call") { bench in
+            let tags = (0..<100).map { "tag \($0)" }
+            let generations = try await bench.concurrently(tags.count) { number, client in
+                try await client.a.invalidate(.tag(tags[number]), in: bench.namespace, keepFor: Self.long)
+            }
+            try bench.equal(try await bench.b.marks(of: tags + ["never"], in: bench.namespace), to: generations + [0])
         },
         Case("An invalidation of all keys reaches all clients and does not affect later entries") { bench in
             let start = try await bench.generations()

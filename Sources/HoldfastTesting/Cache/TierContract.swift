@@ -74,7 +74,7 @@ public enum TierContract {
     }
 
     /// All test cases for a tier.
-    public static let cases: [Case] = versions + removals + expiry + names + invalidations + limits
+    public static let cases: [Case] = versions + races + removals + expiry + names + invalidations + limits
 
     /// A test case for one guarantee of a bus.
     public struct BusCase: Sendable, CustomStringConvertible {
@@ -210,6 +210,23 @@ final class TierBench: Sendable {
 
     /// Lets time pass until entries with a short time to live have expired.
     func passShortTTL() async throws { try await self.subject.pass(self.subject.shortLife * 1.5) }
+
+    /// Runs work in concurrent tasks, which use the two clients in turn, and returns the results in order.
+    func concurrently<Result: Sendable>(
+        _ count: Int,
+        work: @escaping @Sendable (_ number: Int, _ client: TierBench) async throws -> Result
+    ) async throws -> [Result] {
+        let results = Mutex([Result?](repeating: nil, count: count))
+        try await withThrowingDiscardingTaskGroup { group in
+            for number in 0..<count {
+                group.addTask { @Sendable in
+                    let result = try await work(number, number % 2 == 0 ? self : self.exchanged)
+                    results.withLock { $0[number] = result }
+                }
+            }
+        }
+        return results.withLock { $0.compactMap(\.self) }
+    }
 
     // MARK: - Judging
 

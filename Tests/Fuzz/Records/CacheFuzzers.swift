@@ -2,6 +2,7 @@
 
 import HoldfastCache
 import HoldfastCore
+import HoldfastKeyValue
 
 // The formats that all tiers share. Checksums are added to the input, so that changes reach the fields behind them.
 

@@ -86,8 +86,8 @@ extension Fuzzer {
     static let keyValueRecord = Fuzzer(
         name: "hfk1",
         seeds: {
-            let removed = EntryRecord().removed(for: .seconds(60), at: now)
-            guard case .store(let entry) = removed.applying(write([1, 2]), in: 1, at: now) else { return [] }
+            let removed = EntryRecord().removed(for: .seconds(60), id: id, at: now)
+            guard case .store(let entry) = removed.applying(write([1, 2]), id: id, in: 1, at: now) else { return [] }
             return [removed.encoded, entry.encoded]
         },
         check: { input in
@@ -102,13 +102,13 @@ extension Fuzzer {
                 record.timeToLive(at: now) > .zero && record.entry(in: record.epoch, at: now).age >= .zero,
                 "\(record)"
             )
-            let removed = record.removed(for: .seconds(60), at: now)
+            let removed = record.removed(for: .seconds(60), id: id, at: now)
             require(removed.version > record.version, "the version has not grown")
             require(removed.entry(in: record.epoch, at: now).payload == nil, "a removed entry has a value")
             var late = write([3])
             late.condition = .version(record.version)
-            _ = record.applying(late, in: record.epoch, at: now)
-            if case .store = removed.applying(late, in: record.epoch, at: now) {
+            _ = record.applying(late, id: id, in: record.epoch, at: now)
+            if case .store = removed.applying(late, id: id, in: record.epoch, at: now) {
                 fatalError("a write that has not seen the removal replaces it")
             }
         }
@@ -116,6 +116,7 @@ extension Fuzzer {
 }
 
 private let time: UInt64 = 1_763_914_407_000_000
+private let id = EntryRecord.WriteID()
 private let now = ServerTime(earliest: time, latest: time + 1000, resolution: .milliseconds(1))
 
 private func write(_ payload: [UInt8], token: UInt64 = 42) -> TierWrite {

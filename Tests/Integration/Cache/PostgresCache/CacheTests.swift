@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastKit
-import HoldfastPostgresCache
 import HoldfastTestSupport
 import HoldfastTesting
 import PostgresTestSupport
 import Testing
+
+@testable import HoldfastKeyValue
+@testable import HoldfastPostgresCache
 
 @Suite("Shared caches on PostgreSQL", .timeLimit(.minutes(15)))
 struct CacheTests {
@@ -61,6 +63,33 @@ struct CacheTests {
         try await server.execute("UPDATE \(entries) SET expires = now() WHERE name LIKE 'n.e.%'")
         _ = try await tier.remove(["other"], in: "n", keepFor: .seconds(600))
         #expect(try await server.execute("SELECT name FROM \(entries) ORDER BY 1") == ["n.e.other", "n.marks"])
+    }
+
+    @Test func `a write that arrives after its timeout has no effect, also if the key has no row again`() async throws {
+        let server = try await SharedServers.postgres.value
+        let proxy = try FaultProxy(to: server.port, isFramed: false)
+        let other = PostgresCacheTier(try PostgresPool(url: await PostgresRoute.direct.url(schema: self.schema)))
+        let url = server.url(through: [proxy.port], timeout: "1s") + "&schema=\(self.schema)"
+        let slow = PostgresCacheTier(try PostgresPool(url: url))
+        _ = try await other.read([], in: "n")
+        proxy.intercept(requestWith: Array(String(repeating: "ab", count: 8).utf8))
+        let write = TierWrite(key: "k", payload: Array(repeating: 0xAB, count: 8), timeToLive: .seconds(600))
+        try await eventually { (try? await slow.write([write], in: "n")) == nil && proxy.hasIntercepted }
+        _ = try await other.remove(["k"], in: "n", keepFor: .seconds(600))
+        try await Task.sleep(for: .seconds(1.1))
+        try await server.execute("DELETE FROM \(self.schema).cache_entries WHERE name = 'n.e.k'")
+        try await proxy.deliverIntercepted()
+        #expect(try await other.read(["k"], in: "n").entries == [.absent])
+    }
+
+    @Test func `a swap that misses its deadline is refused, and the next one has a new deadline`() async throws {
+        let pool = try PostgresPool(url: await PostgresRoute.direct.url(schema: self.schema))
+        let table = EntryTable(in: pool)
+        // As after a jump of the server's clock.
+        table.deadlines.note(serverTime: try await table.time() - .seconds(3600))
+        let swap = KeyValueSwap(item: KeyValueItem(name: "n.e.k"), value: [1], timeToLive: .seconds(600))
+        #expect(try await table.swap([swap, swap]) == [false, false])
+        #expect(try await table.swap([swap]) == [true])
     }
 
     @Test(arguments: ["UPDATE @.cache_state SET sweeps = sweeps + 2", "TRUNCATE @.cache_state, @.cache_messages"])

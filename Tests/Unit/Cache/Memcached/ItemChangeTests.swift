@@ -167,6 +167,23 @@ import Testing
         #expect(written > 400)
     }
 
+    @Test(arguments: [true, false])
+    func `a change without a condition depends on a CAS value, however often it loses`(isRemoval: Bool) throws {
+        var server = try Server(start: 1)
+        let write = TierWrite(key: "x", payload: [1], timeToLive: .seconds(600))
+        var change = ItemChange(
+            Self.name,
+            purpose: isRemoval ? .remove(timeToLive: 600) : .write(write, epoch: 1),
+            now: .now
+        )
+        for _ in 0..<20 {
+            try change.receive(server.answer(try #require(change.command)), from: server.process)
+            server.item = nil
+            try change.receive(server.answer(try #require(change.command)), from: server.process)
+            #expect(server.item == nil && change.reply == nil)
+        }
+    }
+
     @Test func `clients that trust an empty place do bring old values back`() throws {
         var stale = 0
         for seed in 0..<10 { stale += try self.run(seed: UInt64(seed), isCareful: false).stale }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastKeyValue
 import HoldfastTesting
 import NIOCore
 import Testing

@@ -12,6 +12,9 @@ private final class MemoryItems: KeyValueStore {
     let clock = ManualClock()
     let items = Mutex<[String: [UInt8]]>([:])
     let reads = Mutex(0)
+    let swaps = Mutex(0)
+    /// Whether each swap is made twice, and has the reply of the second time.
+    let repeatsSwaps = Mutex(false)
     let timeResolution: Duration = .seconds(1)
 
     subscript(name: String) -> [UInt8]? {
@@ -32,6 +35,12 @@ private final class MemoryItems: KeyValueStore {
     }
 
     func swap(_ swaps: [KeyValueSwap]) -> [Bool] {
+        self.swaps.withLock { $0 += 1 }
+        if self.repeatsSwaps.withLock({ $0 }) { _ = self.apply(swaps) }
+        return self.apply(swaps)
+    }
+
+    private func apply(_ swaps: [KeyValueSwap]) -> [Bool] {
         self.items.withLock { items in
             swaps.map { swap in
                 guard items[swap.item.name] == swap.item.revision else { return false }
@@ -122,9 +131,38 @@ private final class MemoryItems: KeyValueStore {
         #expect(self.store.reads.withLock { $0 } == 1)
     }
 
-    @Test func `a repeated write does not conflict with itself`() async throws {
-        let first = try await self.store.tier().write([self.write], in: "n")
-        #expect(try await self.store.tier().write([self.write], in: "n") == first)
+    @Test func `a write that the server repeats knows its own record, and an equal write does not`() async throws {
+        let tier = self.store.tier()
+        self.store.repeatsSwaps.withLock { $0 = true }
+        let first = try await tier.write([self.write], in: "n")
+        let version = try await tier.read(["k"], in: "n").entries[0].version
+        #expect(first == [.written(version: version)])
+        #expect(try await tier.write([self.write], in: "n") == [.refused(version: version)])
+        #expect(try await tier.remove(["k"], in: "n", keepFor: self.long) == [version + 1])
+    }
+
+    @Test func `a placeholder whose write never came is no entry, and does not refuse a load`() async throws {
+        let tier = self.store.tier()
+        self.store["n.e.k"] = EntryRecord(placeholderOf: EntryRecord.WriteID()).encoded
+        #expect(try await tier.read(["k"], in: "n").entries == [.absent])
+        #expect(try await tier.keys(in: "n", prefix: "", after: nil).keys == [])
+        _ = try await tier.write([self.write], in: "n")
+        #expect(try await tier.read(["k"], in: "n").entries[0].payload == [1])
+    }
+
+    @Test func `concurrent invalidations need no more swaps than one after the other, and leave a small table`()
+        async throws
+    {
+        let tier = self.store.tier()
+        try await withThrowingDiscardingTaskGroup { group in
+            for tag in 0..<200 {
+                group.addTask { @Sendable in _ = try await tier.invalidate(.tag("\(tag)"), in: "n", keepFor: self.long)
+                }
+            }
+        }
+        // One for each tag, one for the first table, and at most two for each 16 tags that move to the archive.
+        #expect(self.store.swaps.withLock { $0 } <= 226)
+        #expect(try #require(self.store["n.marks"]).count < 400)
     }
 
     @Test func `a damaged record is unreadable, counted, and replaced`() async throws {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HoldfastCache
 import HoldfastCore
 
 /// The invalidation generations of a namespace, all in one item, so that either all of them are known or none.
@@ -69,6 +70,11 @@ package struct GenerationTable: Sendable {
     package func generation(of tag: String) -> UInt64 { self.tags[Self.hash(tag)]?.generation ?? self.otherTags }
 
     private static func hash(_ tag: String) -> UInt64 { PlacementHash.mixed(FNV1a.hash(tag.utf8)) }
+
+    /// Adds invalidations, and returns the generation of each.
+    package mutating func add(_ batch: [Invalidation], now: ContinuousClock.Instant) -> [UInt64] {
+        batch.map { self.invalidate($0.scope, keepFor: $0.keepFor, now: now) }
+    }
 
     /// Adds an invalidation.
     ///
