@@ -74,6 +74,7 @@ public final class MemcachedTier: CacheTier {
     let state = Mutex(State())
     let recentMisses = Mutex(RecentMisses())
     let invalidations = InvalidationBatcher()
+    private let contended = ContendedItems()
     /// Which servers are down; `nil` with one server, which the cache itself watches over.
     let breakers: ShardBreakers?
 
@@ -193,8 +194,9 @@ public final class MemcachedTier: CacheTier {
         var changes = changes
         var failure: CacheError?
         var failed: Set<Int> = []
-        // The pauses grow until even hundreds of writers of one key rarely meet.
-        var pauses = RetrySchedule(base: .milliseconds(1), cap: .milliseconds(250))
+        var turn: String?
+        defer { if let turn { self.contended.leave(turn) } }
+        var pauses = RetrySchedule(base: .milliseconds(1), cap: .milliseconds(20))
         var generator = SystemRandomNumberGenerator()
         for attempt in 0..<(Self.maximumAttempts * 3) {
             let open = changes.indices.filter { changes[$0].reply == nil && !failed.contains($0) }
@@ -203,7 +205,11 @@ public final class MemcachedTier: CacheTier {
                 return changes.compactMap(\.reply)
             }
             // A pause between a read and its write would let others change the item.
-            if attempt > 4, open.allSatisfy({ changes[$0].readsNext }) {
+            let hasLost = attempt > 2 && open.allSatisfy { changes[$0].readsNext }
+            if hasLost, turn == nil {
+                turn = changes[open[0]].name.text
+                await self.contended.enter(changes[open[0]].name.text)
+            } else if hasLost {
                 do {
                     try await self.clock.sleep(for: pauses.next(using: &generator))
                 } catch {

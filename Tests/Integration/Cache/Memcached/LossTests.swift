@@ -162,6 +162,16 @@ struct LossTests {
         }
     }
 
+    @Test func `hundreds of concurrent writes of one key need a few attempts each`() async throws {
+        let server = try await TestServer.memcached()
+        let tier = try MemcachedTier(url: server.url())
+        try await withThrowingDiscardingTaskGroup { group in
+            for _ in 0..<300 { group.addTask { _ = try await tier.write([self.write("x")], in: "n") } }
+        }
+        let statistics = try await tier.client.pools[0].send([.statistics("")]).replies[0].statistics
+        #expect(try #require(statistics["cas_badval"].flatMap { Int($0) }) < 3000)
+    }
+
     @Test func `a value that is larger than the server accepts is an error that says so`() async throws {
         let tier = try MemcachedTier(url: try await SharedServers.memcached.url())
         let large = TierWrite(key: "x", payload: Array(repeating: 0, count: 2 << 20), timeToLive: .seconds(60))
