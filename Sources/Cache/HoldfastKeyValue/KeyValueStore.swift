@@ -41,6 +41,7 @@ package protocol KeyValueStore: Sendable {
     ///
     /// - Parameter placeholders: The swaps that create the placeholders.
     /// - Returns: The item to replace for each, in order; `nil` if the server knows the name by now.
+    /// - Throws: `CacheError`.
     func reserve(_ placeholders: [KeyValueSwap]) async throws -> [KeyValueItem?]
 
     /// Reads a part of the items whose names begin with a prefix.
