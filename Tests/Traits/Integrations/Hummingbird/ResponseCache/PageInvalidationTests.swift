@@ -5,6 +5,7 @@ import HTTPTypes
 import HoldfastCache
 import HoldfastHTTP
 import HoldfastHummingbird
+import HoldfastTestSupport
 import HoldfastTesting
 import Hummingbird
 import HummingbirdTesting
@@ -85,6 +86,31 @@ struct PageInvalidationTests {
         try await server.run(handler) { client async throws in
             _ = try await client.get("/a")
             for text in ["2", "3", "3"] { #expect(try await client.get("/a").text == text) }
+        }
+    }
+
+    @Test("a page whose load timed out is not stored by a later load")
+    func afterTimeout() async throws {
+        let (server, finished) = (try PageServer(), Waiting())
+        let handler = PageHandler { _, number in
+            // The later load is still in flight when the page of the first one is ready.
+            if number == 2 { try await eventually { finished.count == 1 } }
+            return Response(status: .ok, headers: [.cacheTag: "a"], body: .init(text: "\(number)"))
+        }
+        try await server.run(handler) { client async throws in
+            handler.close()
+            async let first = client.get("/a")
+            try await eventually { handler.calls == 1 }
+            server.pages.invalidate(tag: "a")
+            server.clock.advance(by: .seconds(31))
+            async let second = client.get("/a")
+            try await eventually { handler.calls == 2 }
+            handler.open()
+            #expect(try await first.text == "1")
+            finished.add()
+            #expect(try await second.text == "2")
+            let third = try await client.get("/a")
+            #expect(third.text == "2" && third.cacheStatus.contains("hit"))
         }
     }
 

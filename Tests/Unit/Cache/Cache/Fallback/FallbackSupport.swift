@@ -7,11 +7,12 @@ import Synchronization
 
 /// Two tiers, and processes that use the second one while the first is down.
 final class TierPair: Sendable {
-    let clock = ManualClock()
+    let clock: ManualClock
     let primary: MemoryCacheTier
     let secondary: MemoryCacheTier
 
-    init() {
+    init(clock: ManualClock = ManualClock()) {
+        self.clock = clock
         self.primary = MemoryCacheTier(name: "one", clock: self.clock)
         self.secondary = MemoryCacheTier(name: "two", clock: self.clock)
     }

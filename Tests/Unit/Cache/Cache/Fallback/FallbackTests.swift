@@ -3,6 +3,7 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 import Testing
@@ -363,15 +364,26 @@ struct FallbackCacheTests {
     }
 
     @Test("values stay shared during an outage, and removed entries do not come back after it")
-    func wholeOutage() async throws {
-        let (pair, log) = (TierPair(), Log())
+    func wholeOutage() throws { try simulate { try await self.wholeOutage(on: $0) } }
+
+    private func wholeOutage(on clock: ManualClock) async throws {
+        let (pair, log) = (TierPair(clock: clock), Log())
         let bus = MemoryCacheBus(clock: pair.clock)
         // The versions of the secondary are much higher than those of the primary.
         for number in 0..<200 {
             _ = try await pair.secondary.invalidate(.tag("\(number)"), in: "pages", keepFor: .seconds(36000))
         }
         func process() throws -> (CacheService, SharedCache<String, String>) {
-            let service = try CacheService(tier: pair.join(), bus: bus, observer: log, clock: pair.clock)
+            // A revalidation would take the entry out of `cached` too.
+            var configuration = CacheServiceConfiguration()
+            configuration.revalidationInterval = nil
+            let service = try CacheService(
+                configuration: configuration,
+                tier: pair.join(),
+                bus: bus,
+                observer: log,
+                clock: clock
+            )
             let options = CacheOptions().with { $0.timeToLive = .seconds(36000) }
             return (
                 service,
@@ -384,7 +396,7 @@ struct FallbackCacheTests {
         }
         try await withCacheService(one) { _ in
             try await withCacheService(two) { _ in
-                #expect(await eventually { one.isListening && two.isListening })
+                try await clock.wait { one.isListening && two.isListening }
                 for key in ["kept", "removed", "set"] { #expect(try await load(a, key, "1") == "1") }
                 pair.primary.fault = .fail
                 for cache in [a, b] { for number in 0..<5 { _ = try? await cache.get("x\(number)") } }
@@ -394,18 +406,21 @@ struct FallbackCacheTests {
                 #expect(try await load(b, "new", "3") == "2")
                 try await b.remove("removed")
                 try await b.set("4", for: "set")
-                #expect(await eventually { a.cached("removed") == nil && a.cached("set") == nil })
+                try await clock.settle()
+                #expect(a.cached("removed") == nil && a.cached("set") == nil)
                 pair.primary.fault = .none
-                pair.clock.advance(by: .seconds(61))
+                // From here on no time passes, so the tier's watch does not mark memory for revalidation.
+                try await clock.wait { one.report().hasFallenBack == false && two.report().hasFallenBack == false }
                 for cache in [a, b] { _ = try await cache.get("y") }
                 #expect(one.report().hasFallenBack == false && two.report().hasFallenBack == false)
                 #expect(try await a.get("kept") == "1")
                 #expect(try await a.get("removed") == nil)
                 #expect(try await a.get("set") == nil)
                 // An entry in memory with a high version of the secondary is affected by changes in the primary.
-                // The tier's watch may have marked it for revalidation already, so it is not read here.
+                #expect(a.cached("new") == "2")
                 try await b.set("5", for: "new")
-                #expect(await eventually { a.cached("new") == nil })
+                try await clock.settle()
+                #expect(a.cached("new") == nil)
                 #expect(try await a.get("new") == "5")
                 #expect(log.all.sorted() == ["back one+two", "back one+two", "out one+two", "out one+two"])
             }

@@ -133,15 +133,18 @@ struct BulkLimitTests {
     func unmodified() async throws {
         let clock = ManualClock()
         try await withCache(clock: clock, options: tenSeconds.with { $0.staleIfError = .seconds(60) }) { cache in
+            let present = Kept<String?>()
             for _ in 0..<3 {
                 let values = try await cache.values(for: ["a"]) { _, context in
+                    present.add(context.stale?.value)
                     guard context.stale?.entityTag != "e" else { return ["a": try context.notModified()] }
                     context.entityTag = "e"
-                    return ["a": "v"]
+                    return ["a": "v\(present.all.count)"]
                 }
-                #expect(values == ["a": "v"])
+                #expect(values == ["a": "v1"])
                 clock.advance(by: .seconds(11))
             }
+            #expect(present.all == [nil, "v1", "v1"])
         }
     }
 
