@@ -226,7 +226,7 @@ let server: Uses = ["HoldfastServer", "WebTestSupport"]
 let web = hummingbird + httpClient + use("HummingbirdTesting", from: "hummingbird", if: "Hummingbird")
 
 support("HoldfastTestSupport", in: "Common")
-support("CacheTestSupport", in: "Cache")
+support("CacheTestSupport", in: "Cache", uses: ["HoldfastKeyValue"])
 support("RedisTestSupport", in: "Redis", uses: ["HoldfastTestSupport"] + redis)
 support("TierTestSupport", in: "Tiers", uses: ["HoldfastTestSupport"] + tiers, exclude: ["hazelcast_member.py"])
 support("PostgresTestSupport", in: "Postgres", uses: ["HoldfastTestSupport", "HoldfastPostgres"])

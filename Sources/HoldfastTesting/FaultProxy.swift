@@ -40,6 +40,7 @@ package final class FaultProxy: Sendable {
         self.loop.change { orders in
             orders.behaviour = .pass
             orders.pace = nil
+            orders.lateRequest = nil
             orders.news.append(.free)
         }
     }
@@ -51,6 +52,23 @@ package final class FaultProxy: Sendable {
     ///
     /// New connections work.
     package func holdPresent() { self.loop.change { $0.news.append(.hold) } }
+
+    /// Holds back the next request that contains one of some strings, and the rest of its connection.
+    ///
+    /// The server gets them after the delay even if the client has closed the connection, as when TCP repeats a lost
+    /// packet. Other connections work. Only for servers without frames.
+    package func delayRequest(containing markers: [String], by delay: Duration) {
+        self.loop.change { $0.lateRequest = (markers.map { Array($0.utf8) }, delay) }
+    }
+
+    /// Whether the request of ``delayRequest(containing:by:)`` has not come yet; ``pass()`` ends the wait.
+    package var awaitsRequest: Bool { self.loop.orders.withLock { $0.lateRequest != nil } }
+
+    /// Closes all connections, and leads new ones to another server, like an address that follows a failover.
+    package func redirect(to target: UInt16) {
+        self.loop.target.store(target, ordering: .relaxed)
+        self.cut()
+    }
 
     /// Delays messages without changing their order.
     ///
@@ -154,6 +172,7 @@ private final class ProxyLoop: Sendable {
         var pace: ProxyPace?
         var news: [News] = []
         var requestsLeft: Int?
+        var lateRequest: (markers: [[UInt8]], delay: Duration)?
         var addresses: (old: [UInt8], new: [UInt8])?
         var marker: [UInt8]?
         var isOver = false
@@ -192,10 +211,10 @@ private final class ProxyLoop: Sendable {
         let bytes: [UInt8]
     }
 
-    private let orders = Mutex(Orders())
+    let orders = Mutex(Orders())
     private let listener: Int32
     private let bell: (read: Int32, write: Int32)
-    private let target: UInt16
+    let target: Atomic<UInt16>
     private let isFramed: Bool
     let port: UInt16
     let requestBytes = Atomic(0)
@@ -203,7 +222,7 @@ private final class ProxyLoop: Sendable {
     let intercepted = Mutex<(server: Int32, bytes: [UInt8])?>(nil)
 
     init(to target: UInt16, isFramed: Bool) throws {
-        self.target = target
+        self.target = Atomic(target)
         self.isFramed = isFramed
         (self.listener, self.port) = try LoopbackSocket.listen()
         var ends: [Int32] = [-1, -1]
@@ -286,7 +305,8 @@ private final class ProxyLoop: Sendable {
     private func acceptClient(into pairs: inout [Pair], behaviour: Behaviour) {
         let client = accept(self.listener, nil, nil)
         guard client >= 0 else { return }
-        guard behaviour != .refuse, let server = try? LoopbackSocket.connection(to: self.target) else {
+        let target = self.target.load(ordering: .relaxed)
+        guard behaviour != .refuse, let server = try? LoopbackSocket.connection(to: target) else {
             close(client)
             return
         }
@@ -310,6 +330,12 @@ private final class ProxyLoop: Sendable {
             if self.isFramed {
                 pair.toServer += bytes
                 guard self.passRequests(&pair) else { return false }
+            } else if orders.lateRequest?.markers.contains(where: { bytes.contains($0) }) == true,
+                let delay = self.orders.withLock({ $0.lateRequest.take() })?.delay
+            {
+                pair.late.append(
+                    Late(due: max(.now + delay, pair.late.last?.due ?? .now), isRequest: true, bytes: bytes)
+                )
             } else if !pair.postpone(bytes, isRequest: true, pace: orders.pace),
                 !SystemSocket.sendAll(bytes, on: pair.server)
             {

@@ -10,9 +10,10 @@ public import HoldfastCache
 ///   killed meanwhile or messages are lost, ``revalidationInterval`` is added.
 ///   A read whose ``CacheHistoryEvent/consistency`` is `confirmed` has no delay: whatever the faults, it misses no
 ///   change whose call returned before the read began. One at the level `source` also misses nothing that the source
-///   had by then.
+///   had by then. Where `set` runs at the same time as another change, either may win; once it has ended, with or
+///   without an error, it undoes no later change.
 /// - KEPT: A change that was accepted reaches the source, or is reported as a dead letter. One that was refused is
-///   neither stored nor read.
+///   neither stored nor read. Of the calls of `update` that replace the same value, one at most returns.
 /// - TOLD: The service reports a tier or a bus that is down, reports neither at the end, and does not end by itself.
 ///
 /// The history must end after the last fault, with enough time for the services to recover, and with the state of the
@@ -28,6 +29,37 @@ public struct CacheHistoryChecker: Sendable {
         case told = "TOLD"
     }
 
+    /// The ways in which a promise is broken.
+    package enum Cause: String, Sendable, CaseIterable {
+        case ownChange = "own change"
+        case otherProcess = "after the delay"
+        case finishedChange = "confirmed"
+        case source
+        case lateWrite = "late write"
+        case lostUpdate = "lost update"
+        case lostChange = "lost change"
+        case refusedChange = "refused change"
+        case unreported
+        case unrecovered
+        case ended
+
+        fileprivate var meaning: (rule: Rule, message: String) {
+            switch self {
+            case .ownChange: (.fresh, "a process has read an older value after its own change")
+            case .otherProcess: (.fresh, "an older value was read")
+            case .finishedChange: (.fresh, "a read has missed a finished change")
+            case .source: (.fresh, "a read has missed a state of the source")
+            case .lateWrite: (.fresh, "the value of a call that had failed was read after a later change")
+            case .lostUpdate: (.kept, "two updates have replaced the same value")
+            case .lostChange: (.kept, "an accepted change is lost")
+            case .refusedChange: (.kept, "a refused change has an effect")
+            case .unreported: (.told, "an outage is not reported")
+            case .unrecovered: (.told, "a part has not recovered")
+            case .ended: (.told, "the service has ended")
+            }
+        }
+    }
+
     /// A violation of a promise.
     public struct Violation: Sendable, Hashable, CustomStringConvertible {
         /// The promise.
@@ -36,6 +68,12 @@ public struct CacheHistoryChecker: Sendable {
         public let message: String
         /// The events that show it.
         public let events: [CacheHistoryEvent]
+        package let cause: Cause
+
+        fileprivate init(_ cause: Cause, events: [CacheHistoryEvent]) {
+            (self.rule, self.message) = cause.meaning
+            (self.cause, self.events) = (cause, events)
+        }
 
         /// The level of the read that has returned an older value; `nil` for the other promises.
         public var consistency: CacheOptions.Consistency? {
@@ -50,8 +88,7 @@ public struct CacheHistoryChecker: Sendable {
 
     /// A change of a key, and from when on no older value may be read.
     private struct Change {
-        let version: UInt64
-        let event: CacheHistoryEvent
+        let call: IndexedHistory.Call
         /// The times in which that holds for its own process.
         let own: Range<Duration>
         /// The time from which that holds for all processes; `nil` for never.
@@ -62,6 +99,14 @@ public struct CacheHistoryChecker: Sendable {
     public var delay: Duration
     /// That of the services' configuration.
     public var revalidationInterval: Duration
+    /// The times whose changes the tier has lost in a failover to a replica that was behind.
+    ///
+    /// A change that may have reached the tier in such a time promises nothing, except to reads at the level `source`.
+    public var losses: [ClosedRange<Duration>] = []
+    /// The only times in which the tier has dropped entries while it worked; `nil` if it may do so at any time.
+    ///
+    /// Without evictions and faults, a read at the level `confirmed` must also see a change that is only queued.
+    public var evictions: [ClosedRange<Duration>]?
 
     /// Creates a checker.
     ///
@@ -79,52 +124,68 @@ public struct CacheHistoryChecker: Sendable {
     /// - Returns: The violations; empty when there are none.
     public func check(_ events: [CacheHistoryEvent]) -> [Violation] {
         let history = IndexedHistory(events)
-        return history.keys.sorted { $0.key < $1.key }.flatMap { self.reads(of: $1, in: history) + Self.writes(of: $1) }
-            + self.reports(in: history)
+        return history.keys.sorted { $0.key < $1.key }.flatMap { _, key in
+            self.reads(of: key, in: history) + Self.writes(of: key) + self.updates(of: key)
+        } + self.reports(in: history)
     }
 
     // MARK: - FRESH
 
     private func reads(of key: IndexedHistory.Key, in history: IndexedHistory) -> [Violation] {
         let changes = key.changes.compactMap { self.change($0, of: key, in: history) }.sorted {
-            $0.version > $1.version
+            $0.call.version > $1.call.version
         }
-        return key.reads.compactMap { read in
-            let (start, end) = (read.event.time.lowerBound, read.event.time.upperBound)
-            let seen = read.version ?? key.lastRemoval(at: end, isInSource: false)
-            if let violation = Self.violationOfLevel(by: read.event, seen: seen, of: key) { return violation }
-            let reachesTier = history.faults([.tierDown], of: read.event.process, in: (start - self.delay)...end)
-                .isEmpty
-            let missed = changes.prefix { $0.version > seen }.first { change in
-                change.event.process == read.event.process && change.own.contains(start)
-                    || reachesTier && change.everywhere.map { $0 < start } ?? false
+        return key.reads.compactMap { version, read in
+            let seen = version ?? key.lastRemoval(at: read.time.upperBound, isInSource: false)
+            if read.consistency == .source,
+                let stored = key.stored.first(where: {
+                    $0.version > seen && $0.event.time.upperBound < read.time.lowerBound
+                })
+            {
+                return Violation(.source, events: [stored.event, read])
             }
-            return missed.map {
-                Violation(rule: .fresh, message: "an older value was read", events: [$0.event, read.event])
+            for change in changes {
+                guard change.call.version > seen else { break }
+                guard change.call.event.time.upperBound < read.time.lowerBound else { continue }
+                if case .invalidation(let tag)? = change.call.event.method, read.tags?.contains(tag) != true {
+                    continue
+                }
+                let endOfSet = version.flatMap(key.endOfSet)
+                if let endOfSet, endOfSet >= change.call.event.time.lowerBound { continue }
+                guard let cause = self.duty(of: read, toSee: change, of: key, in: history) else { continue }
+                // Only a read that has asked the tier shows that the value is there.
+                guard endOfSet != nil, cause == .finishedChange,
+                    let failed = key.changes.first(where: { $0.version == seen && $0.outcome == .failed })
+                else { return Violation(cause, events: [change.call.event, read]) }
+                return Violation(.lateWrite, events: [change.call.event, failed.event, read])
             }
+            return nil
         }
     }
 
-    /// Checks what the levels `confirmed` and `source` promise beyond `memory`.
-    private static func violationOfLevel(
-        by read: CacheHistoryEvent,
-        seen: UInt64,
-        of key: IndexedHistory.Key
-    ) -> Violation? {
-        guard let level = read.consistency, level != .memory else { return nil }
-        func isMissed(_ version: UInt64, of event: CacheHistoryEvent) -> Bool {
-            version > seen && event.time.upperBound < read.time.lowerBound
+    /// Returns why a read has to see a change whose call ended before it; `nil` if it need not.
+    private func duty(
+        of read: CacheHistoryEvent,
+        toSee change: Change,
+        of key: IndexedHistory.Key,
+        in history: IndexedHistory
+    ) -> Cause? {
+        let (call, start, end) = (change.call, read.time.lowerBound, read.time.upperBound)
+        if read.consistency ?? .memory != .memory, call.outcome == .returned { return .finishedChange }
+        if call.event.process == read.process, change.own.contains(start) { return .ownChange }
+        if read.consistency == .confirmed, call.outcome == .queued, let evictions = self.evictions {
+            // After a fault, the writer may still remove the key.
+            let time = (call.event.time.lowerBound - self.delay)...end
+            let drops = evictions + self.losses + key.rejected.map(\.event.time)
+            if !drops.contains(where: time.overlaps),
+                history.faults([.tierDown, .killed], of: call.event.process, in: time).isEmpty
+            {
+                return .finishedChange
+            }
         }
-        if level == .source, let stored = key.stored.first(where: { isMissed($0.version, of: $0.event) }) {
-            return Violation(
-                rule: .fresh,
-                message: "a read has missed a state of the source",
-                events: [stored.event, read]
-            )
-        }
-        return key.changes.first { $0.outcome == .returned && isMissed($0.version, of: $0.event) }.map {
-            Violation(rule: .fresh, message: "a read has missed a finished change", events: [$0.event, read])
-        }
+        guard let everywhere = change.everywhere, everywhere < start else { return nil }
+        return history.faults([.tierDown], of: read.process, in: (start - self.delay)...end).isEmpty
+            ? .otherProcess : nil
     }
 
     /// Returns what a change promises; `nil` if it promises nothing.
@@ -139,30 +200,41 @@ public struct CacheHistoryChecker: Sendable {
         case .queued: guard !key.rejected.contains(where: { $0.version >= call.version }) else { return nil }
         case .returned: break
         }
-        let never = Duration.seconds(Int32.max)
-        let killed = history.faults([.killed], of: process, in: end...never).first?.time.lowerBound ?? never
-        let everywhere = (call.outcome == .queued ? stored : end).flatMap {
-            self.arrival(of: call, from: max($0, end), in: history)
-        }
-        // Reads at the same instant may have begun before the end of the call.
-        let start = end + .nanoseconds(1)
-        return Change(version: call.version, event: call.event, own: start..<max(start, killed), everywhere: everywhere)
+        let sent = (call.outcome == .queued ? stored : end).map { max($0, end) }
+        let quiet = sent.map { self.endOfObstacles(to: call, from: $0, in: history) }
+        let inTier = call.outcome == .returned ? end : (quiet ?? end) + self.delay
+        guard !self.losses.contains(where: (call.event.time.lowerBound...inTier).overlaps) else { return nil }
+        let killed = history.faults([.killed], of: process, in: end...IndexedHistory.never).first?.time.lowerBound
+        return Change(
+            call: call,
+            own: end..<max(end, killed ?? IndexedHistory.never),
+            everywhere: quiet.flatMap { self.arrival(of: call, quietFrom: $0, in: history) }
+        )
     }
 
-    /// The time from which a change has reached all processes; `nil` if it is lost with its process.
-    private func arrival(of call: IndexedHistory.Call, from start: Duration, in history: IndexedHistory) -> Duration? {
-        let process = call.event.process
+    /// The first time after which the process of a change reaches all that it needs for a whole delay.
+    private func endOfObstacles(to call: IndexedHistory.Call, from start: Duration, in history: IndexedHistory)
+        -> Duration
+    {
         let obstacles: Set<CacheHistoryEvent.Fault> =
             call.outcome == .returned ? [.busDown] : [.busDown, .tierDown, .killed]
         var quiet = start
-        while let fault = history.faults(obstacles, of: process, in: quiet...(quiet + self.delay)).first {
+        while let fault = history.faults(obstacles, of: call.event.process, in: quiet...(quiet + self.delay)).first {
             quiet = fault.time.upperBound + .nanoseconds(1)
         }
+        return quiet
+    }
+
+    /// The time from which a change has reached all processes; `nil` if it is lost with its process.
+    private func arrival(of call: IndexedHistory.Call, quietFrom quiet: Duration, in history: IndexedHistory)
+        -> Duration?
+    {
         let time = call.event.time.lowerBound...(quiet + self.delay)
-        let wasKilled = !history.faults([.killed], of: process, in: time).isEmpty
+        let wasKilled = !history.faults([.killed], of: call.event.process, in: time).isEmpty
         if wasKilled, call.outcome == .failed { return nil }
         let isLost = wasKilled || !history.faults([.messagesLost], of: nil, in: time).isEmpty
-        let revalidated = (call.outcome == .returned ? start : quiet) + self.delay + self.revalidationInterval
+        let inTier = call.outcome == .returned ? call.event.time.upperBound : quiet
+        let revalidated = inTier + self.delay + self.revalidationInterval
         return isLost ? revalidated : min(time.upperBound, revalidated)
     }
 
@@ -172,14 +244,28 @@ public struct CacheHistoryChecker: Sendable {
         let newest = (key.stored + key.deadLetters).map(\.version).max() ?? 0
         return key.changes.compactMap { call in
             guard call.outcome == .refused else {
-                guard call.outcome != .failed, call.version > newest else { return nil }
-                return Violation(rule: .kept, message: "an accepted change is lost", events: [call.event])
+                guard call.outcome != .failed, !call.event.isUpdate, call.version > newest else { return nil }
+                return Violation(.lostChange, events: [call.event])
             }
+            // Several attempts of `update` can make the same version.
+            let refusals = key.changes.count { $0.version == call.version && $0.outcome == .refused }
+            guard refusals >= key.begun.count(where: { $0.version == call.version }) else { return nil }
             let effect =
                 key.stored.first { $0.version == call.version }?.event
                 ?? key.reads.first { $0.version == call.version }?.event
-            return effect.map {
-                Violation(rule: .kept, message: "a refused change has an effect", events: [call.event, $0])
+                ?? key.begun.first { $0.event.method == .update(of: call.version) }?.event
+            return effect.map { Violation(.refusedChange, events: [call.event, $0]) }
+        }
+    }
+
+    private func updates(of key: IndexedHistory.Key) -> [Violation] {
+        var winners: [UInt64: CacheHistoryEvent] = [:]
+        return key.changes.compactMap { call in
+            guard call.outcome == .returned, case .update(let old?)? = call.event.method,
+                !self.losses.contains(where: call.event.time.overlaps)
+            else { return nil }
+            return winners.updateValue(call.event, forKey: old).map {
+                Violation(.lostUpdate, events: [$0, call.event])
             }
         }
     }
@@ -187,7 +273,7 @@ public struct CacheHistoryChecker: Sendable {
     // MARK: - TOLD
 
     private func reports(in history: IndexedHistory) -> [Violation] {
-        var violations = history.endings.map { Violation(rule: .told, message: "the service has ended", events: [$0]) }
+        var violations = history.endings.map { Violation(.ended, events: [$0]) }
         var last: [Int?: IndexedHistory.Health] = [:]
         for health in history.health {
             let (process, time) = (health.event.process, health.event.time.upperBound)
@@ -201,14 +287,12 @@ public struct CacheHistoryChecker: Sendable {
                     let outage = history.faults([fault], of: process, in: time...time).first,
                     outage.time.lowerBound + self.delay < time, time < outage.time.upperBound
                 else { continue }
-                violations.append(
-                    Violation(rule: .told, message: "an outage is not reported", events: [outage, health.event])
-                )
+                violations.append(Violation(.unreported, events: [outage, health.event]))
             }
         }
         // Dead letters wait for a decision.
         for health in last.values where health.failing.contains(where: { $0 != "writer" }) {
-            violations.append(Violation(rule: .told, message: "a part has not recovered", events: [health.event]))
+            violations.append(Violation(.unrecovered, events: [health.event]))
         }
         return violations
     }

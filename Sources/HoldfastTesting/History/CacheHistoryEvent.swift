@@ -4,8 +4,8 @@ public import HoldfastCache
 
 /// Something that happened to a shared cache or to its source, for ``CacheHistoryChecker``.
 ///
-/// Each change of a key has a version, which grows with each change and is part of the value. One process at a time
-/// changes a key.
+/// Each change of a key has a version, which is part of the value. Versions grow in the order in which the source takes
+/// the changes. Several processes may change a key at the same time; their events then need a ``method``.
 public struct CacheHistoryEvent: Sendable, Hashable, Codable {
     /// How a call that changes a key has ended.
     public enum Outcome: String, Sendable, Codable {
@@ -17,6 +17,18 @@ public struct CacheHistoryEvent: Sendable, Hashable, Codable {
         case failed
         /// It has thrown an error that says that nothing has changed.
         case refused
+    }
+
+    /// How a call changes the cache, if it does not simply put an end to all older values of the key.
+    public enum Method: Sendable, Hashable, Codable {
+        /// It stores its value even over a newer one, as `set` does. A change by a call that began before this one has
+        /// ended may therefore be undone.
+        case set
+        /// It invalidates a tag, which concerns only the reads that have it among their ``CacheHistoryEvent/tags``.
+        case invalidation(tag: String)
+        /// It is one attempt of `update` on a key without a source, whose closure got this version; `nil` for no value.
+        /// An attempt counts as `refused` when the closure runs again.
+        case update(of: UInt64?)
     }
 
     /// A fault.
@@ -61,6 +73,10 @@ public struct CacheHistoryEvent: Sendable, Hashable, Codable {
     public var time: ClosedRange<Duration>
     /// The level of a read; `nil` counts as `memory`.
     public var consistency: CacheOptions.Consistency?
+    /// The method of a change, in both of its events; `nil` for one that ends all older values.
+    public var method: Method?
+    /// Tags that the value of a read is known to carry.
+    public var tags: Set<String>?
 
     /// Creates an event.
     public init(_ kind: Kind, process: Int?, time: ClosedRange<Duration>) {
@@ -77,6 +93,9 @@ extension CacheHistoryEvent: CustomStringConvertible {
             "\(($0 / .microseconds(100)).rounded() / 10_000)"
         }
         let level = self.consistency.map { " at the level \($0.rawValue)" } ?? ""
-        return "\(times[0])–\(times[1]) process \(self.process.map { "\($0)" } ?? "*"): \(self.kind)\(level)"
+        let method = self.method.map { " by \($0)" } ?? ""
+        let tags = self.tags.map { " with \($0.sorted())" } ?? ""
+        return "\(times[0])–\(times[1]) process \(self.process.map { "\($0)" } ?? "*"): \(self.kind)"
+            + level + method + tags
     }
 }

@@ -8,6 +8,8 @@ struct IndexedHistory {
 
     struct Key {
         var reads: [(version: UInt64?, event: CacheHistoryEvent)] = []
+        /// The starts of calls, also of those that never ended.
+        var begun: [Versioned] = []
         var changes: [Call] = []
         var removals: [Versioned] = []
         var stored: [Versioned] = []
@@ -21,15 +23,23 @@ struct IndexedHistory {
         ///   - isInSource: Whether it must have reached the source, which a queued one does after its call.
         /// - Returns: The version.
         func lastRemoval(at time: Duration, isInSource: Bool) -> UInt64 {
-            let removal = self.removals.last { removal in
+            let removals = self.removals.filter { removal in
                 guard removal.event.time.lowerBound <= time else { return false }
                 guard let call = self.changes.last(where: { $0.version == removal.version }) else { return true }
                 let isWaiting = isInSource && call.outcome == .queued && call.event.time.upperBound > time
                 return call.outcome != .refused && !isWaiting
             }
-            return removal?.version ?? 0
+            return removals.map(\.version).max() ?? 0
+        }
+
+        /// When the call has ended that sets a version; `nil` if there is no such call.
+        func endOfSet(_ version: UInt64) -> Duration? {
+            guard self.begun.contains(where: { $0.version == version && $0.event.method == .set }) else { return nil }
+            return self.changes.first { $0.version == version }?.event.time.upperBound ?? IndexedHistory.never
         }
     }
+
+    static let never = Duration.seconds(Int32.max)
 
     var keys: [String: Key] = [:]
     var health: [Health] = []
@@ -42,10 +52,11 @@ struct IndexedHistory {
             switch event.kind {
             case .read(let key, let version): self[key].reads.append((version, event))
             case .changing(let key, let version, let isRemoval):
+                self[key].begun.append((version, event))
                 if isRemoval { self[key].removals.append((version, event)) }
             case .changed(let key, let version, let outcome):
                 self[key].changes.append((version, outcome, event))
-                if outcome == .failed { self.failedCalls.append(event) }
+                if outcome == .failed, !event.isUpdate { self.failedCalls.append(event) }
             case .stored(let key, let version):
                 let version = version ?? self[key].lastRemoval(at: event.time.upperBound, isInSource: true)
                 self[key].stored.append((version, event))
@@ -77,4 +88,8 @@ struct IndexedHistory {
                 && (process == nil || event.process == nil || event.process == process)
         }.map(\.event)
     }
+}
+
+extension CacheHistoryEvent {
+    var isUpdate: Bool { if case .update? = self.method { true } else { false } }
 }

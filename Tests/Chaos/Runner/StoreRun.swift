@@ -135,14 +135,11 @@ final class StoreRun {
         plan: CacheWorkload.Plan
     ) -> [Violation] {
         // Real processes also wait for timeouts and for new connections.
-        let checker = CacheHistoryChecker(delay: .seconds(3), revalidationInterval: plan.revalidationInterval)
+        var checker = CacheHistoryChecker(delay: .seconds(3), revalidationInterval: plan.revalidationInterval)
+        checker.losses = failovers.map { ($0.lowerBound - .seconds(3))...$0.upperBound }
         return checker.check(events).compactMap { violation in
-            guard let first = violation.events.first else { return nil }
             // A recorded outage may concern only some servers, so that a process has nothing to report.
-            if violation.rule == .told, case .fault = first.kind { return nil }
-            // A failover can lose the last removals, which reach the tier up to the delay after their calls.
-            let underWay = first.time.lowerBound...(first.time.upperBound + checker.delay)
-            if violation.rule == .fresh, failovers.contains(where: underWay.overlaps) { return nil }
+            if violation.cause == .unreported { return nil }
             let lines = [violation.message] + violation.events.map(\.description)
             return Violation(rule: violation.rule.rawValue, message: lines.joined(separator: "\n    "))
         }

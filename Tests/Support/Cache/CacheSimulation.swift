@@ -2,21 +2,23 @@
 
 package import HoldfastCache
 import HoldfastCore
-package import HoldfastTesting
+import HoldfastTesting
 import Synchronization
 
 /// Three processes that share a cache in virtual time, under the faults that a seed chooses.
 package final class CacheSimulation: RowStorage {
-    /// What a run has shown.
-    package struct Result: Sendable {
-        package let events: [CacheHistoryEvent]
-        package let violations: [CacheHistoryChecker.Violation]
-        /// The number of faults, evictions included.
-        package let faults: Int
+    /// What keeps the entries.
+    private enum Server: String, CaseIterable {
+        /// `MemoryCacheTier`, which evicts any entry and comes back empty.
+        case memory
+        /// A key-value store like PostgreSQL's table, which evicts nothing and is empty after a failover.
+        case table
+        /// A key-value store like a bucket of NATS, which evicts the oldest items and fails over to older contents.
+        case bucket
     }
 
     private enum Fault: CaseIterable {
-        case tier, bus, both, kill, messages, eviction, fullDisk
+        case tier, bus, both, kill, messages, eviction, fullDisk, lateCommands, failover, lossyFailover
     }
 
     /// A process until it is killed.
@@ -32,12 +34,16 @@ package final class CacheSimulation: RowStorage {
         var rows: [String: SourceRow] = [:]
         var runs: [Int: Run] = [:]
         var faults = 0
+        var losses: [ClosedRange<Duration>] = []
+        var evictions: [ClosedRange<Duration>] = []
     }
 
     private let simulation: Simulation
     private let clock: ManualClock
     private let plan: CacheWorkload.Plan
+    private let server: Server
     private let tier: MemoryCacheTier
+    private let items: SimulatedItems
     private let bus: MemoryCacheBus
     private let journals = (0..<CacheWorkload.processes).map { _ in SimulatedJournal() }
     private let state: Mutex<State>
@@ -55,30 +61,51 @@ package final class CacheSimulation: RowStorage {
             times: (lastChange: .seconds(9), end: .seconds(18))
         )
         plan.levels = levels
+        plan.capacity = generator.chance(0.25) ? 6 : 100
+        // One kind of change can repair what another one breaks, so each run leaves out some.
+        let omitted = CacheWorkload.Announcement.allCases.filter { $0 != .remove && generator.chance(0.3) }
+        plan.announcements.removeAll(where: omitted.contains)
         self.plan = plan
+        self.server = Server.allCases[Int(simulation.seed / 3 % 3)]
+        self.items = SimulatedItems(clock: simulation.clock)
         self.tier = MemoryCacheTier(clock: simulation.clock)
         self.bus = MemoryCacheBus(clock: simulation.clock)
         self.state = Mutex(State(generator: generator))
     }
 
     /// Runs the processes, and checks their history.
-    package static func run(seed: UInt64, levels: [CacheOptions.Consistency] = [.memory]) throws -> Result {
-        try Simulation(seed: seed).run(for: .seconds(600)) { try await CacheSimulation($0, levels: levels).run() }
+    ///
+    /// Any 36 seeds in a row have each server with each kind of writing, with and without locks of loads. Reads at the
+    /// higher levels repair what memory has, so without `levels`, every other 36 seeds have none.
+    package static func run(seed: UInt64, levels: [CacheOptions.Consistency]? = nil) throws -> CheckedRun {
+        let levels = levels ?? (seed / 36 % 2 == 0 ? [.memory] : [.memory, .confirmed, .confirmed, .source])
+        return try Simulation(seed: seed).run(for: .seconds(600)) {
+            try await CacheSimulation($0, levels: levels).run()
+        }
     }
 
-    private func run() async throws -> Result {
+    private func run() async throws -> CheckedRun {
         try await withThrowingDiscardingTaskGroup { group in
             for process in 0..<CacheWorkload.processes { group.addTask { try await self.keepRunning(process) } }
+            let impossible: Fault? = [.memory: .lateCommands, .table: .eviction][self.server]
             while true {
                 try await self.sleep(.milliseconds(100)...(.seconds(2)))
                 guard self.clock.elapsed < self.plan.lastChange else { break }
-                try await self.cause(self.choose(Fault.allCases))
+                let fault = self.choose(Fault.allCases.filter { $0 != impossible })
+                try await self.cause(fault)
+                if fault == .lateCommands { group.addTask { try await self.deliverLateCommands() } }
             }
         }
-        let (events, faults) = self.state.withLock { ($0.events, $0.faults) }
-        let history = try events + self.finalEvents(at: self.clock.elapsed)
-        let checker = CacheHistoryChecker(revalidationInterval: self.plan.revalidationInterval)
-        return Result(events: history, violations: checker.check(history), faults: faults)
+        let state = self.state.withLock { $0 }
+        var checker = CacheHistoryChecker(revalidationInterval: self.plan.revalidationInterval)
+        (checker.losses, checker.evictions) = (state.losses, self.plan.expires ? nil : state.evictions)
+        return CheckedRun(
+            "simulated \(self.server), \(self.plan.writing)",
+            plan: self.plan,
+            events: try state.events + self.finalEvents(at: self.clock.elapsed),
+            faults: state.faults,
+            checker: checker
+        )
     }
 
     // MARK: - Processes
@@ -98,7 +125,7 @@ package final class CacheSimulation: RowStorage {
         self.state.withLock { $0.runs[process] = run }
         let service = try CacheService(
             configuration: self.plan.service,
-            tier: LinkedTier(tier: self.tier, link: run.tier, keepsLoadLocks: self.simulation.seed % 4 == 0),
+            tier: self.tier(behind: run.tier),
             bus: run.bus,
             clock: self.clock,
             generator: self.simulation.makeGenerator()
@@ -123,11 +150,23 @@ package final class CacheSimulation: RowStorage {
         }
     }
 
+    private func tier(behind link: Link) -> any CacheTier {
+        let keepsLoadLocks = self.simulation.seed % 4 == 0
+        if self.server == .memory { return LinkedTier(tier: self.tier, link: link, keepsLoadLocks: keepsLoadLocks) }
+        return SimulatedKeyValueTier(self.items, link: link, clock: self.clock, keepsLoadLocks: keepsLoadLocks)
+    }
+
     package func row(_ key: String) -> SourceRow? { self.state.withLock { $0.rows[key] } }
 
     package func store(_ row: SourceRow, for key: String) throws {
         try Task.checkCancellation()
         self.state.withLock { $0.rows[key] = row }
+    }
+
+    /// Runs the closure, because the simulation runs one job at a time.
+    package func exclusively(_ body: () throws -> Void) throws -> Bool {
+        try body()
+        return true
     }
 
     // MARK: - Faults
@@ -137,7 +176,17 @@ package final class CacheSimulation: RowStorage {
         let process = self.choose(Array(0..<CacheWorkload.processes))
         let start = self.clock.elapsed
         switch fault {
-        case .tier, .bus, .both: try await self.cutOff(self.choose([process, process, nil]), from: fault)
+        case .tier, .bus, .both:
+            try await self.cutOff(
+                self.choose([process, process, nil]),
+                from: fault == .both ? [.tierDown, .busDown] : [fault == .tier ? .tierDown : .busDown],
+                by: self.choose([.refuses, .isSilent, .losesReplies]),
+                atMost: .seconds(3)
+            )
+        case .lateCommands: try await self.cutOff(process, from: [.tierDown], by: .holdsChanges, atMost: .seconds(1))
+        case .failover, .lossyFailover:
+            if fault == .lossyFailover { try await self.loseChanges() }
+            try await self.cutOff(nil, from: [.tierDown, .busDown], by: .refuses, atMost: .milliseconds(500))
         case .kill:
             let downtime = self.choose([Duration.milliseconds(1), .milliseconds(500), .seconds(2)])
             self.state.withLock { $0.runs[process] }?.kill.yield(downtime)
@@ -151,9 +200,12 @@ package final class CacheSimulation: RowStorage {
             self.record(.messagesLost, of: nil, since: start)
         case .eviction:
             for _ in 0..<10 {
-                self.tier.evict(self.choose(CacheWorkload.keys), in: "rows")
+                let key = self.choose(CacheWorkload.keys + CacheWorkload.counterKeys)
+                self.tier.evict(key, in: CacheWorkload.keys.contains(key) ? "rows" : "counters")
+                self.items.evict()
                 try await self.sleep(.zero ... .milliseconds(200))
             }
+            self.state.withLock { $0.evictions.append(start...self.clock.elapsed) }
         case .fullDisk:
             self.journals[process].set(isFull: true)
             try await self.sleep(.zero ... .seconds(2))
@@ -161,17 +213,36 @@ package final class CacheSimulation: RowStorage {
         }
     }
 
+    private func deliverLateCommands() async throws {
+        try await self.sleep(.zero ... .seconds(4))
+        self.items.deliver()
+        // A late removal drops an entry, as a tier may do at any time.
+        self.state.withLock { $0.evictions.append(self.clock.elapsed...self.clock.elapsed) }
+    }
+
+    /// Replaces the server by an empty one, or by a replica that is behind.
+    private func loseChanges() async throws {
+        guard self.server == .bucket else {
+            self.tier.forget()
+            return self.items.failOver(to: nil)
+        }
+        let (start, replica) = (self.clock.elapsed, self.items.contents)
+        try await self.sleep(.zero ... .milliseconds(1500))
+        self.items.failOver(to: replica)
+        self.state.withLock { $0.losses.append(start...self.clock.elapsed) }
+    }
+
     /// Cuts a process, or all, off from the tier, the bus or both, which come back in any order.
-    private func cutOff(_ process: Int?, from fault: Fault) async throws {
+    private func cutOff(
+        _ process: Int?,
+        from outages: [CacheHistoryEvent.Fault],
+        by condition: Link.Condition,
+        atMost longest: Duration
+    ) async throws {
         let runs = self.state.withLock { $0.runs.filter { process == nil || $0.key == process }.map(\.value) }
         let start = self.clock.elapsed
-        let condition = self.choose([Link.Condition.refuses, .isSilent, .losesReplies])
         try await withThrowingDiscardingTaskGroup { group in
-            for outage in fault == .both
-                ? [.tierDown, .busDown]
-                : [fault == .tier ? .tierDown : .busDown]
-                    as [CacheHistoryEvent.Fault]
-            {
+            for outage in outages {
                 group.addTask {
                     func set(_ condition: Link.Condition) {
                         for run in runs {
@@ -179,7 +250,7 @@ package final class CacheSimulation: RowStorage {
                         }
                     }
                     set(condition)
-                    try await self.sleep(.milliseconds(100)...(.seconds(3)))
+                    try await self.sleep(.milliseconds(100)...longest)
                     set(.works)
                     self.record(outage, of: process, since: start)
                 }
@@ -198,39 +269,5 @@ package final class CacheSimulation: RowStorage {
 
     private func sleep(_ range: ClosedRange<Duration>) async throws {
         try await self.clock.sleep(for: self.state.withLock { $0.generator.duration(in: range) })
-    }
-}
-
-extension [CacheHistoryEvent] {
-    /// The number of reads and changes.
-    package var operations: Int {
-        self.count { event in
-            switch event.kind {
-            case .read, .changing: true
-            default: false
-            }
-        }
-    }
-
-    /// The first violation with the events of its key and the faults, for the message of a test.
-    package func story(of violations: [CacheHistoryChecker.Violation]) -> String {
-        guard let first = violations.first, let end = first.events.map(\.time.upperBound).max() else { return "" }
-        let key = first.events.lazy.compactMap(\.key).first
-        let related = self.filter { event in
-            if case .fault = event.kind { return event.time.lowerBound <= end }
-            return event.key != nil && event.key == key && event.time.lowerBound <= end
-        }
-        let lines = related.sorted { $0.time.lowerBound < $1.time.lowerBound }.suffix(80).map(\.description)
-        return (["\(violations.count) violations; the first is \(first)", "history:"] + lines).joined(separator: "\n")
-    }
-}
-
-extension CacheHistoryEvent {
-    fileprivate var key: String? {
-        switch self.kind {
-        case .read(let key, _), .changing(let key, _, _), .changed(let key, _, _), .stored(let key, _): key
-        case .rejected(let key, _), .deadLetter(let key, _): key
-        case .health, .ended, .fault: nil
-        }
     }
 }

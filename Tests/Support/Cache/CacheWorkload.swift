@@ -5,38 +5,28 @@ package import HoldfastCore
 package import HoldfastTesting
 import Synchronization
 
-/// A row of the source of ``CacheWorkload``.
-package struct SourceRow: Sendable, Codable {
-    /// The version in the history.
-    package var version: UInt64
-    package var isRemoved: Bool
-    /// The version of the last `CacheChange`, by which the source ignores older ones.
-    package var changeVersion: UInt64 = 0
-}
-
-/// Where the rows of ``CacheWorkload`` are.
-package protocol RowStorage: Sendable {
-    /// Returns a row; `nil` if it was never written.
-    func row(_ key: String) throws -> SourceRow?
-    /// Replaces a row.
-    func store(_ row: SourceRow, for key: String) throws
-}
-
-extension RowStorage {
-    /// The state of the source at the end of a history.
-    package func finalEvents(at time: Duration) throws -> [CacheHistoryEvent] {
-        try CacheWorkload.keys.map { key in
-            let version = try self.row(key).flatMap { $0.isRemoved ? nil : $0.version }
-            return CacheHistoryEvent(.stored(key: key, version: version), process: nil, time: time...time)
-        }
-    }
-}
-
-/// One process that reads and changes a shared cache at random in all the ways that there are, and records a history.
+/// One process that reads and changes shared caches at random in all the ways that there are, and records a history.
+///
+/// - *Rows* have a source. All processes change each of them, except with write-behind. A row carries a tag of its key,
+///   and that of a shop, which changes with the version.
+/// - *Hot* rows are read all the time. *Cold* rows are seldom changed and are read from memory only, so that nothing
+///   repairs a wrong value before it is seen.
+/// - *Counters* have no source, and change only by `update`.
+///
+/// All processes begin their changes on a common beat, so that calls of a few milliseconds overlap.
 package final class CacheWorkload: Sendable {
     /// How the source is changed.
     package enum Writing: String, Sendable, Codable, CaseIterable {
         case aside, through, behind
+    }
+
+    /// How the cache is told of a change that was made directly in the source.
+    package enum Announcement: String, Sendable, Codable, CaseIterable {
+        case set, update, expire, remove, prefix
+        /// A `set` whose lifetime can be over before the tier answers.
+        case shortSet
+        /// The invalidation of the tag of the key, or of the shop that the row had.
+        case rowTag, shopTag
     }
 
     /// What all processes of a run have in common.
@@ -45,13 +35,18 @@ package final class CacheWorkload: Sendable {
         /// Whether values expire during the run, and are served when a load fails.
         package var expires: Bool
         package var revalidationInterval: Duration
-        /// The longest pause between two operations of a task.
+        /// The longest pause between two reads of a task.
         package var pause: Duration
         /// The times of the history after which nothing is changed, and at which the run ends.
         package var lastChange: Duration
         package var end: Duration
         /// The levels of which each read takes one at random.
         package var levels = [CacheOptions.Consistency.memory]
+        /// The announcements of which each change takes one at random.
+        package var announcements =
+            Announcement.allCases + [.set, .set, .set, .set, .update, .remove, .shopTag, .shopTag]
+        /// The number of rows in the memory of a process.
+        package var capacity = 100
 
         /// Creates a plan.
         package init(
@@ -92,19 +87,27 @@ package final class CacheWorkload: Sendable {
         }
     }
 
-    private typealias Rows = SharedCache<String, Int>
-    private struct SourceFailure: Error {}
+    typealias Numbers = SharedCache<String, Int>
     private struct InvalidValue: Error {}
 
     /// The number of processes.
     package static let processes = 3
-    /// The keys; each is changed by one process.
-    package static let keys = (0..<6).map { "\($0)" }
+    /// A tag of each value that is written and not loaded, by which a proxy recognises the request.
+    package static let writtenTag = "written-by-a-caller"
+    static let hotKeys = (0..<4).map { "h\($0)" }
+    static let coldKeys = (0..<8).map { "c\($0)" }
+    static let keys = hotKeys + coldKeys
+    static let counterKeys = ["n0", "n1"]
+    private static let shops = 8
+    private static let beat = Duration.milliseconds(500)
 
-    private let plan: Plan
-    private let host: Host
-    private let storage: any RowStorage
+    let plan: Plan
+    let host: Host
+    let storage: any RowStorage
+    /// The version of the last removal that this process has begun for each key; a `CacheChange` does not carry it.
+    let removals = Mutex<[String: UInt64]>([:])
     private let generator: Mutex<SeededGenerator>
+    private let lastVersion = Mutex<UInt64>(0)
 
     /// Creates the work of one process until it is killed.
     package init(_ plan: Plan, host: Host, storage: any RowStorage, seed: UInt64) {
@@ -118,11 +121,18 @@ package final class CacheWorkload: Sendable {
             let rows = try service.sharedCache("rows", of: Int.self, keyedBy: String.self) {
                 self.configure(&$0, journal: journal)
             }
+            let counters = try service.sharedCache("counters", of: Int.self, keyedBy: String.self) {
+                // Without jitter, equal updates of one process write equal bytes.
+                ($0.options.timeToLive, $0.options.jitter) = (.seconds(3600), 0)
+            }
             try await withCacheService(service) { _ in
                 try await withThrowingDiscardingTaskGroup { group in
-                    group.addTask { try await self.keepReading(rows) }
-                    group.addTask { try await self.keepReading(rows) }
+                    group.addTask { try await self.keepReading(rows, counters: counters) }
+                    group.addTask { try await self.keepReading(rows, counters: counters) }
+                    group.addTask { try await self.keepSweeping(rows, counters: counters) }
+                    group.addTask { try await self.readTierAtEnd(rows) }
                     group.addTask { try await self.keepChanging(rows) }
+                    group.addTask { try await self.keepCounting(counters) }
                     group.addTask { try await self.keepWatching(service, rows: rows) }
                 }
             }
@@ -132,7 +142,7 @@ package final class CacheWorkload: Sendable {
     }
 
     private func configure(_ configuration: inout CacheConfiguration<String, Int>, journal: some WriteJournal) {
-        configuration.capacity = .entries(5)
+        configuration.capacity = .entries(self.plan.capacity)
         configuration.loadLease = .seconds(1)
         configuration.validation = { if $0 < 0 { throw InvalidValue() } }
         configuration.options.timeToLive = .seconds(self.plan.expires ? 4 : 3600)
@@ -154,26 +164,30 @@ package final class CacheWorkload: Sendable {
 
     // MARK: - Reads
 
-    private func keepReading(_ rows: Rows) async throws {
+    private func keepReading(_ rows: Numbers, counters: Numbers) async throws {
         var options = Prefetcher<String, Int>.Options()
-        options.following = { key in Int(key).map { "\(($0 + 1) % Self.keys.count)" } }
-        let prefetcher = Prefetcher(rows, options: options) { keys, _ in try await self.load(keys) }
-        while try await self.pause(until: self.plan.end) {
-            let key = Self.keys[self.random(Self.keys.count)]
-            let start = self.host.now()
-            let levels = self.plan.levels
-            let level = levels[levels.count > 1 ? self.random(levels.count) : 0]
-            let found = (try? await self.read(key, from: rows, at: level, prefetcher: prefetcher)) ?? [:]
-            for (key, value) in found {
-                self.record(.read(key: key, version: value.map { UInt64($0.magnitude) }), since: start, at: level)
+        options.following = { key in Self.hotKeys.drop { $0 != key }.dropFirst().first }
+        let prefetcher = Prefetcher(rows, options: options) { try await self.load($0, context: $1) }
+        while true {
+            try await self.sleep(.microseconds(10)...self.plan.pause)
+            let (start, level) = (self.host.now(), self.choose(self.plan.levels))
+            guard start < self.plan.end else { return }
+            if level != .source, self.random(8) == 0 {
+                let key = self.choose(Self.counterKeys)
+                if let value = try? await counters.get(key, consistency: level) {
+                    self.recordRead(ofCounter: key, value: value, since: start, at: level)
+                }
+                continue
             }
+            let found = try? await self.read(self.choose(Self.hotKeys), from: rows, at: level, prefetcher: prefetcher)
+            for (key, value) in found ?? [:] { self.recordRead(of: key, value: value, since: start, at: level) }
         }
     }
 
     /// Reads in one of the ways, and returns what that tells about keys.
     private func read(
         _ key: String,
-        from rows: Rows,
+        from rows: Numbers,
         at level: CacheOptions.Consistency,
         prefetcher: Prefetcher<String, Int>
     ) async throws -> [String: Int?] {
@@ -186,57 +200,175 @@ package final class CacheWorkload: Sendable {
             case 4, 5:
                 return [key: try await prefetcher.value(for: key, options: options.with { $0.tags = [Self.tag(key)] })]
             case 6:
-                try await rows.warm(.keys(Self.keys)) { try await self.load($0) }
+                try await rows.warm(.keys(Self.hotKeys)) { try await self.load($0, context: nil) }
                 return [:]
             case 7:
-                let keys = Self.keys.filter { _ in self.random(2) == 0 }
-                let found = try await rows.values(for: keys, options: options) { keys, context in
-                    context.tags = Set(keys.map(Self.tag))
-                    return try await self.load(keys)
-                }
+                let keys = Self.hotKeys.filter { _ in self.random(2) == 0 }
+                let found = try await rows.values(for: keys, options: options) { try await self.load($0, context: $1) }
                 return Dictionary(uniqueKeysWithValues: keys.map { ($0, found[$0]) })
-            default:
-                let value = try await rows.value(for: key, options: options) { context in
-                    // Some loaders know their tags only at the end.
-                    defer { context.tags.insert(Self.tag(key)) }
-                    guard let value = try await self.load([key])[key] else { throw NotFound() }
-                    return value
-                }
-                return [key: value]
+            default: return [key: try await self.value(for: key, from: rows, options: options)]
             }
         } catch is NotFound {
             return [key: nil]
         }
     }
 
-    private func load(_ keys: [String]) async throws -> [String: Int] {
-        var found: [String: Int] = [:]
-        for key in keys { found[key] = try self.storage.row(key).flatMap { $0.isRemoved ? nil : Int($0.version) } }
-        try await self.host.clock.sleep(for: .milliseconds(self.random(20) == 0 ? self.random(3500) : self.random(20)))
-        if self.random(8) == 0 { throw SourceFailure() }
-        return found
+    private func value(for key: String, from rows: Numbers, options: CacheOptions) async throws -> Int? {
+        do {
+            return try await rows.value(for: key, options: options) { context in
+                guard let value = try await self.load([key], context: context)[key] else { throw NotFound() }
+                return value
+            }
+        } catch is NotFound {
+            return nil
+        }
+    }
+
+    /// Looks at all that is in memory each second, and loads some of the cold rows that are missing.
+    private func keepSweeping(_ rows: Numbers, counters: Numbers) async throws {
+        try await withThrowingDiscardingTaskGroup { group in
+            while self.host.now() < self.plan.end {
+                let start = self.host.now()
+                for key in Self.counterKeys {
+                    if let value = counters.cached(key) { self.recordRead(ofCounter: key, value: value, since: start) }
+                }
+                for key in Self.keys {
+                    if let value = rows.cached(key) {
+                        self.recordRead(of: key, value: value, since: start)
+                    } else if Self.coldKeys.contains(key), self.random(3) == 0 {
+                        group.addTask {
+                            guard let value = try? await [self.value(for: key, from: rows, options: rows.options)]
+                            else { return }
+                            self.recordRead(of: key, value: value[0], since: start, at: .memory)
+                        }
+                    }
+                }
+                try await self.sleep(.milliseconds(800) ... .milliseconds(1200))
+            }
+        }
+    }
+
+    /// Reads each row once from the tier, where a late write changes an entry without a message.
+    private func readTierAtEnd(_ rows: Numbers) async throws {
+        let wait = min(self.plan.lastChange + .seconds(8), self.plan.end) - self.host.now()
+        try await self.host.clock.sleep(for: max(wait, .zero))
+        for key in Self.keys {
+            let start = self.host.now()
+            guard let value = try? await rows.get(key, consistency: .confirmed) else { continue }
+            self.recordRead(of: key, value: value, since: start, at: .confirmed)
+        }
+    }
+
+    private func recordRead(
+        of key: String,
+        value: Int?,
+        since start: Duration,
+        at level: CacheOptions.Consistency? = nil
+    ) {
+        let version = value.map { UInt64($0.magnitude) }
+        self.record(.read(key: key, version: version), since: start) {
+            ($0.consistency, $0.tags) = (level, version.map { [Self.shop(of: $0)] })
+        }
     }
 
     // MARK: - Changes
 
-    private func keepChanging(_ rows: Rows) async throws {
-        // Few changes, so that an old value has the time to show.
-        while try await self.pause(until: self.plan.lastChange, times: 4) {
-            let key = Self.keys[self.host.process + Self.processes * self.random(Self.keys.count / Self.processes)]
-            let version = UInt64(self.host.now() / .microseconds(1)) + 1
-            let row = SourceRow(version: version, isRemoved: self.random(4) == 0)
-            let start = self.host.now()
-            self.record(.changing(key: key, version: version, isRemoval: row.isRemoved))
-            if self.plan.writing == .aside { try self.store(row, for: key) }
-            let outcome = await self.outcome {
-                if self.plan.writing == .aside {
-                    try await self.announce(row, for: key, to: rows)
-                } else {
-                    try await self.write(row, for: key, through: rows)
-                }
-            }
-            if let outcome { self.record(.changed(key: key, version: version, outcome), since: start) }
+    private func keepChanging(_ rows: Numbers) async throws {
+        func changeable(_ keys: [String]) -> [String] {
+            // Only one process may write a key behind.
+            keys.enumerated().filter { self.plan.writing != .behind || $0.offset % Self.processes == self.host.process }
+                .map(\.element)
         }
+        let (hot, cold) = (changeable(Self.hotKeys), changeable(Self.coldKeys))
+        while try await self.nextBeat() {
+            let keys = Set((0..<self.random(3)).map { _ in self.choose(self.random(4) == 0 ? cold : hot) })
+            try await withThrowingDiscardingTaskGroup { group in
+                for key in keys.sorted() {
+                    group.addTask {
+                        try await self.stagger()
+                        if self.plan.writing == .aside {
+                            try await self.changeDirectly(key, in: rows)
+                        } else {
+                            await self.write(key, through: rows)
+                        }
+                    }
+                }
+                // Invalidates the shop that rows move to just now; that would drop a change which is only queued.
+                guard self.plan.writing != .behind, self.plan.announcements.contains(.shopTag), self.random(6) == 0
+                else { return }
+                try await self.stagger()
+                try? await rows.invalidate(tag: Self.shop(of: self.nextVersion()))
+            }
+        }
+    }
+
+    /// Changes a row in the source, and then tells the cache.
+    private func changeDirectly(_ key: String, in rows: Numbers) async throws {
+        let start = self.host.now()
+        var announcement = self.choose(self.plan.announcements)
+        var row = SourceRow(version: 0, isRemoved: self.random(5) == 0)
+        var method: CacheHistoryEvent.Method?
+        try await self.withSource {
+            let old = try self.storage.row(key)
+            row.version = self.nextVersion(above: old?.version ?? 0)
+            switch announcement {
+            case .set where row.isRemoved, .shortSet where row.isRemoved: announcement = .remove
+            // An expired value may be served as a stale one.
+            case .expire where self.plan.expires: announcement = .remove
+            case .set, .shortSet, .update: method = .set
+            case .shopTag:
+                guard let old, !old.isRemoved else {
+                    announcement = .rowTag
+                    break
+                }
+                method = .invalidation(tag: Self.shop(of: old.version))
+            case .expire, .remove, .prefix, .rowTag: break
+            }
+            self.record(.changing(key: key, version: row.version, isRemoval: row.isRemoved)) { $0.method = method }
+            try self.store(row, for: key)
+        }
+        let outcome = await self.outcome {
+            if case .invalidation(let tag)? = method { return try await rows.invalidate(tag: tag) }
+            try await self.announce(row, for: key, by: announcement, to: rows)
+        }
+        guard let outcome else { return }
+        self.record(.changed(key: key, version: row.version, outcome), since: start) { $0.method = method }
+    }
+
+    private func announce(_ row: SourceRow, for key: String, by announcement: Announcement, to rows: Numbers)
+        async throws
+    {
+        let (value, options) = (Int(row.version), self.options(for: key, version: row.version, of: rows))
+        switch announcement {
+        case .set: try await rows.set(value, for: key, options: options)
+        case .shortSet: try await rows.set(value, for: key, options: options.with { $0.timeToLive = .milliseconds(3) })
+        case .update:
+            do {
+                try await rows.update(key, options: options) { row.isRemoved || $0 ?? 0 > value ? nil : value }
+            } catch is CacheError {
+                // The cache does not repeat an update.
+                try await rows.remove(key)
+            }
+        case .expire: try await rows.expire(key)
+        case .remove: try await rows.remove(self.random(4) == 0 ? [key, "other"] : [key])
+        case .prefix: try await self.random(4) == 0 ? rows.invalidateAll() : rows.invalidate(prefix: key)
+        case .rowTag, .shopTag: try await rows.invalidate(tag: Self.tag(key))
+        }
+    }
+
+    /// Changes a row by write-through or write-behind.
+    private func write(_ key: String, through rows: Numbers) async {
+        let (start, version, isRemoval) = (self.host.now(), self.nextVersion(), self.random(5) == 0)
+        self.record(.changing(key: key, version: version, isRemoval: isRemoval))
+        let outcome = await self.outcome {
+            guard !isRemoval else {
+                self.removals.withLock { $0[key] = version }
+                return try await rows.removeFromSource(key)
+            }
+            let value = self.random(10) == 0 ? -Int(version) : Int(version)
+            try await rows.writeToSource(value, for: key, options: self.options(for: key, version: version, of: rows))
+        }
+        if let outcome { self.record(.changed(key: key, version: version, outcome), since: start) }
     }
 
     private func outcome(of call: () async throws -> Void) async -> CacheHistoryEvent.Outcome? {
@@ -252,33 +384,9 @@ package final class CacheWorkload: Sendable {
         }
     }
 
-    /// Tells the cache of a change of the source.
-    private func announce(_ row: SourceRow, for key: String, to rows: Rows) async throws {
-        switch self.random(10) {
-        case 0, 1:
-            guard !row.isRemoved else { return try await rows.remove([key, "other"]) }
-            try await rows.set(Int(row.version), for: key, options: self.options(for: key, of: rows))
-        case 2 where !self.plan.expires: try await rows.expire(key)
-        case 3, 4, 5: try await rows.invalidate(tag: Self.tag(key))
-        case 6: try await self.random(3) == 0 ? rows.invalidateAll() : rows.invalidate(prefix: key)
-        default: try await rows.remove(key)
-        }
-    }
-
-    private func write(_ row: SourceRow, for key: String, through rows: Rows) async throws {
-        guard !row.isRemoved else { return try await rows.removeFromSource(key) }
-        let value = self.random(10) == 0 ? -Int(row.version) : Int(row.version)
-        try await rows.writeToSource(value, for: key, options: self.options(for: key, of: rows))
-    }
-
-    private func store(_ row: SourceRow, for key: String) throws {
-        try self.storage.store(row, for: key)
-        self.record(.stored(key: key, version: row.isRemoved ? nil : row.version))
-    }
-
     // MARK: - Health
 
-    private func keepWatching(_ service: CacheService, rows: Rows) async throws {
+    private func keepWatching(_ service: CacheService, rows: Numbers) async throws {
         while self.host.now() < self.plan.end {
             try await self.host.clock.sleep(for: .seconds(1))
             self.record(.health(failing: service.failures.keys.map(\.description).sorted()))
@@ -291,53 +399,52 @@ package final class CacheWorkload: Sendable {
 
     // MARK: - Small things
 
-    private static func tag(_ key: String) -> String { "row/\(key)" }
+    static func tag(_ key: String) -> String { "row/\(key)" }
 
-    private func options(for key: String, of rows: Rows) -> CacheOptions {
-        rows.options.with { $0.tags = [Self.tag(key)] }
+    /// The shop of a version; the changes of one beat have the same one.
+    static func shop(of version: UInt64) -> String {
+        "shop/\(Int(.microseconds(version / 10) / Self.beat) % Self.shops)"
     }
 
-    private func random(_ count: Int) -> Int { self.generator.withLock { Int.random(in: 0..<count, using: &$0) } }
-
-    /// Waits before the next operation, and returns whether there is one.
-    private func pause(until end: Duration, times: Int = 1) async throws -> Bool {
-        let longest = self.plan.pause * times
-        try await self.host.clock.sleep(for: self.generator.withLock { $0.duration(in: .microseconds(10)...longest) })
-        return self.host.now() < end
+    private func options(for key: String, version: UInt64, of rows: Numbers) -> CacheOptions {
+        rows.options.with { $0.tags = [Self.tag(key), Self.shop(of: version), Self.writtenTag] }
     }
 
-    private func record(
+    /// Returns a version that no other call has: the microseconds of the history, and the process as the last digit.
+    func nextVersion(above other: UInt64 = 0) -> UInt64 {
+        let now = UInt64(self.host.now() / .microseconds(1))
+        return self.lastVersion.withLock { last in
+            last = (max(now, last / 10, other / 10) + 1) * 10 + UInt64(self.host.process)
+            return last
+        }
+    }
+
+    func random(_ count: Int) -> Int { self.generator.withLock { Int.random(in: 0..<count, using: &$0) } }
+
+    func choose<Element>(_ elements: [Element]) -> Element { elements[self.random(elements.count)] }
+
+    func sleep(_ range: ClosedRange<Duration>) async throws {
+        try await self.host.clock.sleep(for: self.generator.withLock { $0.duration(in: range) })
+    }
+
+    /// Waits for the next beat, and returns whether changes go on.
+    func nextBeat() async throws -> Bool {
+        let now = self.host.now()
+        try await self.host.clock.sleep(for: Self.beat * (Int(now / Self.beat) + 1) - now)
+        return self.host.now() < self.plan.lastChange
+    }
+
+    /// Waits for a time between a fraction of a round trip and several of them, on a fast or a slow way.
+    func stagger() async throws { try await self.sleep(.zero ... .microseconds(250 << self.random(8))) }
+
+    func record(
         _ kind: CacheHistoryEvent.Kind,
         since start: Duration? = nil,
-        at level: CacheOptions.Consistency? = nil
+        details: (inout CacheHistoryEvent) -> Void = { _ in }
     ) {
         let now = self.host.now()
         var event = CacheHistoryEvent(kind, process: self.host.process, time: (start ?? now)...now)
-        event.consistency = level
+        details(&event)
         self.host.record(event)
-    }
-}
-
-extension CacheWorkload: CacheWriter {
-    /// Writes changes unless the source has newer ones; fails from time to time, before or after that.
-    package func write(_ changes: [CacheChange<String, Int>]) async throws {
-        try await self.host.clock.sleep(for: .milliseconds(self.random(20)))
-        if self.random(12) == 0 { throw SourceFailure() }
-        var rejected: [String: any Error] = [:]
-        for change in changes {
-            guard try change.version > self.storage.row(change.key)?.changeVersion ?? 0 else { continue }
-            var row = SourceRow(version: 0, isRemoved: true, changeVersion: change.version)
-            if case .set(let value) = change.action {
-                (row.version, row.isRemoved) = (UInt64(value.magnitude), false)
-            }
-            if self.plan.writing == .behind, !row.isRemoved, row.version % 32 == 0 {
-                self.record(.rejected(key: change.key, version: row.version))
-                rejected[change.key] = PermanentWriteFailure("the row violates a constraint")
-            } else {
-                try self.store(row, for: change.key)
-            }
-        }
-        guard rejected.isEmpty else { throw PartialWriteFailure(rejected) }
-        if self.random(12) == 0 { throw SourceFailure() }
     }
 }

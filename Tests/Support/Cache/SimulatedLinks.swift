@@ -10,7 +10,12 @@ final class Link: Sendable {
     /// What becomes of calls.
     enum Condition: CaseIterable {
         case works, refuses, isSilent, losesReplies
+        /// Reads work. Changes of a key-value store time out, and arrive later.
+        case holdsChanges
     }
+
+    static let timeout = Duration.milliseconds(200)
+    private static let failure = CacheError(.tierUnavailable, "the server does not respond")
 
     private let clock: ManualClock
     private let state: Mutex<(condition: Condition, generator: SeededGenerator)>
@@ -26,15 +31,19 @@ final class Link: Sendable {
     }
 
     func call<Reply>(_ call: () async throws -> Reply) async throws -> Reply {
-        let failure = CacheError(.tierUnavailable, "the server does not respond")
         try await self.travel()
         let condition = self.condition
-        if condition == .isSilent { try await self.clock.sleep(for: .milliseconds(200)) }
-        guard condition == .works || condition == .losesReplies else { throw failure }
+        if condition == .isSilent { try await self.timeOut() }
+        guard condition != .refuses else { throw Self.failure }
         let reply = try await call()
         try await self.travel()
-        guard condition == .works else { throw failure }
+        guard condition != .losesReplies else { throw Self.failure }
         return reply
+    }
+
+    func timeOut() async throws {
+        try await self.clock.sleep(for: Self.timeout)
+        throw Self.failure
     }
 
     private func travel() async throws {
@@ -49,7 +58,7 @@ struct LinkedTier: CacheTier {
     let keepsLoadLocks: Bool
 
     var name: String { self.tier.name }
-    var timeout: Duration? { .milliseconds(200) }
+    var timeout: Duration? { Link.timeout }
 
     func run() {}
 

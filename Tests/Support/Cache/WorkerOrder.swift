@@ -12,6 +12,8 @@ package struct WorkerOrder: Sendable, Codable, RowStorage {
     /// The time of the machine at which the history begins.
     package var start = Self.machineTime
     package var process = 0
+    /// The seed of the workload.
+    package var seed: UInt64 = 0
     /// The URLs of the servers of the tier, with `+` between shards, and of the bus, with `stream:` before a stream.
     package var tier = ""
     package var bus = ""
@@ -40,6 +42,18 @@ package struct WorkerOrder: Sendable, Codable, RowStorage {
         let path = "\(self.directory)/row-\(key)"
         try JSONEncoder().encode(row).write(to: URL(filePath: path + ".new"))
         guard rename(path + ".new", path) == 0 else { throw CocoaError(.fileWriteUnknown) }
+    }
+
+    /// Runs a closure under a lock on a file, which the end of a process releases.
+    package func exclusively(_ body: () throws -> Void) throws -> Bool {
+        let file = open("\(self.directory)/source-lock", O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+        guard file >= 0 else { throw CocoaError(.fileWriteUnknown) }
+        defer { close(file) }
+        guard flock(file, LOCK_EX | LOCK_NB) == 0 else { return false }
+        // A child process that is being started can have a copy of the descriptor.
+        defer { flock(file, LOCK_UN) }
+        try body()
+        return true
     }
 
     /// Adds an event to the history, with one write, so that lines of other processes do not get in between.

@@ -7,6 +7,7 @@ import HoldfastFileCache
 import HoldfastHazelcast
 import HoldfastMemcached
 import HoldfastNATS
+import HoldfastPostgresCache
 import HoldfastRedisCache
 import HoldfastTesting
 
@@ -22,7 +23,7 @@ enum CacheWorker {
             now: { order.now },
             record: order.record
         )
-        let workload = CacheWorkload(order.plan, host: host, storage: order, seed: .random(in: 0 ... .max))
+        let workload = CacheWorkload(order.plan, host: host, storage: order, seed: order.seed)
         await workload.run(service, journal: FileWriteJournal(directory: "\(order.directory)/journal-\(order.process)"))
     }
 
@@ -35,6 +36,7 @@ enum CacheWorker {
         case "memcached": return try MemcachedTier(url: url)
         case "nats": return try NATSCacheTier(url: url)
         case "hazelcast": return try HazelcastTier(url: url)
+        case "postgres": return PostgresCacheTier(try PostgresPool(url: url))
         case "file": return try FileCacheTier(FileCacheConfiguration(directory: String(url.dropFirst(5))))
         default: return try RedisCacheTier(RedisCacheConnection(url: url))
         }

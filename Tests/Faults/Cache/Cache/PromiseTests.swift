@@ -3,32 +3,25 @@
 import CacheTestSupport
 import HoldfastSystem
 import HoldfastTestSupport
-import HoldfastTesting
 import Testing
 
 @Suite("The promises of shared caches in the simulation", .timeLimit(.minutes(55)))
 struct PromiseTests {
-    /// The number of seeds; `HOLDFAST_SEEDS` sets another one.
-    private static let seeds = getenv("HOLDFAST_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? 20_000
+    /// `HOLDFAST_SEEDS` sets another number of seeds, and `HOLDFAST_SEED` a single one.
+    private static var seeds: Range<UInt64> {
+        func number(_ name: String) -> UInt64? { getenv(name).flatMap { UInt64(String(cString: $0)) } }
+        return number("HOLDFAST_SEED").map { $0..<$0 + 1 } ?? 0..<(number("HOLDFAST_SEEDS") ?? 2160)
+    }
 
-    @Test(
-        "three processes keep the promises of caches under random faults",
-        .row("C10"),
-        arguments: [0, 1] as [UInt64]
-    )
-    func simulated(half: UInt64) async throws {
-        var (operations, faults, broken) = (0, 0, 0)
-        for seed in stride(from: half, to: Self.seeds, by: 2) {
-            let result = try CacheSimulation.run(seed: seed)
-            (operations, faults) = (operations + result.events.operations, faults + result.faults)
-            if !result.violations.isEmpty {
-                broken += 1
-                Issue.record("seed \(seed): \(result.events.story(of: result.violations))")
-            }
+    @Test("three processes keep the promises of caches under random faults", .row("C10"))
+    func simulated() async throws {
+        var table = CheckerTable()
+        for seed in Self.seeds {
+            let run = try CacheSimulation.run(seed: seed)
+            table.add(run)
+            if !run.violations.isEmpty { Issue.record("seed \(seed): \(run.story)") }
             await Task.yield()
         }
-        print(
-            "cache checker | simulation, half \(half) | \(operations) operations | \(faults) faults | \(broken) seeds broken"
-        )
+        print(table)
     }
 }

@@ -240,7 +240,9 @@ struct ReplicaFailoverTests {
             #expect(reads > 100)
         }
         // Without waiting, the failover undoes changes, which only reads from the source never show.
-        let unexpected = violations.filter { replicas > 0 || $0.rule != .fresh || $0.consistency == .source }
+        let unexpected = violations.filter {
+            replicas > 0 || $0.consistency == .source || $0.rule != .fresh && $0.cause != .lostUpdate
+        }
         if !unexpected.isEmpty { Issue.record("\(events.story(of: unexpected))") }
         withExtendedLifetime(servers) {}
     }

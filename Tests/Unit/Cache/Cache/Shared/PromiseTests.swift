@@ -6,13 +6,13 @@ import Testing
 
 @Suite("The promises of shared caches", .timeLimit(.minutes(15)))
 struct PromiseTests {
-    @Test("three processes keep them under random faults", arguments: 0..<10 as Range<UInt64>)
+    @Test("three processes keep them under random faults", arguments: 0..<12 as Range<UInt64>)
     func simulated(part: UInt64) async throws {
-        for seed in part * 20..<(part + 1) * 20 {
+        for seed in part * 9..<(part + 1) * 9 {
             let result = try CacheSimulation.run(seed: seed)
-            #expect(result.events.operations > 50)
+            #expect(result.events.operations > 200)
             guard result.violations.isEmpty else {
-                Issue.record("seed \(seed): \(result.events.story(of: result.violations))")
+                Issue.record("seed \(seed): \(result.story)")
                 return
             }
             await Task.yield()

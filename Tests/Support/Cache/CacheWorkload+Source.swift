@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import HoldfastCache
+import HoldfastCore
+package import HoldfastTesting
+import Synchronization
+
+/// A row of the source of ``CacheWorkload``.
+package struct SourceRow: Sendable, Codable {
+    /// The version in the history; 0 for a removal by write-behind.
+    package var version: UInt64
+    package var isRemoved: Bool
+    /// The version of the last `CacheChange`, by which the source ignores older ones.
+    package var changeVersion: UInt64 = 0
+
+    fileprivate func state(of key: String) -> CacheHistoryEvent.Kind {
+        .stored(key: key, version: self.version == 0 ? nil : self.version)
+    }
+}
+
+/// Where the rows of ``CacheWorkload`` are.
+package protocol RowStorage: Sendable {
+    /// Returns a row; `nil` if it was never written.
+    func row(_ key: String) throws -> SourceRow?
+    /// Replaces a row.
+    func store(_ row: SourceRow, for key: String) throws
+    /// Runs a closure unless another process runs one, and returns whether it did.
+    func exclusively(_ body: () throws -> Void) throws -> Bool
+}
+
+extension RowStorage {
+    /// The state of the source at the end of a history.
+    package func finalEvents(at time: Duration) throws -> [CacheHistoryEvent] {
+        try CacheWorkload.keys.compactMap { key in
+            try self.row(key).map { CacheHistoryEvent($0.state(of: key), process: nil, time: time...time) }
+        }
+    }
+}
+
+// The source, which is slow and fails from time to time.
+extension CacheWorkload: CacheWriter {
+    private struct SourceFailure: Error {}
+
+    /// The difference of versions up to which the changes of two processes may get their `CacheChange.version` in the
+    /// other order: 5 s.
+    private static let overlap: UInt64 = 50_000_000
+
+    func load(_ keys: [String], context: LoadContext<Int>?) async throws -> [String: Int] {
+        var found: [String: Int] = [:]
+        for key in keys { found[key] = try self.storage.row(key).flatMap { $0.isRemoved ? nil : Int($0.version) } }
+        // A loader knows its tags only at the end.
+        defer { context?.tags.formUnion(keys.map(Self.tag) + found.values.map { Self.shop(of: UInt64($0)) }) }
+        try await self.host.clock.sleep(for: .milliseconds(self.random(20) == 0 ? self.random(3500) : self.random(20)))
+        if self.random(8) == 0 { throw SourceFailure() }
+        return found
+    }
+
+    /// Writes changes unless the source has newer ones; fails from time to time, before or after that.
+    package func write(_ changes: [CacheChange<String, Int>]) async throws {
+        try await self.host.clock.sleep(for: .milliseconds(self.random(20)))
+        if self.random(12) == 0 { throw SourceFailure() }
+        var rejected: [String: any Error] = [:]
+        try await self.withSource {
+            for change in changes {
+                let (row, old) = (self.row(of: change), try self.storage.row(change.key))
+                let isNewer = change.version > old?.changeVersion ?? 0
+                // The history needs one order. Like a database, the source aborts a concurrent change that has another.
+                if self.plan.writing == .through, let old, old.version % 10 != row.version % 10,
+                    row.version < old.version + Self.overlap, isNewer != (row.version > old.version)
+                {
+                    throw SourceFailure()
+                }
+                guard isNewer else { continue }
+                if self.plan.writing == .behind, !row.isRemoved, row.version / 10 % 32 == 0 {
+                    self.record(.rejected(key: change.key, version: row.version))
+                    rejected[change.key] = PermanentWriteFailure("the row violates a constraint")
+                } else {
+                    try self.store(row, for: change.key)
+                }
+            }
+        }
+        guard rejected.isEmpty else { throw PartialWriteFailure(rejected) }
+        if self.random(12) == 0 { throw SourceFailure() }
+    }
+
+    private func row(of change: CacheChange<String, Int>) -> SourceRow {
+        if case .set(let value) = change.action {
+            return SourceRow(version: UInt64(value.magnitude), isRemoved: false, changeVersion: change.version)
+        }
+        // A queued removal may be older than the last one of this process, or come from the journal.
+        let version = self.plan.writing == .through ? self.removals.withLock { $0[change.key] } : nil
+        return SourceRow(version: version ?? 0, isRemoved: true, changeVersion: change.version)
+    }
+
+    /// Runs a transaction; the wait does not block a thread, because a stopped process may be in one.
+    func withSource(_ body: () throws -> Void) async throws {
+        while try !self.storage.exclusively(body) { try await self.host.clock.sleep(for: .milliseconds(1)) }
+    }
+
+    func store(_ row: SourceRow, for key: String) throws {
+        try self.storage.store(row, for: key)
+        self.record(row.state(of: key))
+    }
+}
