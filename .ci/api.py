@@ -32,8 +32,7 @@ EXPORTED = {
     "HoldfastMemcached": ["HoldfastMemcachedClient", "HoldfastConnection"],
     "HoldfastPostgres": ["HoldfastPostgresClient"],
     "HoldfastRedis": ["HoldfastRedisClient"],
-    # The client is not exported, but the page lists conformances to its internal protocol SQLiteValue.
-    "HoldfastSQLite": ["HoldfastSQLiteLocks", "HoldfastSQLiteClient"],
+    "HoldfastSQLite": ["HoldfastSQLiteLocks"],
 }
 MANIFEST = (ROOT / "Package.swift").read_text(encoding="utf-8")
 LISTED = re.findall(r'"(\w+)"', re.search(r"let libraries = \[(.*?)\]", MANIFEST, re.DOTALL)[1])
@@ -42,6 +41,12 @@ LIBRARIES = LISTED + re.findall(r'\.library\(name: "(\w+)"', MANIFEST)
 
 # Conformances that the compiler adds by itself.
 COMMON = {"Copyable", "Escapable", "SendableMetatype", "BitwiseCopyable"}
+# Protocols that programs cannot name, though the compiler lists conformances to them.
+HIDDEN = {
+    name
+    for file in ROOT.glob("Sources/**/*.swift")
+    for name in re.findall(r"^(?:package )?protocol (\w+)", file.read_text(encoding="utf-8"), re.MULTILINE)
+}
 KINDS = {"constructor": "", "enumelement": "case ", "typealias": "typealias ", "associatedtype": "associatedtype "}
 
 
@@ -71,7 +76,7 @@ def lines(node: dict, path: str, module: str) -> list[str]:
         for conformance in child.get("conformances", []):
             # Types of other modules conform to much that is not ours.
             is_ours = not child.get("isExternal") or "Holdfast" in conformance.get("usr", "")
-            if is_ours and conformance["name"] not in COMMON:
+            if is_ours and conformance["name"] not in COMMON | HIDDEN:
                 found.append(f"{name}: {conformance['printedName']}")
         found += lines(child, f"{name}.", module)
     return found
