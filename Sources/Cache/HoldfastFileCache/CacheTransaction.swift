@@ -121,13 +121,13 @@ struct CacheTransaction {
                 INSERT INTO entries (namespace, key, version, token, ground, written, ends, blocked, used, size, file, payload)
                 VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (namespace, key) DO UPDATE SET
                 version = excluded.version, token = excluded.token, ground = excluded.ground, written = excluded.written,
-                ends = excluded.ends, used = excluded.used, size = excluded.size, file = excluded.file,
-                payload = excluded.payload
+                ends = excluded.ends, blocked = max(blocked, excluded.blocked), used = excluded.used,
+                size = excluded.size, file = excluded.file, payload = excluded.payload
                 """,
                 binding: [
                     namespace, key, Int64(bitPattern: version), Int64(bitPattern: change.write.token),
-                    baseVersion.map(Int64.init(bitPattern:)), self.now, self.end(after: change.write.timeToLive), 0,
-                    self.now,
+                    baseVersion.map(Int64.init(bitPattern:)), self.now, self.end(after: change.write.timeToLive),
+                    change.write.tombstoneTTL > .zero ? self.end(after: change.write.tombstoneTTL) : 0, self.now,
                     size, change.file, change.file == nil ? change.write.payload : nil,
                 ]
             )

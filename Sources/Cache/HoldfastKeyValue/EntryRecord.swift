@@ -102,6 +102,7 @@ struct EntryRecord: Sendable {
     func applying(_ write: TierWrite, id: WriteID, in epoch: UInt64, at now: ServerTime) -> Decision {
         var next = self.successor(id: id, at: now)
         (next.epoch, next.entryEnd, next.payload) = (epoch, now.end(after: write.timeToLive), write.payload[...])
+        if write.tombstoneTTL > .zero { next.tombstoneEnd = max(self.tombstoneEnd, now.end(after: write.tombstoneTTL)) }
         var baseVersion: UInt64?
         if case .version(let seen) = write.condition {
             baseVersion = self.baseVersionOfReplacement(token: write.token, seen: seen, in: epoch, at: now)

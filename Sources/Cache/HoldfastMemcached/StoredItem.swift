@@ -150,7 +150,7 @@ struct StoredItem: Sendable {
         switch content {
         case .tombstone(let own): (marker, timeToLive, gap) = (.tombstone, max(own, left, 1), 0)
         case .entry(let write, let baseVersion, let epoch):
-            let own = self.seconds(write.timeToLive)
+            let (own, left) = (self.seconds(write.timeToLive), max(left, self.seconds(write.tombstoneTTL)))
             (marker, timeToLive, gap) =
                 left == 0 ? (.entry, own, 0) : own >= left ? (.over, own, own - left) : (.ending, left, left - own)
             numbers = (write.token, baseVersion, epoch)

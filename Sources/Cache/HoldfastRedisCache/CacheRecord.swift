@@ -30,7 +30,7 @@ struct CacheRecord: Sendable, Hashable {
     enum Kind: Sendable, Hashable {
         case entry
         case tombstone
-        /// An entry that ends before its tombstone; only the server can tell whether it has ended.
+        /// An entry that ends before its tombstone.
         case ending
         /// No entry, but a version for loads, and its end by the server's clock in µs.
         case placeholder(end: UInt64)
@@ -56,6 +56,8 @@ struct CacheRecord: Sendable, Hashable {
     let version: UInt64
     let token: UInt64
     let payload: ArraySlice<UInt8>
+    /// When an entry ends before its key does, by the server's clock in µs.
+    private var end = UInt64.max
 
     /// Reads the value at a key; `nil` if it is empty, damaged or of another program.
     init?(_ bytes: [UInt8]) {
@@ -70,9 +72,10 @@ struct CacheRecord: Sendable, Hashable {
         case UInt8(ascii: "T"): (self.kind, head) = (.tombstone, Self.head)
         case UInt8(ascii: "P"): (self.kind, head) = (.placeholder(end: base), Self.head)
         case UInt8(ascii: "G"):
-            guard bytes.count >= Self.longestHead, bytes[60] == UInt8(ascii: " "), Self.decimal(bytes[61..<77]) != nil
+            guard bytes.count >= Self.longestHead, bytes[60] == UInt8(ascii: " "),
+                let end = Self.decimal(bytes[61..<77])
             else { return nil }
-            (self.kind, head) = (.ending, Self.longestHead)
+            (self.kind, self.end, head) = (.ending, end, Self.longestHead)
         default: return nil
         }
         guard bytes[head - 1] == UInt8(ascii: "\n"), bytes[head - Self.seal] == UInt8(ascii: " "),
@@ -104,10 +107,13 @@ struct CacheRecord: Sendable, Hashable {
         return TierEntry(payload: hasPayload ? Array(self.payload) : nil, version: self.version, age: age)
     }
 
+    /// Whether the entry may have become a tombstone at a time in µs, which can be that of another node of a cluster.
+    func mayHaveEnded(at time: UInt64) -> Bool { self.end < time + 2_000_000 }
+
     /// Whether the record may expire during a load that starts at a time of the server's clock, in µs.
     func mayExpire(duringLoadAt time: UInt64, timeout: Duration) -> Bool {
         if case .placeholder(let end) = self.kind { return end < time + UInt64(timeout.nanoseconds / 1000) }
-        guard self.kind == .entry, let times = Self.times(of: self.payload) else { return false }
+        guard self.kind != .tombstone, let times = Self.times(of: self.payload) else { return false }
         let age = Duration.microseconds(Int64(clamping: time - min(time, self.version)))
         return TierReadPurpose.endsSoon(times.kept - age, loadTime: times.load)
     }

@@ -27,7 +27,7 @@ package enum CacheScripts {
     private static let generations = text(PackageResources.generations_lua)
     private static let change = common + window
 
-    static let write = RedisScript(change + entry + text(PackageResources.write_lua), keys: 1, arguments: 9)
+    static let write = RedisScript(change + entry + text(PackageResources.write_lua), keys: 1, arguments: 10)
     static let remove = RedisScript(change + entry + text(PackageResources.remove_lua), keys: 1, arguments: 3)
     static let peek = RedisScript(common + entry + text(PackageResources.peek_lua), keys: 1, arguments: 3)
     static let invalidate = RedisScript(

@@ -221,9 +221,8 @@ extension RedisCacheTier {
             let bytes = try Self.bytes(reply)
             let record = CacheRecord(bytes)
             entries.append(record?.entry(at: time, isForLoad: reservation != nil) ?? .absent)
-            // Only the server can tell whether an entry that was written over a tombstone has ended.
             // A record below the minimum becomes a tombstone, whose version a write can be based on.
-            if let record, record.kind == .ending || record.version < replacesBelow {
+            if let record, record.mayHaveEnded(at: time) || record.version < replacesBelow {
                 again.append(index)
             } else if let timeout = purpose.loadTimeout,
                 record?.mayExpire(duringLoadAt: time, timeout: timeout) ?? bytes.isEmpty

@@ -230,7 +230,7 @@ public final class RedisCacheTier: CacheTier {
             isExpendable: write.purpose == .expendable
         )
         let answer = try await self.send(step) { [minimum] encoder, isKnown, window in
-            CacheScripts.write.begin(&encoder, keys: 1, arguments: 9, isKnown: isKnown)
+            CacheScripts.write.begin(&encoder, keys: 1, arguments: 10, isKnown: isKnown)
             encoder.part(key)
             encoder.part(condition)
             encoder.part(token)
@@ -239,6 +239,7 @@ public final class RedisCacheTier: CacheTier {
             encoder.part(content)
             encoder.part(Int64(id.number))
             encoder.part(Int64(clamping: minimum))
+            encoder.part(write.tombstoneTTL.millisecondsRoundedUp)
             window.encode(&encoder)
         }
         guard let reply = try id.reply(to: answer) else { throw CacheFailure.unreadable }

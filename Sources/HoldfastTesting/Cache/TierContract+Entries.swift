@@ -292,6 +292,16 @@ extension TierContract {
             }
             try await bench.write("x", text: "5", if: .version(last), token: 4)
         },
+        Case("An entry that expires before its own tombstone TTL leaves a tombstone") { bench in
+            var write = TierWrite(key: "x", payload: Array("1".utf8), timeToLive: bench.subject.shortLife)
+            write.tombstoneTTL = .seconds(600)
+            _ = try await bench.a.write([write], in: bench.namespace)
+            let version = try await bench.read("x").version
+            try await bench.passShortTTL()
+            try bench.equal(try await bench.read("x"), to: TierEntry(payload: nil, version: version))
+            try bench.equal(try await bench.put("x", text: "stale", if: .version(0)), to: .refused(version: version))
+            try await bench.write("x", text: "2", if: .version(version))
+        },
         Case("A tombstone is needed again after an entry that outlived it was replaced by a shorter one") { bench in
             let seen = try await bench.write("x", text: "1")
             let removed = try await bench.remove("x", keepFor: .seconds(600))

@@ -76,6 +76,8 @@ public enum CacheLimits {
     public static let longestLoad: Duration = .seconds(60 * 60)
     /// How long a removal blocks writes of values that were loaded before it: longer than any load takes.
     package static let tombstoneTTL: Duration = longestLoad + .seconds(60)
+    /// How long after its timeout the write of a load can still reach the tier.
+    static let latestWrite: Duration = .seconds(30)
 }
 
 /// The checks that each tier makes first.

@@ -20,8 +20,9 @@ public struct RetryPolicy: Sendable, Hashable {
     ///
     /// 0 by default.
     ///
-    /// After a lost response, a second copy of a write may be rejected, or replace a newer entry. The Redis tier
-    /// retries writes on its own, because it can recognize its first copy.
+    /// After a lost response, a second copy of a write may be rejected, or replace a newer entry. The writes of `update`
+    /// and `expire` are not retried, because they would be applied twice. The Redis tier retries all writes on its own,
+    /// because it can recognize its first copy.
     public var writes = 0
     /// The shortest pause.
     public var shortestPause: Duration = .milliseconds(10)
@@ -68,6 +69,7 @@ public struct RetryPolicy: Sendable, Hashable {
         case .read: self.reads
         case .removal: self.removals
         case .write: self.writes
+        case .conditionalChange: 0
         }
     }
 }
@@ -75,6 +77,8 @@ public struct RetryPolicy: Sendable, Hashable {
 /// The kind of a call of a tier.
 enum TierCall: Sendable {
     case read, write, removal
+    /// A write whose caller takes a refusal as proof that nothing was written.
+    case conditionalChange
 
     /// Makes the call.
     typealias Body<Answer> = @Sendable (any CacheTier) async throws -> Answer

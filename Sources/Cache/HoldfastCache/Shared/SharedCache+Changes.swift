@@ -9,7 +9,8 @@ extension SharedCache {
     /// The source does not change. To write the value there too, use ``writeToSource(_:for:options:)``.
     ///
     /// Needs two round trips, and two more if the tier switches to another store meanwhile. Loads of the key in
-    /// progress, in any process, do not replace the value.
+    /// progress, in any process, do not replace the value, nor follow it when it has expired, unless they take longer
+    /// than the ``CacheOptions/hardTimeout`` of both the cache and the entry.
     ///
     /// - Parameters:
     ///   - value: The value.
@@ -146,7 +147,7 @@ extension SharedCache {
         }
         let inMemory = lifetime.inMemory(for: options.memoryTimeToLive, from: now)
         let update = TierUpdate(content: content, lifetime: inMemory, tags: options.tags, generation: change.generation)
-        return .init(key: key, write: write, update: update)
+        return .init(key: key, write: write, update: update, loadTimeout: options.hardTimeout)
     }
 
     func beginChange() -> TierChange<Key, Value> { TierChange(self.memory, tierClient: self.tierClient) }
@@ -173,9 +174,7 @@ extension SharedCache {
     /// Removes keys from the cache of all processes.
     ///
     /// Needs one round trip for ``CacheLimits/maximumBatch`` keys. The tier keeps a small tombstone for each key,
-    /// whether it was there or not, for an hour and a minute: longer than any load (``CacheLimits/longestLoad``). An
-    /// entry with a shorter lifetime that is written over a tombstone costs readers of a Redis tier a second round trip
-    /// during that time.
+    /// whether it was there or not, for an hour and a minute: longer than any load (``CacheLimits/longestLoad``).
     ///
     /// - Parameter keys: The keys.
     /// - Throws: As ``remove(_:)-(Key)``.

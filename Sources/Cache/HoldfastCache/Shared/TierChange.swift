@@ -35,6 +35,8 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
         var update: TierUpdate<Value>?
         /// Whether the write only makes the entry stale.
         var isExpiry = false
+        /// The ``CacheOptions/hardTimeout`` of the call, which counts if it is longer than that of the cache.
+        var loadTimeout = Duration.zero
     }
 
     var onFailure = FailurePolicy.remove
@@ -75,11 +77,19 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
     /// - Returns: The new version of each, in order; `nil` where the tier has refused the write.
     func write(_ entries: [Entry]) async throws -> [UInt64?] {
         guard let first = entries.first else { return [] }
-        let (writes, namespace, watches) = (entries.map(\.write), self.route.namespace, self.cache?.tierClient?.watches)
+        let (namespace, watches) = (self.route.namespace, self.cache?.tierClient?.watches)
+        let writes = entries.map { entry in
+            // A load that began earlier must be refused, even if the entry has ended before the load does.
+            var write = entry.write
+            let timeout = max(entry.loadTimeout, (self.cache?.options ?? CacheOptions()).hardTimeout)
+            write.tombstoneTTL = timeout + CacheLimits.latestWrite
+            return write
+        }
+        let kind: TierCall = writes.allSatisfy { $0.condition == .always } ? .write : .conditionalChange
         let begun = writes.map { watches?.begin($0.key) }
         defer { for case (let write, let watch?) in zip(writes, begun) { watches?.end(watch, of: write.key) } }
         let replies = try await self.step(for: entries.map(\.key), isExpiry: first.isExpiry) {
-            try await self.route.send(.write) { try await $0.write(writes, in: namespace) }
+            try await self.route.send(kind) { try await $0.write(writes, in: namespace) }
         }
         return zip(entries.indices, replies).map { index, reply in
             guard case .written(let version) = reply else { return nil }

@@ -256,8 +256,7 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     ///
     /// Removals of a tier have no conditions.
     ///
-    /// It rejects late writes like a tombstone, unless an entry with a shorter lifetime is written over it and has
-    /// expired.
+    /// It rejects late writes like a tombstone.
     func removal(of name: String, at keyState: KeyState) -> TierWrite {
         var over = Lifetime()
         (over.freshUntil, over.revalidateUntil, over.keptUntil) = (0, 0, 0)

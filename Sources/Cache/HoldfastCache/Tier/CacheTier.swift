@@ -302,6 +302,10 @@ public struct TierWrite: Sendable, Hashable {
     public var condition: Condition
     /// The fencing token of the lock under which the value was loaded; 0 without one.
     public var token: UInt64
+    /// How long the write also counts as a removal: an entry that ends sooner leaves a tombstone for the remaining time.
+    ///
+    /// Zero by default. A cache sets it for a change, so that a load that began earlier is refused.
+    public var tombstoneTTL = Duration.zero
     /// Why the entry is written.
     package var purpose = Purpose.storage
 

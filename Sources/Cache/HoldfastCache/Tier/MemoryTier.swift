@@ -25,10 +25,10 @@ package final class MemoryTier: CacheTier {
         /// The time at which the entry expires.
         let entryEnd: ContinuousClock.Instant
         /// The time at which the tombstone of the last removal expires.
-        let tombstoneEnd: ContinuousClock.Instant?
+        let tombstoneEnd: ContinuousClock.Instant
 
         /// The time from which nothing of the slot is needed.
-        var end: ContinuousClock.Instant { max(self.entryEnd, self.tombstoneEnd ?? self.entryEnd) }
+        var end: ContinuousClock.Instant { max(self.entryEnd, self.tombstoneEnd) }
     }
 
     private struct Invalidation {
@@ -109,7 +109,7 @@ package final class MemoryTier: CacheTier {
                 writtenAt: now,
                 origin: EntryOrigin(token: 0, baseVersion: nil),
                 entryEnd: now,
-                tombstoneEnd: max(now.advanced(by: CacheLimits.tombstoneTTL), slot.tombstoneEnd ?? now)
+                tombstoneEnd: max(now.advanced(by: CacheLimits.tombstoneTTL), slot.tombstoneEnd)
             )
         }
 
@@ -249,7 +249,7 @@ package final class MemoryTier: CacheTier {
                     writtenAt: now,
                     origin: EntryOrigin(token: write.token, baseVersion: baseVersion),
                     entryEnd: end,
-                    tombstoneEnd: was?.tombstoneEnd
+                    tombstoneEnd: max(now.advanced(by: write.tombstoneTTL), was?.tombstoneEnd ?? now)
                 )
                 return .written(version: version)
             }

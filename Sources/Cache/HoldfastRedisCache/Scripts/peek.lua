@@ -21,9 +21,8 @@ if ttl > 0 and (entry.kind == 'N' or entry.kind == 'P') then
   return placeholder
 end
 if entry.kind == 'N' or entry.kind == 'F' then return '' end
-if entry.kind == 'T' then return tombstone(entry.version) end
-local value = redis.call('GETRANGE', KEYS[1], 0, ARGV[1])
-if entry.kind == 'V' and ttl > 0 and redis.call('PTTL', KEYS[1]) < ttl then
+local value = entry.kind == 'T' and tombstone(entry.version) or redis.call('GETRANGE', KEYS[1], 0, ARGV[1])
+if ttl > 0 and redis.call('PTTL', KEYS[1]) < ttl then
   redis.pcall('SET', KEYS[1], value, 'PX', ttl)
 end
 return value

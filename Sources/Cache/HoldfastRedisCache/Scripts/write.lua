@@ -3,7 +3,7 @@
 --
 -- KEYS: the entry. ARGV: 'always' or the expected version (16 digits), the token (20 digits), the time to live in ms,
 -- the payload, and what it is: a 'fresh' or an 'expired' entry of a cache, or 'other' bytes; the id of the write (16
--- digits) or 0; the minimum of the namespace; the window.
+-- digits) or 0; the minimum of the namespace; how long the write counts as a removal, in ms; the window.
 --
 -- Returns { 1, new version }, or 0 and the version, token and base of the entry if the condition is not met. An entry
 -- that ends before the tombstone it replaces leaves the tombstone for the remaining time. A writer with a higher token
@@ -28,6 +28,7 @@ elseif base ~= 'always' then
   end
 end
 local ttl = tonumber(ARGV[3])
+entry.remaining = math.max(entry.remaining, tonumber(ARGV[8]))
 local version = math.max(entry.version + 1, now, minimum)
 -- The version is odd if the tombstone may be needed again, when an entry with a shorter TTL replaces this one.
 if entry.remaining <= ttl and (version % 2 == 1) ~= (entry.remaining > 0) then version = version + 1 end

@@ -3,7 +3,7 @@
 --
 -- KEYS: the value, the note, the generations. ARGV: 'always' or the expected version (20 digits), the token (20 digits),
 -- the TTL in ms, the invalidation generation (20 digits), the head of the envelope, what to store, the value,
--- the id of the write (20 digits, all 0 for none), the window.
+-- the id of the write (20 digits, all 0 for none), how long the write counts as a removal in ms, the window.
 -- What to store is 'none', 'value', or 'dated' for a value after the metadata of dogpile.cache, which contain the time.
 --
 -- Returns { 1, new version }, or 0 and the version, token and base of the entry if the condition is not met, or if
@@ -38,6 +38,7 @@ end
 entry.version = math.max(entry.version + 1, now)
 entry.base = condition == 'always' and digits(entry.version) or ARGV[8] ~= ZERO and ARGV[8] or base
 entry.token, entry.head, entry.ends, entry.digest = token, head, now + ttl * 1000, NO_VALUE
+if ARGV[9] ~= '0' then entry.removed = math.max(entry.removed, now + tonumber(ARGV[9]) * 1000) end
 if has_value then
   local value = ARGV[7]
   if ARGV[6] == 'dated' then value = string.format('{"ct": %.6f, "v": 2}|', now / 1000000) .. value end

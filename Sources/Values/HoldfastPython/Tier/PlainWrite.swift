@@ -77,6 +77,7 @@ struct PlainWrite: Sendable {
         encoder.part(self.value.map { $0.isDated ? "dated" : "value" } ?? "none")
         encoder.part(self.value?.bytes ?? [])
         encoder.part(Self.digits(self.id.number))
+        encoder.part(self.original.tombstoneTTL.millisecondsRoundedUp)
     }
 
     /// A number with as many digits as the largest one, so that strings compare like numbers.

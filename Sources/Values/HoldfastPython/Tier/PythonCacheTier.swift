@@ -169,7 +169,7 @@ public final class PythonCacheTier: CacheTier {
         return try await withCacheErrors { () async throws(LockError) in
             try await self.client.concurrently(plain) { write throws(LockError) in
                 let answer = try await self.client.sendExpiring(to: .any) { encoder, isKnown, window in
-                    PythonTierScripts.write.begin(&encoder, keys: 3, arguments: 10, isKnown: isKnown)
+                    PythonTierScripts.write.begin(&encoder, keys: 3, arguments: 11, isKnown: isKnown)
                     for key in [write.key, keys.note(write.key), keys.generations] { encoder.part(key) }
                     write.encode(&encoder)
                     window.encode(&encoder)

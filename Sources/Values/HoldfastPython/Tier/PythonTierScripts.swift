@@ -21,7 +21,7 @@ enum PythonTierScripts {
     private static let change = common + CacheScripts.window
 
     static let read = RedisScript(common + entry + text(PackageResources.read_lua), keys: 2, arguments: 1)
-    static let write = RedisScript(change + entry + text(PackageResources.write_lua), keys: 3, arguments: 10)
+    static let write = RedisScript(change + entry + text(PackageResources.write_lua), keys: 3, arguments: 11)
     static let remove = RedisScript(change + entry + text(PackageResources.remove_lua), keys: 2, arguments: 3)
     static let begin = RedisScript(common + text(PackageResources.begin_lua), keys: 1, arguments: 0)
     static let invalidate = RedisScript(change + text(PackageResources.invalidate_lua), keys: 1, arguments: 5)

@@ -97,6 +97,10 @@ struct RetryTests {
             try await cache.set("v", for: "a")
             #expect(tier.calls.withLock { $0["write"] } == 2)
         }
+        // A second copy would be refused because of the first, and the update would be applied again.
+        try await self.withTier(Flaky(self.clock, failures: 1), policy) { cache in
+            await #expect(throws: CacheError.self) { try await cache.update("a") { _ in "v" } }
+        }
     }
 
     @Test("further retries come after pauses, and their number is limited")

@@ -76,6 +76,26 @@ struct CommitTests {
         }
     }
 
+    @Test("a load that began before a change is not stored after the entry has expired", arguments: [false, true])
+    func shortLivedChange(isUpdate: Bool) throws {
+        try simulateNodes(2, options: CacheOptions()) { shared, nodes in
+            shared.bus.fault = .fail
+            async let loaded = nodes[1].cache.value(for: "k") {
+                try await shared.clock.sleep(for: .seconds(20))
+                return "old"
+            }
+            try await shared.clock.sleep(for: .seconds(1))
+            let (cache, options) = (nodes[0].cache, CacheOptions().with { $0.timeToLive = .seconds(1) })
+            if isUpdate {
+                try await cache.update("k", options: options) { _ in "new" }
+            } else {
+                try await cache.set("new", for: "k", options: options)
+            }
+            #expect(try await loaded == "old")
+            #expect(try await cache.get("k", consistency: .confirmed) == nil)
+        }
+    }
+
     @Test("services drop a key whose removal by an operator has lost its reply")
     func operatorWithoutReply() throws {
         try simulateNodes(1) { shared, nodes in
