@@ -68,7 +68,7 @@ demo: ## Show workers, a crash and a late writer on one lock (2 minutes the firs
 	@.build-demo/debug/holdfast-demo
 
 examples: ## Build and run the programs in Examples (10 minutes the first time)
-	@.ci/bootstrap $(LIBRARIES) redis-server postgresql python3-redis
+	@.ci/bootstrap $(LIBRARIES) redis-server postgresql python3-redis curl
 	@Examples/run
 
 test: ## Run the unit and integration tests (ONLY=redis,â€¦ or FILTER=name for some; 12 minutes the first time, then 4)
@@ -92,7 +92,7 @@ traits: ## Test what needs further packages: macros, Hummingbird, encryption, â€
 	@[ -n "$(ONLY)" ] || Tests/Documentation/check.py "$(TRAITS_BUILD)/debug/Modules" Docs/HTTP.md Docs/Python.md Docs/Services.md Docs/Values.md
 	@HOLDFAST_TESTS=trait,$(ALSO) .ci/quietly $(SWIFT) test $(EXTRAS) --skip-build --disable-xctest --filter 'TraitTests\.' \
 		--skip 'BrowserTests|ClientTableTests' --experimental-maximum-parallelization-width 4
-	@[ -n "$(ONLY)" ] || PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Examples/run CacheGuard
+	@[ -n "$(ONLY)" ] || PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Examples/run CacheGuard Shop
 
 # Without traits and debug information, and only the modules of HoldfastKit.
 optimised: ## Check locks and shared caches on SQLite and Redis in a program that is compiled with -O

@@ -181,7 +181,7 @@ area("Values") {
 area("Integrations") {
     let usualStores: Uses = ["HoldfastRedis", "HoldfastRedisCache", "HoldfastSQLiteLocks", "HoldfastFileCache"]
     let postgres = use("HoldfastPostgres", "HoldfastPostgresCache", if: "Postgres")
-    module("HoldfastKit", uses: cache + usualStores + postgres + configuration)
+    module("HoldfastKit", uses: cache + usualStores + postgres + configuration + logging + metrics)
     module("HoldfastHTTP", uses: cache + http)
     module("HoldfastHTTPClient", uses: cache + ["HoldfastHTTP"] + httpClient)
     module("HoldfastHummingbird", uses: cache + ["HoldfastHTTP", "HoldfastPrometheus"] + hummingbird)
@@ -260,7 +260,8 @@ tests("Values/Codec", .integration, uses: ["HoldfastCodec"], scripts: ["Pickle/P
 tests("Values/Python", .unit, uses: ["HoldfastPython", "HoldfastCodec"])
 let pythonScripts = ["Partners", "codecs", "codecs.py", "tiers", "tiers.py"]
 tests("Values/Python", .trait, uses: ["HoldfastPython", "HoldfastCodec", "RedisTestSupport"], scripts: pythonScripts)
-tests("Integrations/Kit", .integration, .trait, uses: ["HoldfastKit", "RedisTestSupport"] + configuration + lifecycle)
+let kit: Uses = ["HoldfastKit", "RedisTestSupport"]
+tests("Integrations/Kit", .integration, .trait, uses: kit + configuration + lifecycle + recorders)
 tests("Integrations/Alerts", .unit, .integration, uses: ["HoldfastAlerts"])
 tests("Integrations/Prometheus", .unit, uses: ["HoldfastPrometheus"] + recorders)
 tests("Integrations/GRDB", .integration, uses: ["HoldfastGRDB"])
@@ -314,7 +315,11 @@ if kinds.contains("example") {
     example("SharedCache", uses: ["HoldfastKit"])
     example("MixedLanguages", uses: ["HoldfastKit"], exclude: ["demo.sh", "letters.py"])
 }
-if kinds.contains("trait") { example("CacheGuard", uses: ["HoldfastCache"] + hummingbird) }
+if kinds.contains("trait") {
+    example("CacheGuard", uses: ["HoldfastCache"] + hummingbird)
+    let shop: Uses = ["HoldfastKit", "HoldfastHummingbird", "HoldfastPrometheus"]
+    example("Shop", uses: shop + hummingbird + logging, exclude: ["demo.sh"])
+}
 
 // MARK: The functions that the lists above use
 

@@ -17,7 +17,7 @@ let package = Package(
     platforms: [.macOS(.v15)],
     dependencies: [
         // In your own package, `.package(url:from:traits:)` with the git address of Holdfast takes this place.
-        .package(name: "holdfast", path: "..", traits: ["Logging", "Metrics", "ServiceLifecycle"]),
+        .package(name: "holdfast", path: "..", traits: ["Hummingbird", "Logging", "Metrics", "ServiceLifecycle"]),
         // `traits: []` leaves out its optional parts, which these examples do not use.
         .package(url: "https://github.com/hummingbird-project/hummingbird.git", from: "2.28.1", traits: []),
         .package(url: "https://github.com/apple/swift-log.git", from: "1.16.2"),
@@ -38,6 +38,17 @@ let package = Package(
             ]
         ),
         example("CacheGuard", [cache, .product(name: "Hummingbird", package: "hummingbird")]),
+        example(
+            "Shop",
+            [
+                kit,
+                .product(name: "HoldfastHummingbird", package: "holdfast"),
+                .product(name: "HoldfastPrometheus", package: "holdfast"),
+                .product(name: "Hummingbird", package: "hummingbird"),
+                .product(name: "Logging", package: "swift-log"),
+            ],
+            exclude: ["demo.sh"]
+        ),
         example("SharedCache", [kit]),
         example("FencedStorage", [locks, sqlite]),
         example(

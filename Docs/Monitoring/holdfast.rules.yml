@@ -72,7 +72,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }}: A run of the scheduled job {{ $labels.schedule }} failed or reached its time limit."
-          description: "The run is not repeated. The log of the program has the error. Next step: holdfast ls"
+          description: "The run is not repeated. The record of the job has the error. Next step: holdfast jobs"
       - alert: HoldfastStoreDown
         expr: |-
           holdfast_store_up < 1
@@ -101,6 +101,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: A holder has had its lock for a long time, and others wait for it."
           description: "It renews its lease, but its work may hang. holdfast revoke NAME asks it to release the lock. Next step: holdfast top --list blockers"
+      - alert: HoldfastJobNotRun
+        expr: |-
+          max by (job, schedule) (max_over_time(holdfast_job_due_timestamp_seconds[2d])) < time() - 3600
+          or max by (job, schedule) (max_over_time((holdfast_job_due_timestamp_seconds < time())[2d:1m] offset 1h))
+            > max by (job, schedule) (
+              max_over_time(holdfast_job_last_success_timestamp_seconds[3d]) or 0 * holdfast_job_due_timestamp_seconds)
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }}: The scheduled job {{ $labels.schedule }} has not succeeded within an hour of its time."
+          description: "It failed, hangs, or no process could run it. The logs of the programs have the outcome of each run. Next step: holdfast jobs {{ $labels.schedule }}"
       - alert: HoldfastCacheLoadErrors
         expr: |-
           sum by (job, cache) (rate(holdfast_cache_loads_total{outcome="failed"}[5m]))
@@ -202,15 +214,3 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: The cache {{ $labels.cache }} could not write changes to its source."
           description: "They are kept until the program writes them again (retryDeadLetters) or gives them up (discardDeadLetters). Next step: look for the errors in the log of the program"
-      - alert: HoldfastJobNotRun
-        expr: |-
-          max by (job, schedule) (max_over_time(holdfast_job_due_timestamp_seconds[2d])) < time() - 3600
-          or max by (job, schedule) (max_over_time((holdfast_job_due_timestamp_seconds < time())[2d:1m] offset 1h))
-            > max by (job, schedule) (
-              max_over_time(holdfast_job_last_success_timestamp_seconds[3d]) or 0 * holdfast_job_due_timestamp_seconds)
-        for: 5m
-        labels:
-          severity: critical
-        annotations:
-          summary: "{{ $labels.job }}: The scheduled job {{ $labels.schedule }} has not succeeded within an hour of its time."
-          description: "It failed, hangs, or no process could run it. The logs of the programs have the outcome of each run. Next step: holdfast why {{ $labels.schedule }}"

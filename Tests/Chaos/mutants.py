@@ -88,7 +88,12 @@ MUTANTS = [
     Mutant(
         "once", "`once` does not find the record of completed work", "sqlite",
         "Locks/Holdfast/Schedule/LockService+Once.swift",
-        '"\\(resource.name)/done"', '"\\(resource.name)/\\(UInt64.random(in: 0 ... .max))/done"',
+        'suffix: "done"', 'suffix: "\\(UInt64.random(in: 0 ... .max))/done"',
+    ),
+    Mutant(
+        "restart", "a run counts as ended from its beginning", "sqlite",
+        "Locks/Holdfast/Schedule/RunOperation.swift",
+        "$0.begin(run)", "&; $0.run?.outcome = .failed",
     ),
 ]  # fmt: skip
 

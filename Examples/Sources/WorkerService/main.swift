@@ -26,41 +26,6 @@ struct MailSender: Service {
     }
 }
 
-/// Writes a report every second, in one process of all.
-///
-/// A nightly report would have the schedule `.cron("0 3 * * *")`.
-struct ReportWriter: Service {
-    let locks: LockService
-    let logger: Logger
-    let reports = Counter(label: "reports_total")
-
-    func run() async throws {
-        try await cancelWhenGracefulShutdown {
-            try await self.locks.runScheduled("reports", every: .interval(.seconds(1))) { run in
-                self.logger.info("report written", metadata: ["fencing-token": "\(run.fencingToken)"])
-                self.reports.increment()
-            }
-        }
-    }
-}
-
-/// Watches the outbox while it is the leader of all processes; the others stand by.
-struct Supervisor: Service {
-    let locks: LockService
-    let logger: Logger
-
-    func run() async throws {
-        let election = try LeaderElection("supervisor", on: self.locks)
-        // A shutdown cancels the campaign, and the next process leads at once.
-        try await cancelWhenGracefulShutdown {
-            try await election.campaign { term in
-                self.logger.info("leading", metadata: ["term": "\(term.token)"])
-                while true { try await Task.sleep(for: .seconds(10)) }  // looks for mails that were not sent
-            }
-        }
-    }
-}
-
 /// Ends this demonstration after 3 seconds, with the signal that systemd and Kubernetes send.
 struct Demonstration: Service {
     func run() async throws {
@@ -76,15 +41,20 @@ MetricsSystem.bootstrap(metrics)
 let logger = Logger(label: "worker")
 
 // The store is the one that HOLDFAST_STORE names, or else this user's SQLite file.
-let observer = ObserverGroup([LoggingObserver(logger: logger), MetricsObserver(store: "locks")])
-let holdfast = try HoldfastService.fromEnvironment(default: "sqlite:", configuration: .init(lockObserver: observer))
-let locks = holdfast.locks
+let holdfast = try HoldfastService.fromEnvironment(default: "sqlite:", logger: logger, metrics: metrics)
+
+// One process of all writes a report every second. A nightly one would have the schedule `.cron("0 3 * * *")`.
+try holdfast.schedule("reports", .interval(.seconds(1))) { _ in Counter(label: "reports_total").increment() }
+
+// One process of all watches the outbox, and the others stand by. After a shutdown, the next one leads at once.
+try holdfast.lead("supervisor") { [logger] term in
+    logger.info("leading", metadata: ["term": "\(term.token)"])
+    while true { try await Task.sleep(for: .seconds(10)) }  // looks for mails that were not sent
+}
+
 // Holdfast comes first: a group stops its services in reverse order.
 let group = ServiceGroup(
-    services: [
-        holdfast, MailSender(locks: locks), ReportWriter(locks: locks, logger: logger),
-        Supervisor(locks: locks, logger: logger), Demonstration(),
-    ],
+    services: [holdfast, MailSender(locks: holdfast.locks), Demonstration()],
     gracefulShutdownSignals: [.sigterm, .sigint],
     logger: logger
 )

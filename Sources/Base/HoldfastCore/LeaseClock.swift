@@ -9,3 +9,13 @@
 public protocol LeaseClock: Clock, Sendable where Instant == ContinuousClock.Instant {}
 
 extension ContinuousClock: LeaseClock {}
+
+/// The clock of a test, which also stands for the time of day.
+package protocol TestClock: LeaseClock {
+    /// The time of day, as the time since 1970.
+    var sinceEpoch: Duration { get }
+    /// The executor for the tasks that a service starts itself, by which the clock knows when they are all waiting.
+    var executor: any TaskExecutor { get }
+    /// Whether time passes without the help of the test, as in a simulation.
+    var advancesByItself: Bool { get }
+}

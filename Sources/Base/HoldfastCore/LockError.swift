@@ -75,6 +75,18 @@ public struct LockError: Error, Sendable {
     public let deadlock: Deadlock?
     /// The error of the underlying library, if any.
     public let underlying: (any Error)?
+    /// Whether the store is down, or refuses all its clients for a time, as a read-only or a full one does.
+    ///
+    /// Each store decides this where it converts its replies. Other errors last until somebody changes something.
+    package private(set) var isPassing: Bool
+
+    /// Whether the store refuses this client, for example because of its password or its rights.
+    package var isLastingRefusal: Bool { self.code == .storeRefused && !self.isPassing }
+
+    /// Returns whether work in the background waits for the end of this error: only its start can be refused.
+    package func isWaitedOut(afterSuccess hasSucceeded: Bool) -> Bool {
+        self.isPassing || hasSucceeded && (self.code == .storeRefused || self.code == .storeCorrupted)
+    }
 
     /// Whether the same call can succeed later or in another process, as after a timeout, a lost lock or an outage.
     public var isTemporary: Bool {
@@ -101,6 +113,14 @@ public struct LockError: Error, Sendable {
         self.blockers = blockers
         self.deadlock = deadlock
         self.underlying = underlying
+        self.isPassing = code == .storeUnavailable || code == .limitReached
+    }
+
+    /// Returns the error as one that ``isPassing``, if a condition holds.
+    package func passing(if condition: Bool) -> LockError {
+        var error = self
+        error.isPassing = self.isPassing || condition
+        return error
     }
 }
 

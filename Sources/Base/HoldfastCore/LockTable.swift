@@ -50,6 +50,8 @@ public struct LockTable: Sendable {
     private var entries: [Resource: Entry] = [:]
     private var finished = RecentRequests(capacity: Limits.rememberedRequests)
     private var lastToken: FencingToken
+    /// The records of schedules.
+    package private(set) var jobs = JobTable()
 
     /// Creates a table without holders.
     ///
@@ -58,6 +60,18 @@ public struct LockTable: Sendable {
 
     /// The number of resources that are not free.
     public var count: Int { self.entries.count }
+
+    /// Writes the record of a schedule; see ``JobStore/write(_:under:keptFor:)``.
+    package mutating func write(
+        _ job: StoredJob,
+        under grant: GrantKey,
+        keptFor retention: Duration,
+        at now: Timestamp
+    ) -> Bool {
+        guard let hold = self.entries[grant.resource]?.holders[grant.id], hold.expires > now else { return false }
+        self.jobs.write(job, named: grant.resource, keptFor: retention, at: now)
+        return true
+    }
 
     // MARK: - Commands of requesters
 
@@ -318,6 +332,7 @@ public struct LockTable: Sendable {
     ///   - now: The time on the store's clock.
     ///   - signals: Receives the signals for other requests.
     public mutating func expire(at now: Timestamp, signals: inout [StoreSignal]) {
+        self.jobs.expire(at: now)
         for resource in Array(self.entries.keys) {
             let entry = self.settled(resource, at: now, signals: &signals)
             self.store(entry, for: resource)

@@ -32,7 +32,7 @@ extension AcquireReply {
     package var isRecorded: Bool {
         switch self {
         case .granted: true
-        case .busy(let blockers): !blockers.isEmpty
+        case .busy(let blockers): blockers.first?.completion != nil
         case .waiting, .finished: false
         }
     }

@@ -207,6 +207,11 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 extension Cache: ServedCache {
     var recovery: InvalidationRecovery? { self.tierClient?.recovery }
 
+    func invalidateEverywhere(tag: String) async throws {
+        guard let tierClient = self.tierClient else { return self.invalidate(tag: tag) }
+        try await TierChange(self, tierClient: tierClient).invalidate(.tag(tag))
+    }
+
     func sweep() {
         let now = self.service.clock.now
         self.changeAll { $0.expire(now: now, removed: &$1) }

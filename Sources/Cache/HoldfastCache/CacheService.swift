@@ -32,6 +32,10 @@ public final class CacheService: Sendable {
     struct State: Sendable {
         var phase = Phase.idle
         var caches: [String: any ServedCache] = [:]
+        /// The statistics at the end of the service, which then lets go of its caches, because they refer to it.
+        var lastStatistics: [String: CacheStatistics]?
+        /// Those caches, while others keep them.
+        var ended: [EndedCache] = []
         var starting: [UInt64: Wakeup] = [:]
         var nextStart: UInt64 = 0
         /// Loads in progress, except abandoned ones.
@@ -45,6 +49,8 @@ public final class CacheService: Sendable {
         /// A lock service beside that of the loads, which profiles for operators include.
         var otherLocks: LockService?
     }
+
+    struct EndedCache: Sendable { weak var cache: (any ServedCache)? }
 
     typealias Job = @Sendable () async -> Void
 
@@ -64,7 +70,11 @@ public final class CacheService: Sendable {
     let timers: CacheTimers
     let graph = LoadGraph()
     let observer: (any CacheObserver)?
+    /// Whether failures go to standard error.
+    let logsFailures = Atomic(false)
     let stopRequest = Wakeup()
+    /// Ends a drain at once.
+    let abortRequest = Wakeup()
     /// Woken when an error ends the service.
     let failed = Wakeup()
     /// Woken when the service has cancelled its loads and writes, which `run()` then waits for.
@@ -183,7 +193,11 @@ public final class CacheService: Sendable {
         let name = cache.name
         let isTaken = self.state.withLock { state in
             guard state.caches[name] == nil else { return true }
-            state.caches[name] = cache
+            if state.lastStatistics == nil {
+                state.caches[name] = cache
+            } else {
+                state.ended.append(.init(cache: cache))
+            }
             return false
         }
         guard !isTaken else { throw CacheError(.invalidArgument, "the service already has a cache named \(name)") }
@@ -229,7 +243,24 @@ public final class CacheService: Sendable {
     ///
     /// - Returns: The statistics, by the names of the caches.
     public func statistics() -> [String: CacheStatistics] {
-        self.state.withLock { $0.caches }.mapValues { $0.statistics() }
+        var statistics = self.state.withLock { $0.lastStatistics } ?? [:]
+        for cache in self.caches { statistics[cache.name] = cache.statistics() }
+        return statistics
+    }
+
+    /// Invalidates the entries that carry a tag in all caches of this service, and for shared ones in all processes.
+    ///
+    /// Needs one round trip for each shared cache, all at the same time. A cache that only other programs create is not
+    /// reached.
+    ///
+    /// - Parameter tag: The tag.
+    /// - Throws: The first error of ``SharedCache/invalidate(tag:)``, after all caches were tried.
+    public func invalidate(tag: String) async throws {
+        try await self.awaitBus()
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for cache in self.caches { group.addTask { try await cache.invalidateEverywhere(tag: tag) } }
+            try await group.waitForAll()
+        }
     }
 
     /// Whether the service receives messages from other processes; `false` without a bus.
@@ -246,7 +277,7 @@ public final class CacheService: Sendable {
     }
 
     /// All caches.
-    var caches: [any ServedCache] { self.state.withLock { Array($0.caches.values) } }
+    var caches: [any ServedCache] { self.state.withLock { $0.caches.values + $0.ended.compactMap(\.cache) } }
 
     func nextLoad() -> LoadID { LoadID(number: Self.lastLoad.add(1, ordering: .relaxed).newValue) }
 
@@ -286,6 +317,13 @@ public final class CacheService: Sendable {
         drained?.wake(.finished)
     }
 
+    /// Waits until the service runs if it has a bus, because a change would otherwise not reach the other processes.
+    func awaitBus() async throws {
+        guard self.bus != nil else { return }
+        let phase = self.state.withLock { $0.phase }
+        if phase == .idle || phase == .stopped { try await self.awaitStart() }
+    }
+
     /// Waits until the service runs.
     ///
     /// - Throws: ``CacheError`` with code ``CacheError/Code/notRunning``, or `CancellationError`.
@@ -316,7 +354,18 @@ public final class CacheService: Sendable {
     }
 
     func observe(_ event: @autoclosure () -> CacheEvent) {
-        if let observer = self.observer { observer.observe(event()) }
+        self.observer?.observe(event())
+        self.failureLog?.observe(event())
+    }
+
+    func observe(_ change: CacheHealthChange) {
+        self.observer?.observe(change)
+        self.failureLog?.observe(change)
+    }
+
+    /// Standard error, if failures go there.
+    var failureLog: CacheEventLog? {
+        self.logsFailures.load(ordering: .relaxed) ? CacheEventLog(sink: StandardErrorLog.shared) : nil
     }
 }
 
@@ -337,6 +386,8 @@ protocol ServedCache: AnyObject, Sendable {
     func forgetVersions()
     /// Applies changes of other processes.
     func receive(_ changes: [BusMessage.Change])
+    /// Invalidates a tag in memory, and in the tier if the cache has one.
+    func invalidateEverywhere(tag: String) async throws
     /// Removes expired entries.
     func sweep()
     /// The statistics since the cache was created.
@@ -390,7 +441,8 @@ extension CacheService {
     /// Returns at once; call it from any task, any number of times.
     public func shutDown() { self.stopRequest.wake(.stopped) }
 
-    private func work() async throws {
+    /// Runs the service, without regard to a service group.
+    func work() async throws {
         let start = self.clock.now
         let starting = self.state.withLock { state -> [Wakeup]? in
             guard state.phase == .idle else { return nil }
@@ -402,12 +454,14 @@ extension CacheService {
             throw CacheError(.invalidArgument, "run() of a cache service can be called only once")
         }
         for slot in starting { slot.wake(.admitted) }
+        defer { self.releaseCaches() }
         do {
             try await withThrowingTaskGroup(of: Void.self) { group in
                 group.addTask { await self.runJobs() }
                 group.addTask { await self.timers.run() }
                 group.addTask { try await self.sweep(from: start) }
                 group.addTask { await self.awaitStop() }
+                group.addTask { _ = await self.abortRequest.wait() }
                 group.addTask { try await self.awaitFailure() }
                 if let tier = self.tier {
                     group.addTask { try await self.hold { await tier.run() } }
@@ -534,6 +588,17 @@ extension CacheService {
         self.stopped.wake(.stopped)
     }
 
+    /// Ends the references from the service to its caches, so that both can be freed.
+    private func releaseCaches() {
+        let statistics = self.statistics()
+        let caches = self.state.withLock { state in
+            (state.lastStatistics, state.ended) = (statistics, state.caches.values.map { EndedCache(cache: $0) })
+            defer { state.caches = [:] }
+            return state.caches
+        }
+        withExtendedLifetime(caches) { self.timers.end() }
+    }
+
     /// Reports removals and messages that are lost, because the service ends.
     private func reportUndelivered() {
         for cache in self.caches {
@@ -544,7 +609,7 @@ extension CacheService {
         guard let bus = self.bus, bus.mustFlush else { return }
         let message = "the service has stopped before other processes were told of its last changes"
         let error = CacheError(.notRunning, message, underlying: bus.error)
-        self.observer?.observe(CacheHealthChange(part: .bus, error: error))
+        self.observe(CacheHealthChange(part: .bus, error: error))
     }
 }
 

@@ -8,7 +8,7 @@ import Synchronization
 public import ServiceLifecycle
 #endif
 
-/// Locks and caches as one service, which starts them together and stops them in the right order.
+/// Locks, caches and jobs as one service, which starts them together and stops them in the right order.
 ///
 /// ```swift
 /// let holdfast = try HoldfastService(url: "redis://localhost")  // with `import HoldfastKit`
@@ -18,7 +18,7 @@ public import ServiceLifecycle
 /// ```
 ///
 /// A service runs once, in one of three ways: during the closure of ``withHoldfast(_:_:)``, in a task of yours with
-/// ``run()``, or between ``start()`` and ``shutDown()``.
+/// ``run()``, or between ``start()`` and ``shutDown()``. Without a logger, it writes failures to standard error.
 public final class HoldfastService: Sendable {
     private enum Phase {
         case idle, running, ended
@@ -41,7 +41,12 @@ public final class HoldfastService: Sendable {
     public let caches: CacheService
     /// The lock service of ``caches``.
     private let loadLocks: LockService
+    let jobs = ServiceJobs()
+    private let stopRequest = Wakeup()
     private let state = Mutex(State())
+
+    /// The clock of a test, if the service has one.
+    private var testClock: (any TestClock)? { self.caches.clock.sleeper as? any TestClock }
 
     /// Joins two services that are not running yet, for any store and any tier.
     ///
@@ -55,11 +60,13 @@ public final class HoldfastService: Sendable {
     /// Joins services whose caches may have a lock service of their own, which accepts more servers.
     ///
     /// If only `locks` is refused by the store, its calls throw the reason and the caches go on.
-    package init(locks: LockService, caches: CacheService, loadLocks: LockService) {
+    package init(locks: LockService, caches: CacheService, loadLocks: LockService, logsFailures: Bool = true) {
         self.locks = locks
         self.caches = caches
         self.loadLocks = loadLocks
         caches.state.withLock { $0.otherLocks = locks }
+        locks.logFailures(logsFailures ? .all : .off)
+        caches.logsFailures.store(logsFailures && caches.observer?.logs != true, ordering: .relaxed)
     }
 
     /// The error that has ended the service, such as a journal that cannot be opened; otherwise `nil`.
@@ -67,15 +74,23 @@ public final class HoldfastService: Sendable {
 
     /// Runs locks and caches in the current task.
     ///
-    /// After ``shutDown()``, or a graceful shutdown of its service group, the function drains the caches, stops the
-    /// locks and returns. When its task is cancelled, it does not drain. Either way it waits for loaders and writers
+    /// After ``shutDown()``, or a graceful shutdown of its service group, the function stops the jobs, drains the
+    /// caches, stops the locks and returns. When its task is cancelled, it does not drain. Either way it waits for loaders and writers
     /// that ignore their cancellation.
     ///
     /// - Throws: `LockError` when the store refuses this program, for example because of a wrong password, or when the
     ///   service has run before; ``CacheError`` when a journal cannot be opened.
     public func run() async throws {
         guard self.begin() else { throw LockError(.invalidArgument, "a HoldfastService can run only once") }
+        #if ServiceLifecycle
+        try await withGracefulShutdownHandler {
+            try await self.work()
+        } onGracefulShutdown: {
+            self.stopRequest.wake(.stopped)
+        }
+        #else
         try await self.work()
+        #endif
     }
 
     /// Runs locks and caches in a task of the service, until ``shutDown()``.
@@ -87,9 +102,10 @@ public final class HoldfastService: Sendable {
     ///   service was shut down. It does not run then.
     public func start() async throws {
         self.launch()
-        if await self.isRefused() {
-            // Only the store knows whether a refusal lasts: a wrong password does, a full disk does not.
-            await Self.waitBriefly { self.hasEnded || self.failure != nil }
+        let failure = await self.firstFailure()
+        if failure?.isPassing != true {
+            // The parts find a refusal themselves, and only they know whether it ends them.
+            await self.waitBriefly { self.hasEnded || self.failure != nil || failure == nil && self.jobs.haveTried }
         }
         guard self.hasEnded || self.failure != nil else { return }
         await self.shutDown()
@@ -98,13 +114,14 @@ public final class HoldfastService: Sendable {
 
     /// Stops the service, and waits until it has stopped, even if the current task is cancelled.
     ///
-    /// Loads, writes, removals and messages of the caches have ``CacheServiceConfiguration/drainTimeout`` to end. Then
-    /// the locks stop, which cancels work that still holds one. What is cancelled has one more second to end and to
+    /// First schedules and elections are cancelled, and have ``CacheServiceConfiguration/drainTimeout`` to end. Then
+    /// loads, writes, removals and messages of the caches have that time. Then the locks stop, which cancels work that still holds one. What is cancelled has one more second to end and to
     /// release its locks. Call the function any number of times.
     public func shutDown() async {
         // A service that never ran stops its parts too, so that their callers do not wait for a start.
         self.launch()
-        self.caches.shutDown()
+        self.jobs.stop()
+        self.stopRequest.wake(.stopped)
         _ = await self.endEvent().waitUncancelled()
     }
 
@@ -135,6 +152,7 @@ public final class HoldfastService: Sendable {
         self.state.withLock { state in
             guard state.phase == .idle else { return false }
             state.phase = .running
+            self.jobs.begin()
             return true
         }
     }
@@ -143,33 +161,43 @@ public final class HoldfastService: Sendable {
     ///
     /// The task is detached, so that it has neither the caller's locks nor its service group.
     private func launch() {
-        if self.begin() { Task.detached { try? await self.work() } }
+        if self.begin() { Task.detached(executorPreference: self.testClock?.executor) { try? await self.work() } }
     }
 
-    /// Whether the store answers a read with an error other than an outage.
-    private func isRefused() async -> Bool {
-        guard !self.hasEnded else { return false }
+    /// Reads from the store, and returns the error.
+    private func firstFailure() async -> LockError? {
+        guard !self.hasEnded else { return nil }
         do {
             _ = try await self.loadLocks.status(of: LockService.probeResource)
-            return false
+            return nil
         } catch {
-            return (error as? LockError)?.code != .storeUnavailable
+            return error as? LockError ?? LockError(.storeRefused, "\(error)")
         }
     }
 
     private func work() async throws {
         var parts: [@Sendable () async throws -> Void] = [
-            { try await self.caches.run() }, { try await self.loadLocks.runUntilStopped() },
+            { try await self.caches.work() }, { try await self.loadLocks.runUntilStopped() },
+            { await self.jobs.run(onRefusal: self.fail) },
         ]
         // Each call of these locks throws the error that has ended them.
         if self.locks !== self.loadLocks { parts.append { try? await self.locks.runUntilStopped() } }
+        let cachesStopped = Wakeup()
         await withDiscardingTaskGroup { group in
             for part in parts { group.addTask { await self.run(part) } }
-            _ = await self.caches.stopped.wait()
+            group.addTask {
+                _ = await self.caches.stopped.wait()
+                cachesStopped.wake(.stopped)
+                self.stopRequest.wake(.stopped)
+            }
+            _ = await self.stopRequest.wait()
+            self.jobs.stop()
+            await self.waitBriefly(for: self.caches.configuration.drainTimeout) { self.jobs.hasEnded }
+            await self.drainCaches(until: cachesStopped)
             let checks = [self.locks, self.loadLocks].map { $0.releaseCheck() }
             self.locks.stop()
             self.loadLocks.stop()
-            await Self.waitBriefly {
+            await self.waitBriefly {
                 self.state.withLock { $0.endedParts == parts.count } && checks.allSatisfy { $0() }
             }
             self.end()
@@ -177,17 +205,33 @@ public final class HoldfastService: Sendable {
         if let failure = self.failure { throw failure }
     }
 
-    /// Runs one of the services; its error ends all of them.
+    private func drainCaches(until stopped: Wakeup) async {
+        self.caches.shutDown()
+        if self.testClock?.advancesByItself == false {
+            // The time of the drain may never pass.
+            let end = ContinuousClock.now.advanced(
+                by: min(self.caches.configuration.drainTimeout, Self.gracePeriod * 2)
+            )
+            guard await stopped.wait(until: end, on: ContinuousClock()) == .timer else { return }
+            self.caches.abortRequest.wake(.stopped)
+        }
+        _ = await stopped.wait()
+    }
+
+    /// Runs one of the parts; its error ends all of them.
     private func run(_ part: () async throws -> Void) async {
-        do {
-            try await part()
-        } catch {
-            self.state.withLock { $0.failure = $0.failure ?? error }
-            self.caches.shutDown()
+        do { try await part() } catch {
+            self.locks.log?.log("the service ends", at: .error, fields: [LockNames.error: "\(error)"])
+            self.fail(error)
             // Also if the caches could not even start.
             self.caches.stopped.wake(.stopped)
         }
         self.state.withLock { $0.endedParts += 1 }
+    }
+
+    @Sendable private func fail(_ error: any Error) {
+        self.state.withLock { $0.failure = $0.failure ?? error }
+        self.stopRequest.wake(.stopped)
     }
 
     private func end() {
@@ -199,10 +243,15 @@ public final class HoldfastService: Sendable {
         for event in waiting { event.wake(.stopped) }
     }
 
-    /// Waits until a condition holds, the grace period is over, or the task is cancelled.
-    private static func waitBriefly(until isOver: () -> Bool) async {
-        let end = ContinuousClock.now + Self.gracePeriod
-        while !isOver(), .now < end, (try? await Task.sleep(for: .milliseconds(2))) != nil {}
+    /// Waits until a condition holds, some time is over, or the task is cancelled.
+    ///
+    /// It is real time, unless that of a simulation passes.
+    private func waitBriefly(for limit: Duration = HoldfastService.gracePeriod, until isOver: () -> Bool) async {
+        let clock: any LeaseClock = self.testClock.flatMap { $0.advancesByItself ? $0 : nil } ?? ContinuousClock()
+        let end = clock.now + limit
+        while !isOver(), clock.now < end {
+            guard (try? await clock.sleep(until: clock.now + .milliseconds(2), tolerance: nil)) != nil else { return }
+        }
     }
 }
 

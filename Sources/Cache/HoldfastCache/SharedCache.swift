@@ -163,7 +163,7 @@ extension CacheService {
         guard let tier = self.tier else {
             throw CacheError(
                 .invalidArgument,
-                "a shared cache needs a tier: CacheService(tier:bus:locks:), or a URL with redis:, file: or memory:"
+                "a shared cache needs a tier: CacheService(tier:bus:locks:), or a URL with redis:, postgres:, file: or memory:"
             )
         }
         guard codec.id > 0 else { throw CacheError(.invalidArgument, "a codec's id must be 1 to 255") }

@@ -4,10 +4,11 @@ package import HoldfastCache
 package import HoldfastCore
 package import HoldfastRedisClient
 
-/// Lets a conditional write that is sent twice recognise the entry of its first copy.
+/// Lets a write that is sent twice recognise the entry of its first copy.
 ///
 /// A write with a fencing token is known by that. Any other stores an id in place of its base version, which only counts
 /// between two tokens. The id has 16 digits: 9, the last 7 digits of the expected version, and 8 random ones.
+/// That of an unconditional write begins with 89999999.
 package struct WriteID: Sendable {
     private static let lowest: UInt64 = 9_000_000_000_000_000
     private static let randoms: UInt64 = 100_000_000
@@ -18,14 +19,19 @@ package struct WriteID: Sendable {
     private let token: UInt64
     private let isExpendable: Bool
 
+    /// Whether the write has no condition, and its second copy is refused if the entry has changed since the first.
+    var guardsUnconditionalWrite: Bool { self.condition == .always && self.number != 0 }
+
     /// Creates the id of a write.
-    package init(of write: TierWrite) {
+    package init(of write: TierWrite, evenIfUnconditional: Bool = false) {
         (self.condition, self.token, self.isExpendable) = (write.condition, write.token, write.purpose == .expendable)
-        guard case .version(let expected) = write.condition, write.token == 0 else {
-            self.number = 0
-            return
-        }
-        self.number = Self.lowest + expected % 10_000_000 * Self.randoms + .random(in: 0..<Self.randoms)
+        let start: UInt64? =
+            switch write.condition {
+            case _ where write.token != 0: nil
+            case .version(let expected): Self.lowest + expected % 10_000_000 * Self.randoms
+            case .always: evenIfUnconditional && write.purpose != .expendable ? Self.lowest - Self.randoms : nil
+            }
+        self.number = start.map { $0 + .random(in: 0..<Self.randoms) } ?? 0
     }
 
     /// Reads the answer of a script that writes: 1 and the new version, or 0 and version, token and base of the entry.
@@ -36,21 +42,25 @@ package struct WriteID: Sendable {
     package func reply(to answer: RedisClient.Answer) throws(LockError) -> TierWriteReply? {
         guard let parts = answer.reply.elements, parts.count >= 2, let version = parts[1].version else { return nil }
         if parts[0] == .integer(1) { return .written(version: version) }
-        guard answer.isRepeat, case .version(let expected) = self.condition else { return .refused(version: version) }
+        guard answer.isRepeat else { return .refused(version: version) }
         let numbers = parts.dropFirst(2).compactMap { $0.text.flatMap { UInt64($0) } }
         guard numbers.count == 2 else { return nil }
         let (token, base) = (numbers[0], numbers[1])
+        guard case .version(let expected) = self.condition else {
+            guard base == self.number else { throw Self.unknownOutcome }
+            return .written(version: version)
+        }
         let isUnchanged = version == expected
         let isOwn = self.token == 0 ? base == self.number : token == self.token && base <= expected
         if isOwn, !isUnchanged { return .written(version: version) }
         // Another write has replaced the expected version itself, so no copy of this one has.
         let isBeaten = base == expected && version != 0 || base / Self.randoms == self.number / Self.randoms
-        guard isUnchanged || isBeaten || self.token != 0 || self.isExpendable else {
-            throw LockError(
-                .storeUnavailable,
-                "the reply to a write was lost, and the entry has changed since; the write may have taken effect"
-            )
-        }
+        guard isUnchanged || isBeaten || self.token != 0 || self.isExpendable else { throw Self.unknownOutcome }
         return .refused(version: version)
     }
+
+    private static let unknownOutcome = LockError(
+        .storeUnavailable,
+        "the reply to a write was lost, and the entry has changed since; the write may have taken effect"
+    )
 }

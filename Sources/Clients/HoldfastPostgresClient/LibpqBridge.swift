@@ -11,13 +11,6 @@ package final class Libpq: @unchecked Sendable {
     /// Set by a warning that a commit has not waited for its standby.
     private final class Warnings: Sendable { let isUnconfirmed = Atomic(false) }
 
-    /// What libpq, PostgreSQL and PgBouncer say when another attempt to log in does not help; libpq has no code for it.
-    private static let refusals = [
-        "authentication failed", "does not exist", "pg_hba.conf", "permission denied", "not permitted to log in",
-        "certificate", "does not support SSL", "no such database", "no such user", "unsupported startup", "invalid ",
-        "not found",
-    ]
-
     private let handle: Handle
     private let warnings = Warnings()
     private var rows: [String] = []
@@ -49,6 +42,7 @@ package final class Libpq: @unchecked Sendable {
     init(_ values: KeyValuePairs<String, String>) throws(PostgresFailure) {
         let texts = values.flatMap { [$0.key, $0.value] }
         let bytes = texts.flatMap(\.utf8CString)
+        let start = ContinuousClock.now
         self.handle = unsafe bytes.withUnsafeBufferPointer { buffer in
             var (names, values): ([UnsafePointer<CChar>?], [UnsafePointer<CChar>?]) = unsafe ([], [])
             var offset = 0
@@ -59,15 +53,10 @@ package final class Libpq: @unchecked Sendable {
             }
             return unsafe Handle(pointer: PQconnectdbParams(names + [nil], values + [nil], 1))
         }
-        guard unsafe PQstatus(self.handle.pointer) == CONNECTION_OK,
-            unsafe PQsetnonblocking(self.handle.pointer, 1) == 0
-        else {
-            let message = self.lastFailure.description
-            let isRefused =
-                unsafe PQconnectionNeedsPassword(self.handle.pointer) == 1
-                || Self.refusals.contains { message.contains($0) }
-            throw isRefused ? PostgresFailure(message, state: PostgresFailure.loginRefused) : PostgresFailure(message)
+        if unsafe PQstatus(self.handle.pointer) != CONNECTION_OK {
+            try self.logInAgain(isQuick: start.duration(to: .now) < .seconds(1))
         }
+        guard unsafe PQsetnonblocking(self.handle.pointer, 1) == 0 else { throw self.lastFailure }
         let receiver: PQnoticeReceiver = { context, notice in
             guard let context = unsafe context,
                 unsafe Libpq.text(PQresultErrorField(notice, Int32(UInt8(ascii: "R")))) == "SyncRepWaitForLSN"
@@ -85,6 +74,25 @@ package final class Libpq: @unchecked Sendable {
     }
 
     deinit { unsafe PQfinish(self.handle.pointer) }
+
+    /// Repeats a login that has failed, because libpq tells the SQLSTATE only if it was asked to before.
+    ///
+    /// - Parameter isQuick: Whether the login has failed at once. A server that is silent is not asked twice.
+    /// - Throws: The failure, unless this login succeeds.
+    private func logInAgain(isQuick: Bool) throws(PostgresFailure) {
+        let message = self.lastFailure.description
+        if unsafe PQconnectionNeedsPassword(self.handle.pointer) == 1 {
+            throw PostgresFailure(message, state: PostgresFailure.loginRefused)
+        }
+        // Only a server asks for a password, so that one is not silent.
+        if unsafe isQuick || PQconnectionUsedPassword(self.handle.pointer) == 1 {
+            let usual = unsafe PQsetErrorVerbosity(self.handle.pointer, PQERRORS_VERBOSE)
+            unsafe PQreset(self.handle.pointer)
+            unsafe PQsetErrorVerbosity(self.handle.pointer, usual)
+            if unsafe PQstatus(self.handle.pointer) == CONNECTION_OK { return }
+        }
+        throw PostgresFailure(message, ofLogin: unsafe Self.text(PQerrorMessage(self.handle.pointer)))
+    }
 
     /// The values of the URL, with those of the environment and the service file.
     var options: [String: String] { unsafe Self.take(PQconninfo(self.handle.pointer)) ?? [:] }

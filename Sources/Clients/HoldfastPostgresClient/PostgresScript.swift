@@ -10,6 +10,7 @@ package struct PostgresScript: Sendable {
     let function: String
     private let files: [[UInt8]]
     private let repair: [UInt8]?
+    private let additions: [PostgresScript]
 
     /// Creates a script.
     ///
@@ -17,8 +18,9 @@ package struct PostgresScript: Sendable {
     ///   - function: The part is installed if this function exists.
     ///   - files: The definitions.
     ///   - repair: The file among them whose functions replace those that ``unsafeFunctions(in:)`` finds.
-    package init(function: String, files: [[UInt8]], repair: [UInt8]? = nil) {
-        (self.function, self.files, self.repair) = (function, files, repair)
+    ///   - additions: Later parts that need this one, which ``statement(for:)`` installs too if they are missing.
+    package init(function: String, files: [[UInt8]], repair: [UInt8]? = nil, additions: [PostgresScript] = []) {
+        (self.function, self.files, self.repair, self.additions) = (function, files, repair, additions)
     }
 
     /// Returns a query for the owner and the schema of each installed function that must be replaced.
@@ -49,6 +51,10 @@ package struct PostgresScript: Sendable {
                 Self.text(repair, for: schema).replacing("CREATE FUNCTION ", with: "CREATE OR REPLACE FUNCTION ")
             )
         }
+        for addition in self.additions {
+            definitions.append("    END IF;\n    IF NOT EXISTS (\(addition.presence(in: schema))) THEN")
+            definitions += addition.files.map { Self.text($0, for: schema) }
+        }
         return Self.text(PackageResources.install_sql, for: schema).replacing("@FUNCTION@", with: self.function)
             .replacing("@DEFINITIONS@", with: definitions.joined(separator: "\n"))
     }
@@ -59,7 +65,10 @@ package struct PostgresScript: Sendable {
             throw LockError(.invalidArgument, "the name of a role cannot be empty or contain control characters")
         }
         let quoted = role.parts(between: "\"").joined(separator: "\"\"")
-        let functions = definitions.split(separator: "CREATE FUNCTION ").dropFirst().map { $0.prefix { $0 != "(" } }
+        let functions = Set(
+            definitions.replacing("CREATE OR REPLACE ", with: "CREATE ").split(separator: "CREATE FUNCTION ")
+                .dropFirst().map { $0.prefix { $0 != "(" } }
+        ).sorted()
         return Self.text(PackageResources.grant_sql, for: schema).replacing("@SCHEMA@", with: "\"\(schema)\"")
             .replacing("@FUNCTIONS@", with: functions.joined(separator: ",\n    "))
             .replacing("@ROLE@", with: "\"\(quoted)\"")

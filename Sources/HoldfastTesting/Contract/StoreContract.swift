@@ -106,7 +106,7 @@ public enum StoreContract {
     /// All test cases.
     public static let cases: [Case] =
         grants + queues + hands + ends + renewals + operators + surveys + limits + readers + conversions + barging
-        + waits
+        + waits + jobs
 }
 
 // Conditions for test cases.

@@ -224,3 +224,17 @@ public final class FaultyStore: LockStore {
         for handler in handlers { handler(signal) }
     }
 }
+
+extension FaultyStore: JobStore {
+    package func job(named name: Resource) async throws -> StoredJob? {
+        try await self.call { try await $0.keepingJobs().job(named: name) }
+    }
+
+    package func write(_ job: StoredJob, under grant: GrantKey, keptFor retention: Duration) async throws -> Bool {
+        try await self.call { try await $0.keepingJobs().write(job, under: grant, keptFor: retention) }
+    }
+
+    package func jobs() async throws -> [Resource: StoredJob] {
+        try await self.call { try await $0.keepingJobs().jobs() }
+    }
+}

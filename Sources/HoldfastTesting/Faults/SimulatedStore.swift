@@ -178,3 +178,17 @@ public final class SimulatedStore: LockStore {
         }
     }
 }
+
+extension SimulatedStore: JobStore {
+    package func job(named name: Resource) async throws -> StoredJob? {
+        try await self.call { table, now, _ in table.jobs.job(named: name, at: now) }
+    }
+
+    package func write(_ job: StoredJob, under grant: GrantKey, keptFor retention: Duration) async throws -> Bool {
+        try await self.call { table, now, _ in table.write(job, under: grant, keptFor: retention, at: now) }
+    }
+
+    package func jobs() async throws -> [Resource: StoredJob] {
+        try await self.call { table, now, _ in table.jobs.all(at: now) }
+    }
+}

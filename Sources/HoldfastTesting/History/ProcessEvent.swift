@@ -23,8 +23,12 @@ package struct ProcessEvent: Sendable, Hashable, Codable {
         case completed(job: String, at: ContinuousClock.Instant)
         /// `once` reported that the work was completed before.
         case skipped(job: String)
-        /// The process no longer holds the record of a job, or of any job; only where locks end with their session.
-        case forgot(job: String?)
+        /// A time of a schedule that can be within a fault.
+        case scheduled(job: String)
+        /// The process has reported that it has missed a time.
+        case missed(job: String)
+        /// The process has reported that a run is not restarted any more.
+        case givenUp(job: String)
 
         /// A fault began; for the reader.
         case fault(String)

@@ -10,6 +10,7 @@ package import HoldfastCore
 /// - COUNT: No update of the fenced counter is lost.
 /// - ONCE: A completed job does not start again, unless the store was allowed to lose its record. A job that is due,
 ///   or is reported as completed, has run.
+/// - JOB: Each time of a schedule has a finished run or a reported reason. A run that began is restarted.
 /// - ERROR: No process has failed.
 package struct ProcessHistoryChecker: Sendable {
     /// A violation of a rule.
@@ -26,6 +27,9 @@ package struct ProcessHistoryChecker: Sendable {
             (self.rule, self.message, self.events) = (rule, message, events)
         }
     }
+
+    /// How long the record of an interrupted run must last until the run is restarted.
+    private static let restartTime = Duration.seconds(10)
 
     private let locks: HistoryChecker
 
@@ -100,11 +104,14 @@ package struct ProcessHistoryChecker: Sendable {
         var starts: [String: [Int]] = [:]
         var finishes: [String: Int] = [:]
         var losses: [ProcessEvent] = []
+        var (missed, givenUp): (Set<String>, Set<String>) = ([], [])
         for (index, event) in events.enumerated() {
             switch event.kind {
             case .started(let job): starts[job, default: []].append(index)
             case .finished(let job): finishes[job] = finishes[job] ?? index
-            case .forgot, .lostData: losses.append(event)
+            case .lostData: losses.append(event)
+            case .missed(let job): missed.insert(job)
+            case .givenUp(let job): givenUp.insert(job)
             default: break
             }
         }
@@ -112,16 +119,19 @@ package struct ProcessHistoryChecker: Sendable {
             switch event.kind {
             case .due(let job) where finishes[job] == nil:
                 return Violation(rule: "ONCE", message: "no process has run \(job)", events: [index])
+            case .scheduled(let job) where finishes[job] == nil && !givenUp.contains(job):
+                guard let start = starts[job]?.last else {
+                    let message = "\(job) has not run, and nobody has said so"
+                    return missed.contains(job) ? nil : Violation(rule: "JOB", message: message, events: [index])
+                }
+                let end = events[start].time + Self.restartTime
+                guard !losses.contains(where: { $0.losesData(from: events[start].time, to: end) }) else { return nil }
+                return Violation(rule: "JOB", message: "\(job) was begun and not restarted", events: [start])
             case .skipped(let job) where finishes[job] ?? .max > index:
                 return Violation(rule: "ONCE", message: "\(job) counts as completed and has not run", events: [index])
             case .completed(let job, let end):
                 guard let again = starts[job]?.first(where: { events[$0].time > end }) else { return nil }
-                let isAllowed = losses.contains { loss in
-                    guard case .forgot(let name) = loss.kind else {
-                        return loss.losesData(from: end, to: events[again].time)
-                    }
-                    return loss.process == event.process && name ?? job == job && loss.time <= events[again].time
-                }
+                let isAllowed = losses.contains { $0.losesData(from: end, to: events[again].time) }
                 return isAllowed ? nil : Violation(rule: "ONCE", message: "\(job) runs again", events: [index, again])
             default: return nil
             }

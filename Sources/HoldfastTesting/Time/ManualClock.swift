@@ -3,6 +3,12 @@
 public import HoldfastCore
 internal import Synchronization
 
+#if canImport(FoundationEssentials)
+public import FoundationEssentials
+#else
+public import Foundation
+#endif
+
 /// A clock whose time changes only when a test advances it.
 ///
 /// A test waits until the code under test sleeps, and then advances the clock. Tests therefore never sleep in real
@@ -17,7 +23,7 @@ internal import Synchronization
 ///
 /// Sleeping tasks wake in the order of their deadlines, each exactly once. A sleeping task that is cancelled throws
 /// `CancellationError` at once.
-public final class ManualClock: LeaseClock {
+public final class ManualClock: LeaseClock, TestClock {
     /// The instants of `ContinuousClock`, so that leases need not be generic over their clock.
     public typealias Instant = ContinuousClock.Instant
 
@@ -26,13 +32,36 @@ public final class ManualClock: LeaseClock {
     /// The start time of the clock.
     public let start: Instant
 
-    /// Creates a clock.
+    /// The time of day at the start, unless another one is given: 2030-01-01 00:30 UTC.
+    private static let usualDate = Date(timeIntervalSince1970: 1_893_457_800)
+
+    private let startDate: Date
+    private let tasks = CountingExecutor()
+    /// The executor of the simulation that advances this clock, if there is one.
+    let simulation = Mutex<(any TaskExecutor)?>(nil)
+
+    /// Creates a clock whose time of day is 2030-01-01 00:30 UTC.
     ///
     /// - Parameter start: The start time. Its value has no meaning.
-    public init(start: Instant = ContinuousClock().now) {
+    public convenience init(start: Instant = ContinuousClock().now) { self.init(start: start, date: Self.usualDate) }
+
+    /// Creates a clock with a time of day, which schedules follow.
+    ///
+    /// - Parameters:
+    ///   - start: The start time. Its value has no meaning.
+    ///   - date: The time of day at the start.
+    public init(start: Instant = ContinuousClock().now, date: Date) {
         self.start = start
+        self.startDate = date
         self.state = Mutex(ManualClockState(now: start))
     }
+
+    /// The time of day.
+    public var date: Date { self.startDate.addingTimeInterval(self.elapsed.inSeconds) }
+
+    package var sinceEpoch: Duration { .seconds(self.startDate.timeIntervalSince1970) + self.elapsed }
+    package var executor: any TaskExecutor { self.simulation.withLock { $0 } ?? self.tasks }
+    package var advancesByItself: Bool { self.simulation.withLock { $0 != nil } }
 
     /// The current time of the clock.
     public var now: Instant { self.state.withLock { $0.now } }
@@ -79,6 +108,25 @@ public final class ManualClock: LeaseClock {
     /// - Parameter instant: The new time. Earlier instants are ignored.
     public func advance(to instant: Instant) {
         while let timer = self.state.withLock({ $0.next(until: instant) }) { Self.perform([timer]) }
+    }
+
+    /// Lets time pass for a `HoldfastService` with this clock, which does all that becomes due meanwhile.
+    ///
+    /// Unlike ``advance(by:)``, the clock waits at each deadline until the tasks of the service are waiting again. So
+    /// leases are renewed, and scheduled jobs run. It does not wait for a job's own calls to the outside.
+    ///
+    /// - Parameter duration: The duration; not negative.
+    public func elapse(_ duration: Duration) async {
+        let end = self.now.advanced(by: duration)
+        guard !self.advancesByItself else {
+            try? await self.sleep(until: end)
+            return
+        }
+        await self.tasks.wheneverIdle {
+            guard let timer = self.state.withLock({ $0.next(until: end) }) else { return false }
+            Self.perform([timer])
+            return true
+        }
     }
 
     // MARK: - Waiting for sleepers

@@ -90,9 +90,11 @@ public final class Simulation: Sendable {
         for limit: Duration,
         _ body: @escaping @Sendable (Simulation) async throws -> Value
     ) throws -> Value {
-        let outcome = Outcome<Value>()
+        let (outcome, main) = (Outcome<Value>(), self.makeProcess("main"))
+        self.clock.simulation.withLock { $0 = main }
+        defer { self.clock.simulation.withLock { $0 = nil } }
         // The root of all other tasks. It is unstructured, because no task could await it: this thread runs its jobs.
-        let root = Task(executorPreference: self.makeProcess("main")) {
+        let root = Task(executorPreference: main) {
             do {
                 outcome.set(.success(try await body(self)))
             } catch {

@@ -13,6 +13,8 @@ public struct HoldfastConfiguration: Sendable {
     public var lockObserver: (any LockObserver)?
     /// Receives the events and reports of caches.
     public var cacheObserver: (any CacheObserver)?
+    /// Whether a service without a logger writes failures to standard error, at a bounded rate; on by default.
+    public var logsFailures = true
 
     /// Creates a configuration.
     ///

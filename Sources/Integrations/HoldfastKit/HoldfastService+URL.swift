@@ -2,10 +2,16 @@
 
 import Holdfast
 public import HoldfastCache
-import HoldfastCore
+public import HoldfastCore
 import HoldfastSupport
 import HoldfastSystem
 
+#if Logging
+public import Logging
+#endif
+#if Metrics
+public import Metrics
+#endif
 #if Configuration
 public import Configuration
 #endif
@@ -26,14 +32,26 @@ extension HoldfastService {
     ///
     /// - Parameters:
     ///   - url: The URL, as `holdfast --store` takes it.
-    ///   - configuration: Settings and observers.
+    ///   - logger: Gets the log of locks, jobs and caches. Without one, failures go to standard error.
+    ///   - metrics: Gets their metrics, such as `MetricsSystem.factory`.
+    ///   - clock: The clock of leases, lifetimes and schedules; replace it in tests, with the URL `memory:`.
+    ///   - configuration: Settings and further observers.
     /// - Throws: `LockError` or `CacheError` with code `invalidArgument` when the URL or a setting is invalid.
-    public convenience init(url: String, configuration: HoldfastConfiguration = HoldfastConfiguration()) throws {
-        let parts = try ServiceParts.make(url)
+    public convenience init(
+        url: String,
+        logger: ServiceLogger? = nil,
+        metrics: ServiceMetrics? = nil,
+        clock: any LeaseClock = ContinuousClock(),
+        configuration: HoldfastConfiguration = HoldfastConfiguration()
+    ) throws {
+        let parts = try ServiceParts.make(url, clock: clock)
+        var configuration = configuration
+        configuration.observe(logger: logger, metrics: metrics, store: parts.store.capabilities.name)
         let locks = try LockService(
             store: parts.store,
             configuration: configuration.locks,
-            observer: configuration.lockObserver
+            observer: configuration.lockObserver,
+            clock: clock
         )
         let loadLocks =
             try parts.loadStore.map { try LockService(store: $0, configuration: configuration.locks) } ?? locks
@@ -42,9 +60,15 @@ extension HoldfastService {
             tier: parts.tier,
             bus: parts.bus,
             locks: loadLocks,
-            observer: configuration.cacheObserver
+            observer: configuration.cacheObserver,
+            clock: clock
         )
-        self.init(locks: locks, caches: caches, loadLocks: loadLocks)
+        self.init(locks: locks, caches: caches, loadLocks: loadLocks, logsFailures: configuration.logsFailures)
+    }
+
+    /// Creates locks and caches in the store of a URL, as ``init(url:logger:metrics:clock:configuration:)`` does.
+    public convenience init(url: String, configuration: HoldfastConfiguration = HoldfastConfiguration()) throws {
+        try self.init(url: url, logger: nil, configuration: configuration)
     }
 
     /// Creates locks and caches in the store that the environment variable `HOLDFAST_STORE` names.
@@ -52,15 +76,27 @@ extension HoldfastService {
     /// - Parameters:
     ///   - defaultURL: The URL to use if the variable is not set. Without one, that is an error, so that a forgotten
     ///     variable cannot give each process locks of its own.
-    ///   - configuration: Settings and observers.
+    ///   - logger: Gets the log of locks, jobs and caches. Without one, failures go to standard error.
+    ///   - metrics: Gets their metrics, such as `MetricsSystem.factory`.
+    ///   - configuration: Settings and further observers.
     /// - Returns: The service, which is not running yet.
     /// - Throws: As ``init(url:configuration:)``; also when the variable is empty, or is missing and has no default.
     public static func fromEnvironment(
         default defaultURL: String? = nil,
+        logger: ServiceLogger? = nil,
+        metrics: ServiceMetrics? = nil,
         configuration: HoldfastConfiguration = HoldfastConfiguration()
     ) throws -> HoldfastService {
         let url = try Self.url(from: getenv("HOLDFAST_STORE").map { String(cString: $0) }, default: defaultURL)
-        return try HoldfastService(url: url, configuration: configuration)
+        return try HoldfastService(url: url, logger: logger, metrics: metrics, configuration: configuration)
+    }
+
+    /// Creates locks and caches as ``fromEnvironment(default:logger:metrics:configuration:)`` does.
+    public static func fromEnvironment(
+        default defaultURL: String? = nil,
+        configuration: HoldfastConfiguration = HoldfastConfiguration()
+    ) throws -> HoldfastService {
+        try Self.fromEnvironment(default: defaultURL, logger: nil, configuration: configuration)
     }
 
     /// Chooses between the value of `HOLDFAST_STORE` and a default.
@@ -105,14 +141,36 @@ extension HoldfastService {
 ///
 /// - Parameters:
 ///   - url: A Redis or PostgreSQL URL, `file:/DIRECTORY`, `sqlite:PATH` or `memory:`.
-///   - configuration: Settings and observers.
+///   - logger: Gets the log of locks, jobs and caches. Without one, failures go to standard error.
+///   - metrics: Gets their metrics, such as `MetricsSystem.factory`.
+///   - clock: The clock of leases, lifetimes and schedules; replace it in tests, with the URL `memory:`.
+///   - configuration: Settings and further observers.
 ///   - body: The work. It runs in a child task, in the caller's isolation.
 /// - Returns: The result of the work.
 /// - Throws: The error of the work; `LockError` when the URL is invalid or the store refuses this program.
 public func withHoldfast<Result>(
     url: String,
+    logger: ServiceLogger? = nil,
+    metrics: ServiceMetrics? = nil,
+    clock: any LeaseClock = ContinuousClock(),
     configuration: HoldfastConfiguration = HoldfastConfiguration(),
     _ body: (HoldfastService) async throws -> Result
 ) async throws -> Result {
-    try await withHoldfast(HoldfastService(url: url, configuration: configuration), body)
+    let service = try HoldfastService(
+        url: url,
+        logger: logger,
+        metrics: metrics,
+        clock: clock,
+        configuration: configuration
+    )
+    return try await withHoldfast(service, body)
+}
+
+/// Runs locks and caches during a closure, as ``withHoldfast(url:logger:metrics:clock:configuration:_:)`` does.
+public func withHoldfast<Result>(
+    url: String,
+    configuration: HoldfastConfiguration = HoldfastConfiguration(),
+    _ body: (HoldfastService) async throws -> Result
+) async throws -> Result {
+    try await withHoldfast(url: url, logger: nil, configuration: configuration, body)
 }

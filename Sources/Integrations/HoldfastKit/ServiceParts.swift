@@ -30,9 +30,11 @@ struct ServiceParts {
     var bus: (any CacheBus)?
 
     /// Creates the parts; nothing is sent yet.
-    static func make(_ url: String) throws -> ServiceParts {
+    static func make(_ url: String, clock: any LeaseClock = ContinuousClock()) throws -> ServiceParts {
         switch try Self.read(url) {
-        case .memory: return ServiceParts(store: MemoryStore(), tier: MemoryTier())
+        case .memory: return ServiceParts(store: MemoryStore(clock: clock), tier: MemoryTier(clock: clock))
+        case _ where !(clock is ContinuousClock):
+            throw LockError(.invalidArgument, "only the URL memory: follows another clock; other stores have their own")
         case .sqlite(let path): return ServiceParts(store: SQLiteLockStore(path: path))
         case .directory(let path):
             return ServiceParts(

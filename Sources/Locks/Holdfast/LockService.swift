@@ -94,6 +94,9 @@ public final class LockService: Sendable {
     /// Makes ``runUntilStopped()`` return, which cancels the work under all locks.
     package func stop() { self.engine.stopRequest.wake(.stopped) }
 
+    /// Throws the reason why the service has stopped, if it has.
+    package func checkNotStopped() throws(LockError) { try self.engine.checkNotStopped() }
+
     /// Returns a test of whether all locks that are held now have been released.
     package func releaseCheck() -> @Sendable () -> Bool {
         let held = self.engine.state.withLock { Array($0.leases.values) }
@@ -254,7 +257,8 @@ public final class LockService: Sendable {
 
     /// Lists all resources that are not free: held, waited for, or blocked by a lock delay.
     ///
-    /// The sequence reads page by page. Each page takes one round trip, which is made when the iteration reaches it.
+    /// It leaves out the records of `once` and of schedules, and the standbys of schedules and elections, which
+    /// ``status(of:)`` shows. The sequence reads page by page. Each page takes one round trip, which is made when the iteration reaches it.
     ///
     /// - Parameter pattern: The names to include.
     /// - Returns: The sequence. Resources that change during the iteration can be missing or appear twice.

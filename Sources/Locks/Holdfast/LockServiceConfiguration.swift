@@ -59,6 +59,8 @@ public struct LockServiceConfiguration: Sendable {
     public var inherited: InheritedOwner?
     /// The program name in owner descriptions, or `nil` for the name of the executable.
     public var program: String?
+    /// The shortest time that the store has to answer a request, whatever its wait limit.
+    package var shortestRequest = Engine.grace
 
     /// Creates a configuration with the default values.
     public init() {}

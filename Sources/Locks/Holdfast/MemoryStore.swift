@@ -8,7 +8,7 @@ import Synchronization
 /// Its locks are not visible to other processes and are lost when the process ends. Calls return without suspension.
 /// Leases are measured by the given clock.
 public final class MemoryStore: LockStore {
-    private let table = Mutex(LockTable())
+    let table = Mutex(LockTable())
     let rateLimits = Mutex(RateLimitTable())
     private let handlers = Mutex<Handlers>(Handlers())
     private let clock: any LeaseClock

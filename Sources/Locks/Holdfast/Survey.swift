@@ -47,7 +47,7 @@ public struct Survey: AsyncSequence, Sendable {
                 case .after(let last): cursor = last
                 case .nothing: return nil
                 }
-                let page = try await self.store.survey(self.pattern, after: cursor)
+                let page = try await self.store.survey(self.pattern, after: cursor).withoutRecordsAndStandbys
                 self.page = page.resources[...]
                 self.hidden += page.hidden
                 self.next = page.next.map(Next.after) ?? .nothing

@@ -23,7 +23,8 @@ public final class PostgresLockStore: LockStore {
         files: [
             PackageResources.tables_sql, PackageResources.rules_sql, PackageResources.reads_sql,
             PackageResources.commands_sql, PackageResources.run_sql, PackageResources.fence_sql,
-        ]
+        ],
+        additions: [PostgresLockStore.jobScript]
     )
 
     /// The abilities of the store: every mode, for all machines that reach the database.
@@ -42,6 +43,7 @@ public final class PostgresLockStore: LockStore {
     /// Renewals and reads do not queue behind other commands.
     private let renewals: PostgresBatcher
     private let reads: PostgresBatcher
+    let jobCommands: PostgresBatcher
 
     /// Creates a store without connecting yet.
     ///
@@ -64,6 +66,7 @@ public final class PostgresLockStore: LockStore {
         }
         (self.pool, self.mailbox) = (pool, mailbox)
         (self.commands, self.renewals) = (PostgresBatcher(run), PostgresBatcher(run))
+        self.jobCommands = Self.jobBatcher(on: pool)
         self.reads = PostgresBatcher { lines, count throws(PostgresFailure) in
             do throws(PostgresFailure) {
                 return try await pool.call("lock_read_v1(\(lines))", of: Self.script, installs: false)

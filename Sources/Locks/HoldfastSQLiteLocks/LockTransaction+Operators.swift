@@ -72,7 +72,8 @@ extension LockTransaction {
         var isLast = true
         try self.database.forEachRow(
             of: """
-                SELECT resource FROM grants WHERE resource > ?1 UNION SELECT resource FROM waiters WHERE resource > ?1
+                SELECT resource FROM grants WHERE resource > ?1 AND (label IS NOT 'done' OR resource NOT GLOB '*/done')
+                UNION SELECT resource FROM waiters WHERE resource > ?1
                 UNION SELECT resource FROM rests WHERE resource > ?1 ORDER BY 1
                 """,
             binding: [cursor?.rawValue ?? ""]

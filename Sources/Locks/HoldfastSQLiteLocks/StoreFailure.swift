@@ -18,7 +18,7 @@ enum StoreFailure {
             return LockError(.storeUnavailable, "the lock file \(path) cannot be used", underlying: error)
         }
         let (code, message) = Self.explanation(of: error, path: path)
-        return LockError(code, message, underlying: error)
+        return LockError(code, message, underlying: error).passing(if: error.kind == .full)
     }
 
     private static func explanation(of error: SQLiteError, path: String) -> (LockError.Code, String) {

@@ -52,6 +52,8 @@ public final class ZooKeeperLockStore: LockStore {
     let deletions: DeletionQueue
     let createdParents = Mutex(CreatedParents())
     let owners = OwnerCache()
+    /// When expired records of schedules were last deleted.
+    let lastJobSweep = Mutex<Instant?>(nil)
     private let listener: Mutex<Int?> = Mutex(nil)
 
     /// The abilities of the store, which depend on the layout.
@@ -191,6 +193,12 @@ public final class ZooKeeperLockStore: LockStore {
 
     /// The node below which the store keeps its locks.
     var rootNode: String { self.configuration.root.isEmpty ? "/" : self.configuration.root }
+
+    /// The node below which the store keeps data other than locks.
+    var ownNode: String {
+        let user = self.configuration.access == .creator ? self.configuration.user : nil
+        return "\(self.configuration.root)/\(LockPath.ownNode(of: user))"
+    }
 
     /// Returns the path of the node of a lock.
     func path(of resource: Resource) -> String {

@@ -64,6 +64,11 @@ package struct WhyView: Sendable {
     /// Lines for people; the last one contains advice.
     package var lines: [String] {
         let status = self.statuses[self.name]
+        if let status, status.completion != nil, let holder = status.holders.first,
+            let purpose = Self.purpose(of: holder, on: self.name, hasEnded: false)
+        {
+            return [purpose]
+        }
         let steps = self.steps
         guard !steps.isEmpty else { return [self.withoutHolder(status)] }
         var lines = steps.map { step in
@@ -121,14 +126,14 @@ package struct WhyView: Sendable {
 
     /// Explains a lock that is meant to outlive its process, or returns `nil` for any other lock.
     package static func purpose(of holder: Holder, on resource: Resource, hasEnded: Bool) -> String? {
+        let end = holder.remaining.map { "in \(DurationText.short($0))" } ?? "with its lease"
+        if resource.isRecordName, let completion = holder.completion {
+            return
+                "This is the record that a job of `once` or of a schedule \(completion == .done ? "is done" : "has failed"), "
+                + "and it keeps the job from running again. It ends by itself \(end)."
+        }
         guard let owner = holder.owner else { return nil }
         if let note = holder.note { return "Its lease is over, but \(TerminalText.escaped(note))." }
-        let end = holder.remaining.map { "in \(DurationText.short($0))" } ?? "with its lease"
-        if owner.label == "done", resource.name.contains("/") {
-            return
-                "This is the record that a job of `once` or of a schedule is done, and it keeps the job from running "
-                + "again. It ends by itself \(end)."
-        }
         guard let minimum = MinimumHold.duration(in: owner.process.program) else { return nil }
         if hasEnded {
             return "Its command has ended, and --at-least keeps the lock so that the job does not run again too soon. "

@@ -8,6 +8,7 @@ struct FaultInjector {
     private enum Fault {
         case kill(count: Int)
         case pause(count: Int)
+        case deployment
         case network(Network)
         case servers(ServerFault)
     }
@@ -39,7 +40,7 @@ struct FaultInjector {
     /// Causes faults until a time; each kind has its turn before one is repeated.
     mutating func run(until end: ContinuousClock.Instant) async throws {
         let all: [Fault] =
-            [.kill(count: 1), .kill(count: 2), .pause(count: 1), .pause(count: 2)]
+            [.kill(count: 1), .kill(count: 2), .pause(count: 1), .pause(count: 2), .deployment]
             + (self.deployment.ports.isEmpty ? [] : Network.allCases.map(Fault.network))
             + self.deployment.faults.map(Fault.servers)
         var next: [Fault] = []
@@ -70,13 +71,20 @@ struct FaultInjector {
         switch fault {
         case .kill(let count):
             self.journal.record(.fault("workers \(victims.prefix(count)) are killed"))
-            for number in victims.prefix(count) {
-                self.workers.kill(number, forgettingRecords: self.kind == .zookeeper)
-            }
+            for number in victims.prefix(count) { self.workers.kill(number) }
             try await Task.sleep(for: duration / 4)
             for number in victims.prefix(count) { try self.workers.start(number) }
             try await Task.sleep(for: .milliseconds(500))
             for number in victims.prefix(count) { self.record([.killed], of: number, since: start) }
+        case .deployment:
+            self.journal.record(.fault("workers \(victims) are replaced in turn"))
+            for number in victims {
+                try await self.workers.drain(number)
+                self.workers.kill(number)
+                try self.workers.start(number)
+                try await Task.sleep(for: .milliseconds(500))
+                self.record([.killed], of: number, since: start)
+            }
         case .pause(let count):
             self.journal.record(.fault("workers \(victims.prefix(count)) are paused"))
             for number in victims.prefix(count) { self.workers.pause(number) }

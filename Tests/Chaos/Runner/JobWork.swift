@@ -28,7 +28,7 @@ struct JobWork: Sendable {
         do {
             let options = LockOptions(lease: Self.lease)
             let run = try await self.locks.once(Resource(job), keptFor: .seconds(300), options: options) { lease in
-                (end: try await self.perform(job, under: lease), lease: lease)
+                (end: try await self.perform(job, under: lease, for: 0...40), lease: lease)
             }
             if let run {
                 if .now < run.lease.validUntil { self.worker.journal.record(.completed(job: job, at: run.end)) }
@@ -60,7 +60,7 @@ struct JobWork: Sendable {
                     lease: Self.lease
                 ) {
                     let job = Self.job(of: self.name, at: $0.time)
-                    finished.yield((job, try await self.perform(job, under: $0.lease), $0.lease))
+                    finished.yield((job, try await self.perform(job, under: $0.lease, for: 0...1500), $0.lease))
                 }
                 if !Task.isCancelled { throw Failure("it returned") }
             } catch {
@@ -70,11 +70,13 @@ struct JobWork: Sendable {
     }
 
     /// Does the work, and returns when it has finished.
-    private func perform(_ job: String, under lease: Lease) async throws -> ContinuousClock.Instant {
+    private func perform(_ job: String, under lease: Lease, for milliseconds: ClosedRange<Int>) async throws
+        -> ContinuousClock.Instant
+    {
         let start = ContinuousClock.now
         try lease.checkValid()
         self.worker.journal.record(.started(job: job), at: start)
-        try await Task.sleep(for: self.worker.milliseconds(0...40))
+        try await Task.sleep(for: self.worker.milliseconds(milliseconds))
         let end = ContinuousClock.now
         self.worker.journal.record(.finished(job: job), at: end)
         return end
@@ -89,12 +91,19 @@ struct JobWork: Sendable {
     }
 }
 
-/// Records the loss of locks on a store where the record of a job is a lock that its process holds.
-struct RecordObserver: LockObserver {
+/// Records the reasons why a time of the schedule has no completed run.
+struct ReasonObserver: JobObserver {
     let journal: Journal
 
-    func observe(_ event: LockEvent) {
-        guard case .lost(let grant, _, _) = event else { return }
-        self.journal.record(.forgot(job: grant.resource.name), at: min(.now, grant.validUntil))
+    func observe(_ event: LockEvent) {}
+
+    func observe(job event: JobEvent) {
+        guard let run = event.run else { return }
+        if run.outcome == .failed { self.journal.record(.givenUp(job: JobWork.job(of: event.name, at: run.time))) }
+        guard run.outcome == .missed else { return }
+        // One report stands for all times that have passed.
+        for time in stride(from: run.time, through: .now, by: Double(JobWork.interval)) {
+            self.journal.record(.missed(job: JobWork.job(of: event.name, at: time)))
+        }
     }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastPostgresClient
 import HoldfastTesting
 import PostgresTestSupport
 
@@ -41,6 +42,15 @@ final class PostgresDeployment: Deployment {
                 self.primary.process.kill()
                 try await Task.sleep(for: duration / 2)
                 try await self.primary.process.start()
+            },
+            ServerFault(name: "the primary is read-only, as a managed one is with a full disk") { duration, _ in
+                let admin = try await self.primary.session()
+                for (value, time) in [("on", duration), ("off", .zero)] {
+                    _ = try await admin.send("ALTER SYSTEM SET default_transaction_read_only = \(value)")
+                    _ = try await admin.send("SELECT pg_reload_conf()")
+                    try await Task.sleep(for: time)
+                }
+                admin.close()
             },
             ServerFault(name: "the primary restarts") { _, _ in try await self.primary.restart() },
             ServerFault(name: "the primary ends all sessions") { _, _ in

@@ -32,7 +32,9 @@ extension RedisServers {
     func leftovers(of order: Order) throws -> [String] {
         try self.servers.filter(\.isMaster).flatMap { server in
             try server.execute("KEYS", "*").split(separator: "\n").map(String.init).compactMap { key -> String? in
-                guard !key.hasPrefix("hfc:"), key.wholeMatch(of: /hf:o:\{\d*\}:token/) == nil else { return nil }
+                guard !key.hasPrefix("hfc:"), key.wholeMatch(of: /hf:o:\{\d*\}:token|hf:\{.*\}:j/) == nil else {
+                    return nil
+                }
                 let seconds = Int(try server.execute("TTL", key)) ?? -1
                 let limit = Duration.seconds(600) + (order.isRecord(key) ? JobWork.longestRetention : .zero)
                 if seconds == -1 { return "the key \(key) never expires" }
@@ -46,6 +48,26 @@ extension RedisServers {
             for server in self.servers {
                 for type in ["normal", "pubsub"] { try server.execute("CLIENT", "KILL", "TYPE", type) }
             }
+        }
+    }
+
+    fileprivate var fullMemory: ServerFault {
+        ServerFault(name: "the masters are full") { duration, _ in
+            let masters = self.servers.filter(\.isMaster)
+            for server in masters { try server.execute("CONFIG", "SET", "maxmemory", "1") }
+            try await Task.sleep(for: duration)
+            for server in masters { try server.execute("CONFIG", "SET", "maxmemory", "0") }
+        }
+    }
+
+    /// The servers become replicas of one that never answers, as during the failover of a managed Redis.
+    fileprivate var readOnly: ServerFault {
+        ServerFault(name: "the servers are read-only") { duration, _ in
+            let silent = try ReservedPort()
+            for server in self.servers { try server.execute("REPLICAOF", "127.0.0.1", "\(silent.number)") }
+            try await Task.sleep(for: duration)
+            for server in self.servers { try server.execute("REPLICAOF", "NO", "ONE") }
+            withExtendedLifetime(silent) {}
         }
     }
 
@@ -84,6 +106,7 @@ struct RedisDeployment: RedisServers {
 
     var faults: [ServerFault] {
         [
+            self.fullMemory, self.readOnly,
             ServerFault(name: "the server is paused") { duration, _ in
                 try await self.servers.paused { try await Task.sleep(for: duration) }
             },
@@ -122,6 +145,7 @@ struct MajorityDeployment: RedisServers {
                 try await self.servers.pick(count, by: choice).paused { try await Task.sleep(for: duration) }
             }
         } + [
+            self.fullMemory, self.readOnly,
             ServerFault(name: "a server restarts with its data") { duration, choice in
                 try await self.servers.pick(1, by: choice).down { try await Task.sleep(for: duration) }
             },
@@ -156,7 +180,7 @@ struct SentinelDeployment: RedisServers {
 
     var servers: [RedisServer] { self.group.servers }
     var faults: [ServerFault] {
-        self.failovers { _ in try self.group.master() } + [self.restartReplica, self.cutConnections]
+        self.failovers { _ in try self.group.master() } + [self.restartReplica, self.cutConnections, self.fullMemory]
     }
 
     func url(through ports: [UInt16]) -> String? { self.group.url }
@@ -197,7 +221,7 @@ struct ClusterDeployment: RedisServers {
             try await self.cluster.move(slotOf: key(choice), to: target) { try await Task.sleep(for: duration / 2) }
         }
         return self.failovers { try self.cluster.owner(of: key($0)) } + [
-            migration, self.restartReplica, self.cutConnections,
+            migration, self.restartReplica, self.cutConnections, self.fullMemory,
         ]
     }
 

@@ -48,8 +48,9 @@ final class StoreRun {
             journal: self.journal,
             seed: generator.next()
         )
+        let began = Date.now + Self.recovery.inSeconds
         if self.kind != .own { try await faults.run(until: lastFault) }
-        try await self.workWithoutFaults(order, until: max(lastFault, .now) + Self.quiet)
+        try await self.workWithoutFaults(order, after: began, until: max(lastFault, .now) + Self.quiet)
         try await workers.stop()
 
         // The leases and sessions of killed workers may not have ended yet.
@@ -102,30 +103,30 @@ final class StoreRun {
         )
     }
 
-    /// Lets the workers work, and records the times of the schedule that they must not skip.
-    private func workWithoutFaults(_ order: Order, until end: ContinuousClock.Instant) async throws {
+    /// Lets the workers work, and records the times of the schedule since a date, and which they must not skip.
+    private func workWithoutFaults(_ order: Order, after began: Date, until end: ContinuousClock.Instant) async throws {
         self.journal.record(.healed)
         try await Task.sleep(for: Self.recovery)
         let first = Int(Date.now.timeIntervalSince1970)
         try await Task.sleep(until: end)
         guard order.workloads.contains(.schedule) else { return }
         // On a busy machine, the runs of the last times may not have begun yet.
-        for time in stride(from: first, to: Int(Date.now.timeIntervalSince1970) - 4, by: 1)
+        for time in stride(
+            from: min(first, Int(began.timeIntervalSince1970)),
+            to: Int(Date.now.timeIntervalSince1970) - 4,
+            by: 1
+        )
         where time.isMultiple(of: JobWork.interval) {
             let job = JobWork.job(of: order.resource(.schedule), at: Date(timeIntervalSince1970: Double(time)))
-            self.journal.record(.due(job: job))
+            self.journal.record(time < first ? .scheduled(job: job) : .due(job: job))
         }
     }
 
-    /// Returns the locks of the run that have holders or waiters, besides the records of jobs.
+    /// Returns the locks of the run that have holders or waiters.
     private func heldLocks(of order: Order, on deployment: any Deployment) async throws -> [ResourceStatus] {
         let pattern = self.kind == .own ? ResourcePattern("\(order.prefix)*") : .all
         return try await withLockService(store: StoreKind.connect(to: deployment.url(through: deployment.ports))) {
-            try await $0.survey(pattern).reduce(into: []) { held, status in
-                if !status.isFree, !order.isRecord(status.resource.name) || !status.waiters.isEmpty {
-                    held.append(status)
-                }
-            }
+            try await $0.survey(pattern).reduce(into: []) { $0.append($1) }
         }
     }
 

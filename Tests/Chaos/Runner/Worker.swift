@@ -59,6 +59,9 @@ struct Order: Sendable, Codable {
     /// The file with which the driver tells the workers to end.
     var stopFile: String { "\(self.shared.directory)/stop" }
 
+    /// The file with which the driver tells this worker to end its schedule, and which the worker then removes.
+    var drainFile: String { "\(self.shared.directory)/drain-\(self.name)" }
+
     func resource(_ workload: Workload) -> Resource { Resource(escaping: self.prefix + workload.rawValue) }
 
     /// Returns whether a lock or a key belongs to the record of a completed job.
@@ -87,7 +90,7 @@ final class Worker: Sendable {
         var configuration = LockServiceConfiguration()
         configuration.lease = Self.lease
         let store = try StoreKind.connect(to: self.order.url)
-        let observer = store.capabilities.sessionLease == nil ? nil : RecordObserver(journal: self.journal)
+        let observer = ReasonObserver(journal: self.journal)
         try await withLockService(store: store, configuration: configuration, observer: observer) { locks in
             await withDiscardingTaskGroup { group in
                 let tasks = self.order.workloads.flatMap { repeatElement($0, count: $0.tasks) }
@@ -122,16 +125,9 @@ final class Worker: Sendable {
         case .counter: await self.repeating { await work.count() }
         case .once: await self.repeating { await jobs.consume() }
         case .schedule:
-            await self.untilStop {
-                await jobs.runSchedule()
-            } atStop: {
-                if locks.capabilities.sessionLease != nil { self.journal.record(.forgot(job: nil)) }
-            }
-        case .cache:
-            await self.untilStop {
-                await self.useCache(locks)
-            } atStop: {
-            }
+            await self.untilStop(or: self.order.drainFile) { await jobs.runSchedule() }
+            unlink(self.order.drainFile)
+        case .cache: await self.untilStop { await self.useCache(locks) }
         }
     }
 
@@ -179,17 +175,16 @@ final class Worker: Sendable {
         }
     }
 
-    private func untilStop(_ work: @escaping @Sendable () async -> Void, atStop: () -> Void) async {
+    private func untilStop(or file: String = "", _ work: @escaping @Sendable () async -> Void) async {
         await withDiscardingTaskGroup { group in
             group.addTask { await work() }
-            await self.awaitStop()
-            atStop()
+            await self.awaitStop(or: file)
             group.cancelAll()
         }
     }
 
-    private func awaitStop() async {
-        while !self.isStopping { try? await Task.sleep(for: .milliseconds(100)) }
+    private func awaitStop(or file: String = "") async {
+        while !self.isStopping, access(file, F_OK) != 0 { try? await Task.sleep(for: .milliseconds(100)) }
     }
 
     /// Ends the process if a workload does not get through.
@@ -205,7 +200,7 @@ final class Worker: Sendable {
 
     /// Records an error unless a fault or a wait limit explains it.
     func examine(_ error: any Error, of resource: Resource) {
-        if let error = error as? LockError, [.timeout, .lost, .storeUnavailable].contains(error.code) { return }
+        if let error = error as? LockError, error.isPassing || [.timeout, .lost].contains(error.code) { return }
         if !(error is CancellationError) { self.journal.record(.failed("\(resource): \(error)")) }
     }
 

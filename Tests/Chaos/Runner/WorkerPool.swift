@@ -59,13 +59,20 @@ final class WorkerPool {
     /// Kills a worker.
     ///
     /// It is stopped first, so that the event comes after all of its own, and before the store notices its end.
-    func kill(_ number: Int, forgettingRecords: Bool) {
+    func kill(_ number: Int) {
         let slot = self.slots[number]
         slot.child?.pause()
         if slot.child?.hasExited == true { self.recordEnd(of: slot) }
-        if forgettingRecords { self.journal.record(.forgot(job: nil), of: slot.order.name) }
         self.journal.record(.killed, of: slot.order.name)
         slot.child?.kill()
+    }
+
+    /// Lets a worker end its schedule, as at a graceful shutdown.
+    func drain(_ number: Int) async throws {
+        let order = self.slots[number].order
+        guard order.workloads.contains(.schedule) else { return }
+        try Data().write(to: URL(filePath: order.drainFile))
+        try await wait(atMost: .seconds(10)) { access(order.drainFile, F_OK) != 0 }
     }
 
     /// Tells the workers to end, and waits for that.

@@ -60,7 +60,8 @@ struct ZooKeeperDeployment: Deployment {
 
     func leftovers(of order: Order) throws -> [String] {
         guard let leader = self.ensemble.leader else { return ["the ensemble has no leader"] }
-        let count = try leader.nodeCount - self.nodesAtStart
+        // The record of the schedule stays, below two nodes.
+        let count = try leader.nodeCount - self.nodesAtStart - (order.workloads.contains(.schedule) ? 3 : 0)
         let ephemeral = try leader.command("dump").split(separator: "\n").filter { $0.hasPrefix("\t/") }
         return ephemeral.map { "the node \($0.dropFirst()) stays" } + (count > 0 ? ["\(count) nodes stay"] : [])
     }

@@ -3,6 +3,7 @@
 import GRDB
 import Holdfast
 import HoldfastCore
+import HoldfastKit
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials
@@ -27,6 +28,7 @@ struct Jobs: Sendable {
     func next() async -> Job? { nil }
 }
 
+let holdfast: HoldfastService = placeholder()
 let database: any DatabaseWriter = placeholder()
 let election: LeaderElection = placeholder()
 let id = 42

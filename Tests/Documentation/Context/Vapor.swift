@@ -91,23 +91,6 @@ extension Application {
 
 extension Request { var db: any Database { placeholder() } }
 
-// MARK: Queues
-
-protocol AsyncScheduledJob: Sendable { func run(context: QueueContext) async throws }
-struct QueueContext: Sendable { let application: Application }
-
-final class ScheduleBuilder {
-    struct Daily { func at(_ hour: Int, _ minute: Int) {} }
-
-    func daily() -> Daily { placeholder() }
-}
-
-extension Application {
-    struct Queues { func schedule(_ job: some AsyncScheduledJob) -> ScheduleBuilder { placeholder() } }
-
-    var queues: Queues { placeholder() }
-}
-
 // MARK: swift-jobs
 
 protocol JobParameters: Codable, Sendable { static var jobName: String { get } }

@@ -6,7 +6,7 @@ import HoldfastTesting
 package import Synchronization
 
 /// A memory store whose calls a test can count, delay and replace.
-package final class ScriptedStore: ConnectingStore {
+package final class ScriptedStore: ConnectingStore, JobStore {
     package struct Script {
         /// Runs before the call reaches the store; throwing makes the call fail without effect.
         package var beforeAcquire: (@Sendable (LockRequest) async throws -> Void)?
@@ -23,6 +23,12 @@ package final class ScriptedStore: ConnectingStore {
         package var rewriteWaits: (@Sendable (OwnerID, [ResourceStatus]) -> [ResourceStatus])?
         /// Says that locks end with their process, to services that are created afterwards.
         package var sessionLease: Duration?
+        /// Runs before the record of a schedule is written; throwing makes the call fail without effect.
+        package var beforeJobWrite: (@Sendable () throws -> Void)?
+        /// Whether the store keeps records of schedules.
+        package var keepsJobs = true
+        /// The error of all reads.
+        package var refusal: LockError?
         package var losesSignals = false
         /// Whether withdrawals and looks fail too.
         package var isCutOff = false
@@ -59,6 +65,7 @@ package final class ScriptedStore: ConnectingStore {
     }
 
     private func checkReached() throws {
+        if let refusal = self.script.withLock({ $0.refusal }) { throw refusal }
         if self.script.withLock({ $0.isCutOff }) { throw LockError(.storeUnavailable, "cut off") }
     }
 
@@ -141,6 +148,27 @@ package final class ScriptedStore: ConnectingStore {
         _ = self.note("survey")
         try self.checkReached()
         return await self.base.survey(pattern, after: cursor)
+    }
+
+    private func reachJobs() throws {
+        guard self.script.withLock({ $0.keepsJobs }) else { throw LockError(.unsupported, "no records of schedules") }
+        try self.checkReached()
+    }
+
+    package func job(named name: Resource) async throws -> StoredJob? {
+        try self.reachJobs()
+        return await self.base.job(named: name)
+    }
+
+    package func write(_ job: StoredJob, under grant: GrantKey, keptFor retention: Duration) async throws -> Bool {
+        try self.reachJobs()
+        try self.note("write").beforeJobWrite?()
+        return await self.base.write(job, under: grant, keptFor: retention)
+    }
+
+    package func jobs() async throws -> [Resource: StoredJob] {
+        try self.reachJobs()
+        return await self.base.jobs()
     }
 
     package func subscribe(_ handler: @escaping @Sendable (StoreSignal) -> Void) -> SignalSubscription {

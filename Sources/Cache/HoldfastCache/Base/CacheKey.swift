@@ -1,5 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+#if canImport(FoundationEssentials)
+public import FoundationEssentials
+#else
+public import Foundation
+#endif
+
 /// A key with a string form, which names it in a shared tier and is compared with prefixes.
 ///
 /// Different keys must have different strings, in every process and every version of the program: use an identifier,
@@ -40,6 +46,14 @@ extension Int32: CacheKey {}
 extension UInt: CacheKey {}
 extension UInt64: CacheKey {}
 extension UInt32: CacheKey {}
+
+extension UUID: CacheKey {
+    /// The UUID in lower case, as PostgreSQL and Python write it.
+    public var cacheKey: String { self.uuidString.lowercased() }
+
+    /// Creates a UUID from its text, in either case.
+    public init?(cacheKey: String) { self.init(uuidString: cacheKey) }
+}
 
 extension CacheKey where Self: RawRepresentable, RawValue: CacheKey {
     /// The text of the raw value.

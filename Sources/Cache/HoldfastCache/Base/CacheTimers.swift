@@ -25,6 +25,7 @@ final class CacheTimers: Sendable {
         var nextNumber: UInt64 = 0
         /// Until when the task sleeps; `nil` while it does not.
         var armed: Int64?
+        var hasEnded = false
     }
 
     /// The number of cancelled timers that may stay in the heap.
@@ -49,6 +50,7 @@ final class CacheTimers: Sendable {
         let (id, mustNudge) = self.state.withLock { state in
             let number = state.nextNumber
             state.nextNumber += 1
+            guard !state.hasEnded else { return (ID(number: number), false) }
             state.actions[number] = action
             state.alarms.insert(Alarm(time: time, number: number))
             guard let armed = state.armed, time < armed else { return (ID(number: number), false) }
@@ -66,6 +68,14 @@ final class CacheTimers: Sendable {
             guard state.alarms.count > 2 * state.actions.count + Self.slack else { return }
             let actions = state.actions
             state.alarms = Heap(state.alarms.unordered.filter { actions[$0.number] != nil })
+        }
+    }
+
+    /// Drops all timers, which can never fire, with what they refer to.
+    func end() {
+        _ = self.state.withLock { state in
+            defer { (state.actions, state.alarms, state.hasEnded) = ([:], Heap(), true) }
+            return state.actions
         }
     }
 

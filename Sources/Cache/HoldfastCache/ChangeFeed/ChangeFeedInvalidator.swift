@@ -74,7 +74,7 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
         #endif
     }
 
-    private func follow() async {
+    package func follow() async {
         repeat {
             try? await Self.pauses.retrying(sleep: { try await self.clock.sleep(for: $0) }, self.followOnce)
         } while (try? await self.clock.sleep(for: Self.pauses.base)) != nil

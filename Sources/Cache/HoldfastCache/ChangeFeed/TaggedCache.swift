@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Synchronization
+
 /// A cache whose entries can be invalidated by their tags: `Cache` and `SharedCache`.
 public protocol TaggedCache: AnyObject, Sendable {
     /// The name of the cache.
@@ -40,9 +42,13 @@ extension SharedCache: TaggedCache {
     ///
     /// - Parameter tag: The tag.
     /// - Returns: `nil`, because the invalidation cannot be cancelled.
-    /// - Throws: `CacheError` when the tag is too long.
+    /// - Throws: `CacheError` when the tag is too long, or the service has stopped.
     public func beginInvalidation(of tag: String) throws(CacheError) -> ScheduledInvalidation? {
         try CacheLimits.check(.tag(tag), in: self.name)
+        guard self.memory.service.state.withLock({ $0.phase != .stopped }) else {
+            self.memory.invalidate(tag: tag)
+            throw CacheError(.notRunning, "the cache service has stopped")
+        }
         self.tierClient.recovery.begin(.tag(tag))
         self.memory.invalidate(tag: tag)
         return nil

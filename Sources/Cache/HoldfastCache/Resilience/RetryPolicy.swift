@@ -21,8 +21,8 @@ public struct RetryPolicy: Sendable, Hashable {
     /// 0 by default.
     ///
     /// After a lost response, a second copy of a write may be rejected, or replace a newer entry. The writes of `update`
-    /// and `expire` are not retried, because they would be applied twice. The Redis tier retries all writes on its own,
-    /// because it can recognize its first copy.
+    /// and `expire` are not retried, because they would be applied twice. The Redis tier sends all writes again on its
+    /// own, and throws if it cannot tell whether the first copy has taken effect.
     public var writes = 0
     /// The shortest pause.
     public var shortestPause: Duration = .milliseconds(10)

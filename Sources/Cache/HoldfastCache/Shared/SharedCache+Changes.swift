@@ -19,7 +19,9 @@ extension SharedCache {
     /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument``, and nothing has changed; or with a code
     ///   of the tier. In that case the key is removed, as after an error of ``remove(_:)-(Key)``.
     public func set(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
-        try await self.store(.value(value), for: key, options: try self.checked(options), purpose: .change)
+        let options = try self.checked(options)
+        try await self.memory.service.awaitBus()
+        try await self.store(.value(value), for: key, options: options, purpose: .change)
     }
 
     /// Stores the state of a key, whatever the tier has.
@@ -46,7 +48,7 @@ extension SharedCache {
     /// Replaces a value by a new one that is computed from it, or removes it, also when other processes change it at
     /// the same time.
     ///
-    /// Needs two round trips for each attempt, and one more when the old value had tags that the new one does not have.
+    /// Needs two round trips for each attempt, and two more when the old value had tags that the new one does not have.
     /// Loads of the key in progress, in any process, do not replace the value.
     ///
     /// - Parameters:
@@ -65,6 +67,7 @@ extension SharedCache {
         _ makeValue: (Value?) throws -> Value?
     ) async throws -> Value? {
         let options = try self.checked(options)
+        try await self.memory.service.awaitBus()
         let outer = RunningLoader.reading(self.memory.dependents)
         return try await CacheLimits.pausesBetweenAttempts.untilWritten(on: self.memory.service.clock.sleeper) {
             () -> Value?? in
@@ -84,29 +87,39 @@ extension SharedCache {
             }
             let new = try makeValue(old?.value)
             change.onFailure = .revalidate
-            guard try await self.replace(lookup, of: key, with: new, options: options, by: change) else { return nil }
-            guard let old else { return .some(new) }
-            // The old value may have been invalidated while the new one was made of it.
-            change.onFailure = .remove
+            // The old value may be invalidated before the write, so the new one has its tags until that is ruled out.
+            var settings = LoadContext<Value>.Settings(options: options)
+            settings.inherit(Set(old?.entry.metadata.tags ?? []).subtracting(options.tags))
+            let guarded = options.with { $0.tags = settings.allTags }
+            guard let version = try await self.replace(lookup, of: key, with: new, options: guarded, by: change) else {
+                return nil
+            }
+            guard let old, guarded.tags != options.tags else { return .some(new) }
             let isInvalid = try await change.step(for: [key]) {
                 try await self.tierClient.isInvalid(old.entry, besides: options.tags)
             }
-            guard isInvalid else { return .some(new) }
-            try await change.remove([key])
-            return nil
+            guard !isInvalid else { return nil }
+            if let new {
+                let generation = old.entry.keyState.generation
+                var entry = try self.entry(.value(new), for: key, options: options, generation: generation, by: change)
+                entry.write.condition = .version(version)
+                // The update has taken effect, whatever becomes of this write.
+                _ = try? await change.write([entry])
+            }
+            return .some(new)
         }
     }
 
     /// Writes a value in place of what was read, or removes that, if it is still there.
     ///
-    /// - Returns: Whether it was.
+    /// - Returns: The new version, or `nil` if it was not.
     func replace(
         _ lookup: TierClient<Key, Value>.Lookup,
         of key: Key,
         with value: Value?,
         options: CacheOptions,
         by change: TierChange<Key, Value>
-    ) async throws -> Bool {
+    ) async throws -> UInt64? {
         if case .unavailable(let error) = lookup { throw error }
         let seen = lookup.keyState ?? .empty
         var entry =
@@ -115,7 +128,7 @@ extension SharedCache {
             }
             ?? .init(key: key, write: self.tierClient.removal(of: self.tierClient.keyName(key), at: seen))
         entry.write.condition = .version(seen.version)
-        return try await change.write([entry]).contains { $0 != nil }
+        return try await change.write([entry]).first ?? nil
     }
 
     /// Encodes the state of a key that is made now, under an invalidation generation of the tier.
@@ -152,6 +165,12 @@ extension SharedCache {
 
     func beginChange() -> TierChange<Key, Value> { TierChange(self.memory, tierClient: self.tierClient) }
 
+    /// Begins a change when the other processes can be told of it.
+    private func beginCallersChange() async throws -> TierChange<Key, Value> {
+        try await self.memory.service.awaitBus()
+        return self.beginChange()
+    }
+
     /// Validates the options of a new entry, and passes its tags to the loader that makes it.
     func checked(_ options: CacheOptions?) throws(CacheError) -> CacheOptions {
         let options = options ?? self.options
@@ -168,7 +187,8 @@ extension SharedCache {
     ///
     /// - Parameter key: The key.
     /// - Throws: ``CacheError`` with a code of the tier, or `CancellationError`. The service then repeats the removal
-    ///   until the tier has it. This process does not get the old value meanwhile; others may.
+    ///   until the tier has it. This process does not get the old value meanwhile; others may. Like every change, it
+    ///   throws ``CacheError/Code/notRunning`` and does nothing if the service has a bus and does not run.
     public func remove(_ key: Key) async throws { try await self.remove([key]) }
 
     /// Removes keys from the cache of all processes.
@@ -179,7 +199,7 @@ extension SharedCache {
     /// - Parameter keys: The keys.
     /// - Throws: As ``remove(_:)-(Key)``.
     public func remove(_ keys: some Sequence<Key>) async throws {
-        try await self.beginChange().remove(Array(keys))
+        try await self.beginCallersChange().remove(Array(keys))
     }
 
     /// Makes a value stale in all processes: the next read loads the key, and returns the old value if the load fails
@@ -192,7 +212,7 @@ extension SharedCache {
     /// - Throws: ``CacheError`` with a code of the tier, or ``CacheError/Code/conflict``. In that case the value is
     ///   stale in this process, and the service removes the key from the tier as soon as it can.
     public func expire(_ key: Key) async throws {
-        let (name, change) = (self.tierClient.keyName(key), self.beginChange())
+        let (name, change) = (self.tierClient.keyName(key), try await self.beginCallersChange())
         _ = try await change.step(for: [key], isExpiry: true) {
             try await CacheLimits.pausesBetweenAttempts.untilWritten(on: self.memory.service.clock.sleeper) {
                 () -> UInt64? in
@@ -225,7 +245,7 @@ extension SharedCache {
     /// - Parameter tag: The tag.
     /// - Throws: As ``remove(_:)-(Key)``.
     public func invalidate(tag: String) async throws {
-        try await self.beginChange().invalidate(.tag(tag))
+        try await self.beginCallersChange().invalidate(.tag(tag))
     }
 
     /// Removes all entries whose key starts with a prefix, in all processes.
@@ -235,7 +255,7 @@ extension SharedCache {
     /// - Parameter prefix: The prefix, compared by bytes after Unicode normalization.
     /// - Throws: As ``remove(_:)-(Key)``.
     public func invalidate(prefix: String) async throws {
-        try await self.beginChange().invalidate(.prefix(prefix))
+        try await self.beginCallersChange().invalidate(.prefix(prefix))
     }
 
     /// Removes all entries, in all processes.
@@ -244,6 +264,6 @@ extension SharedCache {
     ///
     /// - Throws: As ``remove(_:)-(Key)``.
     public func invalidateAll() async throws {
-        try await self.beginChange().invalidate(.all)
+        try await self.beginCallersChange().invalidate(.all)
     }
 }

@@ -81,7 +81,7 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
         let writes = entries.map { entry in
             // A load that began earlier must be refused, even if the entry has ended before the load does.
             var write = entry.write
-            let timeout = max(entry.loadTimeout, (self.cache?.options ?? CacheOptions()).hardTimeout)
+            let timeout = max(entry.loadTimeout, self.cache?.options.hardTimeout ?? CacheLimits.longestLoad)
             write.tombstoneTTL = timeout + CacheLimits.latestWrite
             return write
         }

@@ -46,14 +46,14 @@ extension CacheService {
 
     /// Tells the observer which parts have stopped working or work again.
     func reportHealth() {
-        guard let observer = self.observer else { return }
+        guard self.observer != nil || self.failureLog != nil else { return }
         let failures = self.failures
         let before = self.state.withLock { state in
             defer { state.failing = Set(failures.keys) }
             return state.failing
         }
         for part in CachePart.all where before.contains(part) != (failures[part] != nil) {
-            observer.observe(CacheHealthChange(part: part, error: failures[part]))
+            self.observe(CacheHealthChange(part: part, error: failures[part]))
         }
     }
 }

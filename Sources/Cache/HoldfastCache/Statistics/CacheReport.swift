@@ -41,7 +41,7 @@ extension CacheService {
 
 /// Passes events and reports to several observers, in order.
 public struct CacheObserverGroup: CacheObserver {
-    private let observers: [any CacheObserver]
+    fileprivate let observers: [any CacheObserver]
 
     /// Creates a group.
     ///
@@ -67,4 +67,14 @@ public struct CacheObserverGroup: CacheObserver {
     ///
     /// - Parameter change: The change.
     public func observe(_ change: CacheHealthChange) { for observer in self.observers { observer.observe(change) } }
+}
+
+extension CacheObserver {
+    /// Whether the observer writes to a log.
+    var logs: Bool {
+        #if Logging
+        if self is CacheLoggingObserver { return true }
+        #endif
+        return (self as? CacheObserverGroup)?.observers.contains { $0.logs } ?? false
+    }
 }

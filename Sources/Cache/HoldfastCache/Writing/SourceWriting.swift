@@ -145,7 +145,7 @@ extension SharedCache {
             guard let before else { return try await self.storeQueued(.value(value), for: key, options: options) }
             // The tier accepts the write if it has dropped the entry of another writer.
             guard watch.admits(before.keyState?.version ?? .max, hasFallback: self.tierClient.tier.traits.hasFallback),
-                try await self.replace(before, of: key, with: value, options: options, by: change)
+                try await self.replace(before, of: key, with: value, options: options, by: change) != nil
             else { return try await self.remove(key) }
         } lock: {
             let lease = try await self.writeLock(key, options: options)

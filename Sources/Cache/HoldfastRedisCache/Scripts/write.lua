@@ -3,7 +3,8 @@
 --
 -- KEYS: the entry. ARGV: 'always' or the expected version (16 digits), the token (20 digits), the time to live in ms,
 -- the payload, and what it is: a 'fresh' or an 'expired' entry of a cache, or 'other' bytes; the id of the write (16
--- digits) or 0; the minimum of the namespace; how long the write counts as a removal, in ms; the window.
+-- digits) or 0; the minimum of the namespace; how long the write counts as a removal, in ms; the start of the first
+-- window, if an unconditional write with an id must not be applied twice, or 0; the window.
 --
 -- Returns { 1, new version }, or 0 and the version, token and base of the entry if the condition is not met. An entry
 -- that ends before the tombstone it replaces leaves the tombstone for the remaining time. A writer with a higher token
@@ -11,6 +12,8 @@
 local base, content, id, minimum = ARGV[1], ARGV[5], ARGV[6], tonumber(ARGV[7])
 local refusal = { 0, entry.version, entry.token, entry.base == '' and '0' or entry.base }
 local is_empty = entry.kind == 'N' or entry.kind == 'P'
+local first_window = tonumber(ARGV[9])
+if first_window > 0 and not is_empty and entry.version >= first_window then return refusal end
 if base ~= 'always' and is_empty then
   -- What the writer has read is gone. The server may have evicted a tombstone or a newer entry.
   if content ~= 'other' and tonumber(base) ~= 0 and base ~= entry.text then

@@ -3,7 +3,7 @@
 GRANT USAGE ON SCHEMA @SCHEMA@ TO @ROLE@;
 GRANT SELECT, INSERT, UPDATE, DELETE ON
     holdfast.lock_resources, holdfast.lock_requests, holdfast.lock_ended, holdfast.lock_signals, holdfast.lock_state,
-    holdfast.cache_entries, holdfast.cache_messages, holdfast.cache_state
+    holdfast.job_records, holdfast.cache_entries, holdfast.cache_messages, holdfast.cache_state
 TO @ROLE@;
 -- Everybody has this right, except for the trigger of the change feed, or where default privileges say otherwise.
 GRANT EXECUTE ON FUNCTION

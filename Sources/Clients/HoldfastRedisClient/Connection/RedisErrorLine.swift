@@ -124,6 +124,7 @@ package struct RedisErrorLine: Error, Hashable {
     package var error: LockError {
         let said = self.kind == Self.notALock ? "" : "the Redis server answered \(self.kind): "
         return LockError(self.code, said + self.advice, underlying: self)
+            .passing(if: ["MISCONF", "OOM", "READONLY"].contains(self.kind))
     }
 
     /// The error code of the lock scripts for a key with data of another program.
@@ -175,13 +176,5 @@ package struct RedisErrorLine: Error, Hashable {
             shown.unicodeScalars.append(scalar)
         }
         return shown
-    }
-}
-
-extension LockError {
-    /// Whether the server refuses this client, rather than the writes of all clients for a time.
-    package var isLastingRefusal: Bool {
-        let kind = (self.underlying as? RedisErrorLine)?.kind ?? ""
-        return self.code == .storeRefused && !["MISCONF", "OOM", "READONLY"].contains(kind)
     }
 }

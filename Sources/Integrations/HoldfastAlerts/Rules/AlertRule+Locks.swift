@@ -6,13 +6,11 @@ extension AlertRule {
     /// `holdfast monitoring export` writes the same rules for Prometheus.
     public static let builtIn = Self.locks + Self.caches
 
-    /// The built-in rules, and those that only Prometheus can evaluate.
-    static let all = Self.builtIn + [Self.jobNotRun]
-
     /// The rules for locks and scheduled jobs.
     public static let locks = [
         Self.lockLost, Self.workOutlivedLease, Self.renewalsUnanswered, Self.deadlocks, Self.lockWaitSlow,
         Self.lockWaitLong, Self.lockRequestsFail, Self.jobFailed, Self.storeDown, Self.surveyStale, Self.holderBlocks,
+        Self.jobNotRun,
     ]
 
     /// The store does not grant locks.
@@ -188,20 +186,21 @@ extension AlertRule {
         per: ["schedule"]
     ).says(
         "A run of the scheduled job {schedule} failed or reached its time limit.",
-        advice: "The run is not repeated. The log of the program has the error.",
-        nextStep: "holdfast ls"
+        advice: "The run is not repeated. The record of the job has the error.",
+        nextStep: "holdfast jobs"
     )
 
     /// A scheduled job has not succeeded within an hour of its time.
     ///
-    /// It needs the time of day and the metrics of all hosts.
-    private static var jobNotRun: AlertRule {
+    /// `holdfast serve` evaluates it by the records of the store. Prometheus also uses the metrics of the programs.
+    public static var jobNotRun: AlertRule {
         let (due, success) = ("holdfast_job_due_timestamp_seconds", "holdfast_job_last_success_timestamp_seconds")
         var rule = AlertRule(
             "HoldfastJobNotRun",
-            when: .value(of: MetricSelector(due)),
-            is: .above(0),
-            for: .seconds(300)
+            when: .value(of: "holdfast_job_late_seconds"),
+            is: .above(3600),
+            for: .seconds(300),
+            per: ["schedule"]
         )
         // The first condition holds even if no process is left. A restart moves the due time on, so the second one
         // remembers the times that were seen to be due, and compares them with the last success.
@@ -215,7 +214,7 @@ extension AlertRule {
             "The scheduled job {schedule} has not succeeded within an hour of its time.",
             advice:
                 "It failed, hangs, or no process could run it. The logs of the programs have the outcome of each run.",
-            nextStep: "holdfast why {schedule}",
+            nextStep: "holdfast jobs {schedule}",
             severity: .critical
         )
     }

@@ -9,7 +9,7 @@ extension AlertRule {
             "  - name: holdfast",
             "    rules:",
         ]
-        return (head + Self.all.flatMap(\.yaml).map { "      \($0)" }).joined(separator: "\n") + "\n"
+        return (head + Self.builtIn.flatMap(\.yaml).map { "      \($0)" }).joined(separator: "\n") + "\n"
     }
 
     private var yaml: [String] {

@@ -10,7 +10,7 @@ import Synchronization
 /// Routes by which load balancers and orchestrators check the locks and caches of this process.
 ///
 /// ```swift
-/// let health = HealthCheck(locks: locks, caches: caches)
+/// let health = HealthCheck(holdfast)
 /// router.addRoutes(health.routes(), atPath: "/health")
 /// ```
 ///
@@ -69,6 +69,15 @@ public final class HealthCheck: Sendable {
         self.clock = clock
     }
 
+    /// Creates a health check of the locks, caches and jobs of a service.
+    ///
+    /// - Parameters:
+    ///   - holdfast: The service.
+    ///   - lockOutage: The status if no lock can be acquired; see ``init(locks:caches:lockOutage:interval:clock:)``.
+    public convenience init(_ holdfast: HoldfastService, lockOutage: HealthReport.Status = .fail) {
+        self.init(locks: holdfast.locks, caches: holdfast.caches, lockOutage: lockOutage)
+    }
+
     /// Returns the routes `live` and `ready`.
     ///
     /// - Parameter context: The type of the router's context, which the compiler infers.
@@ -113,6 +122,11 @@ public final class HealthCheck: Sendable {
         var checks: [String: HealthReport.Check] = [:]
         if let locks = self.locks { checks["locks"] = await self.check(locks) }
         if let caches = self.caches { checks["caches"] = Self.check(caches) }
+        // Only the log has names and messages, because the routes are open to all.
+        if let failures = self.locks?.backgroundFailures, !failures.isEmpty {
+            let codes = Set(failures.map(\.error.code.description)).sorted().joined(separator: ", ")
+            checks["jobs"] = .init(status: .warn, output: "schedules or elections wait for the store: \(codes)")
+        }
         return checks
     }
 

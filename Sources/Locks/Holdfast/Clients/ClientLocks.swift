@@ -202,7 +202,7 @@ package struct ClientLocks: Sendable {
 
     /// Returns one page of the locks that are held or waited for; see ``LockStore/survey(_:after:)``.
     package func page(of pattern: ResourcePattern, after cursor: SurveyPage.Cursor?) async throws -> SurveyPage {
-        try await self.engine.store.survey(pattern, after: cursor)
+        try await self.engine.store.survey(pattern, after: cursor).withoutRecordsAndStandbys
     }
 }
 

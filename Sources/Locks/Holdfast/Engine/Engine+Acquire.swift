@@ -109,6 +109,7 @@ extension Engine {
     /// Not inlined: an asynchronous function allocates memory for each event at its start, also without an observer.
     @inline(never)
     private func report(_ result: AcquireResult, of call: AcquireCall, since started: Instant) {
+        let started = call.options.isStandby ? self.now : started
         guard let lease = result.lease else {
             return self.observe(.notAcquired(self.failure(of: call, outcome: .busy, since: started, error: nil)))
         }
@@ -124,6 +125,7 @@ extension Engine {
             case let error as LockError where error.code == .deadlock: .deadlock
             case _: .failed
             }
+        if call.options.isStandby, outcome == .timeout { return }
         self.observe(.notAcquired(self.failure(of: call, outcome: outcome, since: started, error: error)))
     }
 
@@ -137,7 +139,7 @@ extension Engine {
             resource: call.resource,
             mode: call.mode,
             outcome: outcome,
-            waited: started.duration(to: self.now),
+            waited: call.options.isStandby ? .zero : started.duration(to: self.now),
             error: error
         )
     }
@@ -152,7 +154,7 @@ extension Engine {
             id: id,
             resource: call.resource,
             mode: call.mode,
-            owner: owner ?? OwnerID(process: self.identity, serial: serial, label: call.options.label),
+            owner: owner ?? self.owner(serial: serial, for: call.options),
             lease: self.effectiveLease(call.options.lease(orElse: self.configuration.lease)),
             contention: call.contention,
             waitLimit: min(call.options.waitLimit ?? Self.queueTimeout, Self.queueTimeout),
@@ -165,6 +167,15 @@ extension Engine {
         )
         request.isExpendable = call.options.isExpendable
         return request
+    }
+
+    /// Creates the owner of a request.
+    func owner(serial: UInt64, for options: borrowing LockOptions) -> OwnerID {
+        OwnerID(
+            process: self.identity,
+            serial: options.isStandby ? OwnerID.standby(serial: serial) : serial,
+            label: options.label
+        )
     }
 
     /// Returns the lease that a holder can rely on.

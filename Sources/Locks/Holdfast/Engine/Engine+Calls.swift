@@ -69,12 +69,12 @@ extension Engine {
 
     /// Sends an acquire request in a task of the service, so that the caller can return at its deadline.
     ///
-    /// The store gets at least ``grace`` to answer. A lock that is granted after that is released. If the store is not
+    /// The store gets at least the configured time to answer. A lock that is granted after that is released. If the store is not
     /// connected in time, nothing is sent.
     @inline(never)
     private func askInBackground(_ request: LockRequest, at now: Instant, until deadline: Instant) async -> StoreAnswer
     {
-        let limit = max(deadline, now.advanced(by: Self.grace))
+        let limit = max(deadline, now.advanced(by: self.configuration.shortestRequest))
         let answer = await self.call(for: request.id, until: limit) {
             if let store = self.store as? any ConnectingStore {
                 do {

@@ -170,7 +170,7 @@ extension Engine {
                 }
                 return
             } catch {
-                self.observe(.cleanUpFailed(core.key.resource, error))
+                self.warn(.cleanUpFailed(core.key.resource, error))
                 let pause = self.identifiers.pause(&schedule)
                 let event = Wakeup()
                 await self.rest(on: event, for: pause)

@@ -23,11 +23,11 @@ extension Engine {
         switch self.configuration.deadlocks {
         case .off: return nil
         case .report:
-            if watch.report(first) { self.observe(.deadlock(first)) }
+            if watch.report(first) { self.warn(.deadlock(first)) }
             return nil
         case .detect:
             guard watch.claim(first, in: self) else { return nil }
-            self.observe(.deadlock(first))
+            self.warn(.deadlock(first))
             return first
         }
     }

@@ -20,7 +20,7 @@ extension Engine {
         self.remove(core)
         guard self.isObserved else { return }
         let excess = core.validUntil.duration(to: self.now)
-        if excess > .zero { self.observe(.outlived(core.grant, by: excess)) }
+        if excess > .zero { self.warn(.outlived(core.grant, by: excess)) }
     }
 
     @inline(never)
@@ -49,7 +49,7 @@ extension Engine {
 
     @inline(never)
     private func releaseFailed(_ core: LeaseCore, error: any Error) {
-        self.observe(.cleanUpFailed(core.key.resource, error))
+        self.warn(.cleanUpFailed(core.key.resource, error))
         // A release of a held lock is repeated later. For a lost lock, one attempt is enough.
         if core.loss == nil { self.cleanUpLater(core.key, until: core.validUntil) }
     }
@@ -112,7 +112,7 @@ extension Engine {
                 case .lost: throw self.lossError(of: core)
                 case .unknown: break
                 }
-            } catch let error as LockError where error.isOutage {
+            } catch let error as LockError where error.isPassing {
                 failure = error
             }
             // The store can still be told for as long as the lease lasts.
@@ -176,7 +176,7 @@ extension Engine {
     func abandon(_ core: LeaseCore) {
         self.remove(core)
         core.endStreams()
-        self.observe(.abandoned(core.grant))
+        self.warn(.abandoned(core.grant))
     }
 
     /// Renews one lease at once, outside the regular renewals.

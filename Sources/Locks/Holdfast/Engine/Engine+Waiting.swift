@@ -110,7 +110,7 @@ extension Engine {
         do {
             return try await self.store.withdraw(request.key)
         } catch {
-            self.observe(.cleanUpFailed(request.resource, error))
+            self.warn(.cleanUpFailed(request.resource, error))
             // The request can stay queued until its wait limit, or a grant until its lease has expired.
             self.cleanUpLater(request.key, until: self.now.advanced(by: request.lease))
             return nil

@@ -66,6 +66,9 @@ final class Engine: Sendable {
         var failure: LockError?
         /// When the last lease of a client outside this process ends, if the store ties locks to this process.
         var clientLeasesEnd: Instant?
+        var failureLogging = FailureLogging.off
+        /// The errors that background work is waiting out.
+        var backgroundFailures: [ObjectIdentifier: (resource: Resource, error: LockError)] = [:]
         var localQueue = LocalWaitQueue()
         var waiting: [RequestID: Waiting] = [:]
         /// For each request of a client, the keys in ``waiting`` of the calls that wait for it.
@@ -99,6 +102,10 @@ final class Engine: Sendable {
     let store: any LockStore
     /// The store, if it treats records differently from locks.
     let records: (any RecordStore)?
+    /// The store, if it keeps records of schedules.
+    let jobs: (any JobStore)?
+    /// The log of the observer, if it has one.
+    let logSink: (any LogSink)?
     /// Identifies the store among those that services of this process use.
     let storeIdentity: ObjectIdentifier
     let configuration: LockServiceConfiguration
@@ -137,6 +144,8 @@ final class Engine: Sendable {
     ) {
         self.store = (observer?.callObserver).map { MeasuredStore(store, observer: $0) } ?? store
         self.records = store as? any RecordStore
+        self.jobs = store as? any JobStore
+        self.logSink = observer?.logSink
         self.storeIdentity = ObjectIdentifier(store as AnyObject)
         self.configuration = configuration
         self.capabilities = store.capabilities
@@ -151,7 +160,9 @@ final class Engine: Sendable {
         self.origin = self.clockReader.now
         self.world = type(of: clock) is AnyClass ? ObjectIdentifier(clock as AnyObject) : nil
         self.renewalExecutor = self.clockReader.isSystemClock ? RenewalExecutor() : nil
-        self.state = Mutex(State(wheel: DeadlineWheel(origin: self.origin)))
+        self.state = Mutex(
+            State(failureLogging: observer == nil ? .background : .off, wheel: DeadlineWheel(origin: self.origin))
+        )
     }
 
     /// The current time.
@@ -319,6 +330,6 @@ final class Engine: Sendable {
             state.leases[core.key.id] = nil
             state.wheel.clear(.lease(core.key.id))
         }
-        self.observe(.lost(core.grant, reason: reason, held: core.acquiredAt.duration(to: self.now)))
+        self.warn(.lost(core.grant, reason: reason, held: core.acquiredAt.duration(to: self.now)))
     }
 }

@@ -114,6 +114,7 @@ struct StoreWait {
         let isFirst = self.event == nil
         (self.path, self.blockers) = (.waited, waiting.blockers)
         self.queueSpan = self.queueSpan ?? self.engine.profiler.begin(.otherHolders, of: self.request.resource)
+        BackgroundWork.requesting?.noteSuccess()
         let event = self.beginSleeping()
         var delay = self.engine.checkDelay(after: waiting)
         if self.caller == .client {

@@ -14,7 +14,7 @@ public struct JobEvent: Sendable {
     public enum Outcome: String, Sendable, Hashable, CaseIterable {
         /// The job returned while this process held its lock.
         case succeeded
-        /// The job threw an error; the run is not repeated.
+        /// The job threw an error, or its process died in three attempts; the run is not repeated.
         case failed
         /// The job reached ``ScheduleOptions/atMost``; the run is not repeated.
         case timedOut

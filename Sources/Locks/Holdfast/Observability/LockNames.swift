@@ -104,6 +104,14 @@ public enum LockNames {
     ///
     /// Dimensions: ``store``, ``schedule``.
     public static let jobDue = "holdfast_job_due_timestamp_seconds"
+    /// Gauge of `holdfast serve`: for how long a job should have succeeded, by the record of its schedule; otherwise 0.
+    ///
+    /// Dimensions: ``store``, ``schedule``.
+    public static let jobLateSeconds = "holdfast_job_late_seconds"
+    /// Gauge of `holdfast serve`: 1 while a job runs, otherwise 0.
+    ///
+    /// Dimensions: ``store``, ``schedule``.
+    public static let jobRunning = "holdfast_job_running"
 
     /// Gauge: always 1.
     ///

@@ -2,7 +2,7 @@
 
 /// An observer that forwards events to several others, in order.
 public struct ObserverGroup: LockObserver, StoreCallObserver, JobObserver {
-    private let observers: [any LockObserver]
+    fileprivate let observers: [any LockObserver]
 
     /// Combines observers.
     ///
@@ -35,6 +35,14 @@ public struct ObserverGroup: LockObserver, StoreCallObserver, JobObserver {
 }
 
 extension LockObserver {
+    /// The log that this observer writes to, if it does.
+    var logSink: (any LogSink)? {
+        #if Logging
+        if let observer = self as? LoggingObserver { return observer.log.sink }
+        #endif
+        return (self as? ObserverGroup)?.observers.lazy.compactMap(\.logSink).first
+    }
+
     /// The observer if it wants the calls of the store.
     ///
     /// Calls are measured only then.

@@ -101,7 +101,7 @@ public final class SlowOperationLog: StoreCallObserver {
     ) {
         guard duration >= self.threshold else { return }
         let slow = SlowOperation(
-            time: Date(timeIntervalSince1970: ScheduledJob.systemClock()),
+            time: Date(timeIntervalSince1970: WallClock.sinceEpoch.inSeconds),
             seconds: duration.inSeconds,
             target: target,
             operation: operation,

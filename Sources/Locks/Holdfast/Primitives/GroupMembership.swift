@@ -114,7 +114,7 @@ public final class GroupMembership: Sendable {
     ///
     /// Reads the store every second or at the interval of the group. Each read takes one round trip. See ``Changes``.
     public var changes: Changes<[Member]> {
-        Changes(every: self.interval, clock: self.locks.engine.clock) {
+        Changes(of: self.resource, every: self.interval, in: self.locks.engine) {
             [resource = self.resource, locks = self.locks] in
             try await Self.members(of: resource, in: locks)
         }

@@ -83,7 +83,7 @@ public final class LeaderElection: Sendable {
     public func withLeadership<Result: Sendable>(
         _ work: @escaping @Sendable (LeadershipTerm) async throws -> Result
     ) async throws -> Result {
-        let lease = try await self.stand()
+        let lease = try await self.stand(as: self.makeWork())
         let term = LeadershipTerm(lease)
         return try await self.locks.holding([lease]) { try await work(term) }
     }
@@ -91,19 +91,43 @@ public final class LeaderElection: Sendable {
     /// Runs work in each term of this candidate until the task is cancelled.
     ///
     /// The work of a term is **cancelled a margin before the term can end**, and then awaited. After each term, and
-    /// after the work has returned, the candidate stands for election again. A store that does not answer does not end
-    /// the campaign. The function returns when the task is cancelled.
+    /// after the work has returned, the candidate stands for election again. After its first answer, no error of the
+    /// store ends the campaign. The function returns when the task is cancelled.
     ///
     /// - Parameter work: The work of one term. Errors that it throws after the term was lost are ignored.
-    /// - Throws: The error of the work, which ends the campaign; or ``LockError`` when the store refuses the request
+    /// - Throws: The error of the work, which ends the campaign; or ``LockError`` when the store refuses the first request,
     ///   or the service has stopped.
     public func campaign(_ work: @escaping @Sendable (LeadershipTerm) async throws -> Void) async throws {
-        for try await term in self.campaign() {
-            do {
-                try await self.locks.holding([term.lease]) { try await work(term) }
-            } catch {
-                if !Task.isCancelled, term.lease.core.loss == nil { throw error }
+        try await self.campaign(as: self.makeWork(), work) { if let error = $0 { throw error } }
+    }
+
+    /// Returns a campaign that logs the errors of its work, and pauses after each term that the work has ended.
+    package func job(_ work: @escaping @Sendable (LeadershipTerm) async throws -> Void) throws(LockError)
+        -> BackgroundJob
+    {
+        try self.locks.engine.check(self.options, for: self.resource)
+        let (background, clock) = (self.makeWork(), self.locks.engine.clock)
+        return BackgroundJob(work: background) {
+            try await self.campaign(as: background, work) { error in
+                if let error {
+                    background.warn("the work of a leader failed; it stands for election again", error: error)
+                }
+                try? await clock.sleep(until: clock.now.advanced(by: BackgroundWork.pause), tolerance: nil)
             }
+        }
+    }
+
+    /// Runs work in each term, and calls `afterWork` with its error unless the term was lost or the task cancelled.
+    private func campaign(
+        as background: BackgroundWork,
+        _ work: @escaping @Sendable (LeadershipTerm) async throws -> Void,
+        afterWork: ((any Error)?) async throws -> Void
+    ) async throws {
+        var terms = LeadershipCampaign.Iterator(of: self, as: background)
+        while let term = try await terms.next() {
+            var failure: (any Error)?
+            do { try await self.locks.holding([term.lease]) { try await work(term) } } catch { failure = error }
+            if !Task.isCancelled, term.lease.core.loss == nil { try await afterWork(failure) }
         }
     }
 
@@ -112,9 +136,7 @@ public final class LeaderElection: Sendable {
     /// Prefer ``campaign(_:)``. The body of a loop over the terms is **not cancelled** when a term is lost. It
     /// continues while the next leader works, unless it calls ``LeadershipTerm/checkValid()`` before each side effect.
     /// Each campaign is a separate candidate, also within one process.
-    public func campaign() -> LeadershipCampaign {
-        LeadershipCampaign(clock: self.locks.engine.clock) { [self] in LeadershipTerm(try await self.stand()) }
-    }
+    public func campaign() -> LeadershipCampaign { LeadershipCampaign(election: self) }
 
     /// Returns the current leader.
     ///
@@ -129,16 +151,18 @@ public final class LeaderElection: Sendable {
     /// Reads the store every second or at the interval of the election. Each read takes one round trip. See
     /// ``Changes``. If the same candidate is elected twice in a row, it is reported again with its new token.
     public func observe() -> Changes<Leader?> {
-        Changes(every: self.interval, clock: self.locks.engine.clock) {
+        Changes(of: self.resource, every: self.interval, in: self.locks.engine) {
             [resource = self.resource, locks = self.locks] in
             try await Self.leader(of: resource, in: locks)
         }
     }
 
-    private func stand() async throws -> Lease {
-        try await self.locks.acquireForNewOwner(
-            AcquireCall(resource: self.resource, options: LockOptions(lease: self.lease, label: self.candidate))
-        )
+    private var options: LockOptions { LockOptions(lease: self.lease, label: self.candidate) }
+
+    func makeWork() -> BackgroundWork { BackgroundWork("election", of: self.resource, in: self.locks.engine) }
+
+    func stand(as work: BackgroundWork) async throws -> Lease {
+        try await self.locks.standBy(for: self.resource, options: self.options, as: work)
     }
 
     private static func leader(of resource: Resource, in locks: LockService) async throws -> Leader? {

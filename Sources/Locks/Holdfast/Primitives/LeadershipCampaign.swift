@@ -20,55 +20,43 @@ import HoldfastCore
 /// If you leave the loop early, call ``LeadershipTerm/resign()`` first. Otherwise the term continues until its object
 /// is destroyed and its lease has expired.
 ///
-/// If the store does not answer, the candidate stands for election again. If the task is cancelled, the candidate
+/// If the store is down, read-only or full, the candidate stands for election again. After the first answer, it does so
+/// after every other refusal too. If the task is cancelled, the candidate
 /// resigns or leaves the queue, and the sequence ends. If the service stops, the sequence throws
 /// ``LockError/Code/notRunning``.
 public struct LeadershipCampaign: AsyncSequence, Sendable {
     /// A term that this candidate has won.
     public typealias Element = LeadershipTerm
 
-    /// How long a candidate pauses after the store did not answer for the service's outage timeout.
-    public static let pauseAfterOutage: Duration = .seconds(1)
+    /// How long a candidate pauses after an error of the store.
+    public static let pauseAfterOutage: Duration = BackgroundWork.pause
 
-    private let clock: any LeaseClock
-    private let stand: @Sendable () async throws -> LeadershipTerm
-
-    init(clock: any LeaseClock, _ stand: @escaping @Sendable () async throws -> LeadershipTerm) {
-        self.clock = clock
-        self.stand = stand
-    }
+    let election: LeaderElection
 
     /// Creates an iterator, which is a separate candidate.
-    public func makeAsyncIterator() -> Iterator { Iterator(campaign: self) }
+    public func makeAsyncIterator() -> Iterator { Iterator(of: self.election, as: self.election.makeWork()) }
 
     /// Stands for election again after each term.
     public struct Iterator: AsyncIteratorProtocol {
-        private let campaign: LeadershipCampaign
+        private let election: LeaderElection
+        private let work: BackgroundWork
         private var term: LeadershipTerm?
 
-        init(campaign: LeadershipCampaign) { self.campaign = campaign }
+        init(of election: LeaderElection, as work: BackgroundWork) { (self.election, self.work) = (election, work) }
 
         /// Resigns from the current term and waits for the next one.
         ///
         /// - Returns: The next term, or `nil` when the task is cancelled.
-        /// - Throws: ``LockError`` when the store refuses the request or the service has stopped.
+        /// - Throws: ``LockError`` when the store refuses the first request, or the service has stopped.
         public mutating func next() async throws -> LeadershipTerm? {
             await self.term?.resign()
             self.term = nil
-            while !Task.isCancelled {
-                do {
-                    self.term = try await self.campaign.stand()
-                    return self.term
-                } catch is CancellationError {
-                    return nil
-                } catch let error as LockError where error.code == .storeUnavailable {
-                    try? await self.campaign.clock.sleep(
-                        until: self.campaign.clock.now.advanced(by: LeadershipCampaign.pauseAfterOutage),
-                        tolerance: nil
-                    )
-                }
-            }
-            return nil
+            let (election, work) = (self.election, self.work)
+            do {
+                try Task.checkCancellation()
+                self.term = LeadershipTerm(try await work.retrying { try await election.stand(as: work) })
+            } catch is CancellationError {}
+            return self.term
         }
     }
 }

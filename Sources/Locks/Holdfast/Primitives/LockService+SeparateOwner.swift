@@ -12,14 +12,7 @@ extension LockService {
     /// - Returns: The lease of the lock.
     /// - Throws: The same errors as ``acquire(_:mode:options:)``.
     func acquireForNewOwner(_ call: AcquireCall) async throws -> Lease {
-        let engine = self.engine
-        var separate = call
-        separate.inherited = InheritedOwner(
-            owner: OwnerID(process: engine.identity, serial: engine.identifiers.serial(), label: call.options.label),
-            holding: Engine.holding(in: OwnerContext.current, inherited: engine.configuration.inherited)
-        )
-        let request = separate
-        let lease = try await OwnerContext.$current.withValue(nil) { try await engine.acquire(request) }
+        let lease = try await self.requestForNewOwner(call)
         guard let lease else {
             throw LockError(
                 .storeCorrupted,
@@ -27,5 +20,24 @@ extension LockService {
             )
         }
         return lease
+    }
+
+    /// Does the same for a call that may not wait, and returns `nil` if the lock is not free then.
+    func requestForNewOwner(_ call: AcquireCall) async throws -> Lease? {
+        let engine = self.engine
+        var separate = call
+        separate.inherited = InheritedOwner(
+            owner: engine.owner(serial: engine.identifiers.serial(), for: call.options),
+            holding: Engine.holding(in: OwnerContext.current, inherited: engine.configuration.inherited)
+        )
+        let request = separate
+        return try await OwnerContext.$current.withValue(nil) { try await engine.acquire(request) }
+    }
+
+    /// Waits for a lock on behalf of background work, as a standby.
+    func standBy(for resource: Resource, options: LockOptions, as work: BackgroundWork) async throws -> Lease {
+        var call = AcquireCall(resource: resource, options: options)
+        call.options.isStandby = true
+        return try await work.requestingLock { try await self.acquireForNewOwner(call) }
     }
 }

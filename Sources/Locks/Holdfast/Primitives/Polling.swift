@@ -49,7 +49,7 @@ struct Polling: Sendable {
             do {
                 if let answer = try await look() { return answer }
                 outageBegan = nil
-            } catch let error as LockError where error.code == .storeUnavailable {
+            } catch let error as LockError where error.isPassing {
                 let began = outageBegan ?? now
                 outageBegan = began
                 if began.duration(to: now) >= self.engine.configuration.outageTimeout { throw error }

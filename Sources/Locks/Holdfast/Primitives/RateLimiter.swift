@@ -218,7 +218,7 @@ public final class RateLimiter: Sendable {
         do {
             decision = try await self.take(request.permits, of: request.name, until: request.deadline)
             request.outageBegan = nil
-        } catch let error as LockError where error.code == .storeUnavailable {
+        } catch let error as LockError where error.isPassing {
             let outageBegan = request.outageBegan ?? began
             let next = self.engine.now.advanced(by: Self.retryPause)
             guard outageBegan.duration(to: next) < self.engine.configuration.outageTimeout,
@@ -268,7 +268,7 @@ public final class RateLimiter: Sendable {
             }
             self.state.withLock { ($0.nextQuestion, $0.answered) = (nil, now) }
             return decision
-        } catch let error as LockError where error.code == .storeUnavailable {
+        } catch let error as LockError where error.isPassing {
             let end = self.engine.now
             self.state.withLock { $0.answered = nil }
             guard let decision = self.decideAlone(on: permits, of: name, at: end) else { throw error }
@@ -333,5 +333,23 @@ public final class RateLimiter: Sendable {
             let time = self.engine.timestamp(now)
             return self.state.withLock { $0.local.take(permits, of: name, within: share, at: time) }
         }
+    }
+}
+
+extension LockService {
+    /// Creates a rate limiter of which all permits of a period can be taken at once.
+    ///
+    /// ```swift
+    /// let limiter = try locks.rateLimiter("api", 100, per: .seconds(60))
+    /// ```
+    ///
+    /// - Parameters:
+    ///   - resource: The name, the same in all processes.
+    ///   - count: The number of permits that become free in each period, one by one.
+    ///   - period: The period.
+    /// - Returns: The limiter. ``RateLimiter/init(_:limit:on:duringOutages:storeTimeout:)`` has further settings.
+    /// - Throws: ``LockError`` if a number is out of range, or the store keeps no rate limits.
+    public func rateLimiter(_ resource: Resource, _ count: Int, per period: Duration) throws(LockError) -> RateLimiter {
+        try RateLimiter(resource, limit: RateLimit(count, per: period, burst: max(count, 1) - 1), on: self)
     }
 }

@@ -7,15 +7,6 @@ import HoldfastCore
 /// Records are written to the store directly. The engine would withdraw a request that is cancelled or gets no reply,
 /// and refuses requests once the service has stopped, but the work is completed in all these cases.
 struct CompletionRecord: Sendable {
-    /// How the work ended, which is also the label that operators see.
-    enum Kind: String, Sendable {
-        case done
-        case failed
-    }
-
-    /// The pause after the store did not accept a record.
-    private static let pause: Duration = .milliseconds(100)
-
     let locks: LockService
     let resource: Resource
     /// How long the store keeps the record.
@@ -23,9 +14,13 @@ struct CompletionRecord: Sendable {
 
     /// Creates a record without sending a request.
     ///
-    /// - Throws: ``LockError`` with code ``LockError/Code/invalidArgument`` if the store cannot keep it for so long, or
-    ///   ``LockError/Code/invalidResource`` if the name is too long.
-    init(_ name: String, retention: Duration, on locks: LockService) throws(LockError) {
+    /// - Parameters:
+    ///   - name: The name of the work.
+    ///   - suffix: What follows it after a slash.
+    ///   - retention: How long the store keeps the record.
+    ///   - locks: The service.
+    /// - Throws: ``LockError`` with code ``LockError/Code/invalidArgument`` if the store cannot keep it for so long.
+    init(of name: Resource, suffix: String, retention: Duration, on locks: LockService) throws(LockError) {
         let range = locks.engine.recordLifetimes
         guard range.contains(retention) else {
             throw LockError(
@@ -35,7 +30,7 @@ struct CompletionRecord: Sendable {
             )
         }
         self.locks = locks
-        self.resource = try Resource(name)
+        self.resource = try name.appending(suffix)
         self.retention = retention
     }
 
@@ -47,17 +42,16 @@ struct CompletionRecord: Sendable {
     /// Takes one round trip. If records end with their process, this process writes a copy of one that it finds.
     ///
     /// - Throws: ``LockError`` if the store cannot tell.
-    func read() async throws -> Kind? {
+    func read() async throws -> Completion? {
         let holder =
             if let records = self.locks.engine.records {
                 try await records.record(at: self.resource)
             } else {
                 try await self.locks.holders(of: self.resource).first
             }
-        guard let holder else { return nil }
-        let kind = holder.owner?.label.flatMap(Kind.init(rawValue:)) ?? .done
+        guard let kind = holder?.completion else { return nil }
         // Without the copy, the record still lasts as long as the session of its writer.
-        if self.endsWithProcess { _ = try? await self.send(self.request(for: kind)) }
+        if self.endsWithProcess { _ = try? await self.send(kind) }
         return kind
     }
 
@@ -78,35 +72,23 @@ struct CompletionRecord: Sendable {
 
     /// Records that the work is completed, even if the task is cancelled or the service has stopped.
     ///
-    /// Takes one round trip. If the store does not answer, the request
-    /// is repeated until the task is cancelled or `isWanted` is false, and then for the outage timeout.
+    /// Takes one round trip, and can be repeated.
     ///
     /// - Throws: ``LockError``. The record may then exist.
-    func set(_ kind: Kind, while isWanted: () -> Bool = { true }) async throws {
-        let engine = self.locks.engine
-        var request = self.request(for: kind)
-        var deadline: Engine.Instant?
-        while true {
-            var failure = LockError(.storeUnavailable, "the store did not accept the record \(self.resource)")
-            do {
-                if try await self.send(request) { return }
-                // The store has ended this request.
-                request = self.request(for: kind)
-            } catch let error as LockError where error.isOutage {
-                failure = error
-            }
-            if deadline == nil, Task.isCancelled || !isWanted() {
-                deadline = engine.now.advanced(by: engine.configuration.outageTimeout)
-            }
-            guard deadline.map({ engine.now < $0 }) ?? true, await engine.pauseUncancelled(for: Self.pause) else {
-                throw failure
-            }
+    func write(_ kind: Completion) async throws {
+        do {
+            guard try await !self.send(kind) else { return }
+            throw LockError(.storeUnavailable, "the store did not accept the record \(self.resource)")
+        } catch {
+            // An earlier version may have written it in another form.
+            guard (try? await self.read()) != nil else { throw error }
         }
     }
 
-    private func request(for kind: Kind) -> LockRequest {
+    /// - Returns: Whether the record exists.
+    private func send(_ kind: Completion) async throws -> Bool {
         let engine = self.locks.engine
-        return LockRequest(
+        let request = LockRequest(
             id: engine.identifiers.requestID(),
             resource: self.resource,
             // Shared, so that each process can hold a copy.
@@ -115,11 +97,6 @@ struct CompletionRecord: Sendable {
             lease: self.retention,
             contention: .fail
         )
-    }
-
-    /// - Returns: Whether the record exists.
-    private func send(_ request: LockRequest) async throws -> Bool {
-        let engine = self.locks.engine
         if let records = engine.records {
             try await records.write(record: request)
             return true
@@ -130,9 +107,18 @@ struct CompletionRecord: Sendable {
     }
 }
 
-extension LockError {
-    /// Whether the same call can succeed when the store has recovered.
-    var isOutage: Bool { self.code == .storeUnavailable || self.code == .limitReached }
+extension Resource {
+    /// Returns the name with a slash and a suffix; of a name that is too long for that, the end is replaced by a hash.
+    func appending(_ suffix: String) throws(LockError) -> Resource {
+        var bytes = Array(self.name.utf8)
+        if bytes.count + 1 + suffix.utf8.count > Self.maximumLength {
+            let hash = Array("%~\(Hex.text(of: SHA256.hash(bytes)))".utf8)
+            var end = Self.maximumLength - 1 - suffix.utf8.count - hash.count
+            while bytes[end] & 0xC0 == 0x80 { end -= 1 }
+            bytes = bytes[..<end] + hash
+        }
+        return try Resource("\(String(decoding: bytes, as: UTF8.self))/\(suffix)")
+    }
 }
 
 extension Engine {
@@ -142,18 +128,5 @@ extension Engine {
     func isStillHeld(_ lease: Lease) -> Bool {
         self.endIfOver(lease.core)
         return (lease.core.loss == nil || lease.core.loss == .stopped) && self.now < lease.core.validUntil
-    }
-
-    /// Sleeps, in a task of the service if the caller is cancelled.
-    ///
-    /// - Returns: Whether the time has passed; not if the caller is cancelled and the service has stopped.
-    func pauseUncancelled(for duration: Duration) async -> Bool {
-        let end = self.now.advanced(by: duration)
-        let sleep: @Sendable () async -> Bool = {
-            (try? await self.clock.sleep(until: end.clockInstant, tolerance: nil)) != nil
-        }
-        if await sleep() { return true }
-        let limit = end.advanced(by: Limits.maximumLease)
-        return await self.call(for: self.identifiers.requestID(), until: limit, sleep) { _ in } ?? false
     }
 }

@@ -22,7 +22,6 @@ final class JobProgress: Sendable {
 
     /// Reports a run.
     func report(_ run: JobEvent.Run?) {
-        guard let observer = self.job.locks.jobObserver else { return }
         let (lastSuccess, due) = self.state.withLock { state in
             if let run, run.outcome.isSuccess {
                 state.lastSuccess = Date(timeIntervalSince1970: self.job.clock())
@@ -30,8 +29,8 @@ final class JobProgress: Sendable {
             }
             return state
         }
-        observer.observe(
-            job: JobEvent(name: self.job.name, run: run, lastSuccess: lastSuccess, due: due.map(Date.init(seconds:)))
-        )
+        let event = JobEvent(name: self.job.name, run: run, lastSuccess: lastSuccess, due: due.map(Date.init(seconds:)))
+        self.job.locks.jobObserver?.observe(job: event)
+        self.job.locks.engine.standardErrorLog(for: .background)?.observe(job: event)
     }
 }

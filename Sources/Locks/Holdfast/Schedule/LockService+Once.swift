@@ -21,14 +21,14 @@ extension LockService {
     ///
     /// The work runs under an exclusive lock with this name, so concurrent callers wait for it. Work that returns while
     /// it holds the lock is completed, even if its task was cancelled. Work that throws, loses the lock or reaches
-    /// ``LockOptions/atMost`` is not. The store records a completion as a lock named `NAME/done` that expires by itself,
+    /// ``LockOptions/atMost`` is not. The store records a completion under the name `NAME/done`, which expires by itself,
     /// and the function returns only when that record exists. A SQLite store loses it when the machine restarts; a
     /// ZooKeeper store cannot keep it.
     ///
     /// Takes one round trip if the work was completed before, and five or six otherwise.
     ///
     /// - Parameters:
-    ///   - resource: The name of the work, at most 507 bytes.
+    ///   - resource: The name of the work.
     ///   - retention: How long the store remembers the completion, at most 24 hours. Choose a time longer than the queue
     ///     may redeliver a message.
     ///   - options: The options of the lock, for example how long to wait for a concurrent caller.
@@ -45,17 +45,20 @@ extension LockService {
         _ work: @escaping @Sendable (Lease) async throws -> Result
     ) async throws -> Result? {
         try self.engine.checkDetaching()
-        let completion = try CompletionRecord("\(resource.name)/done", retention: retention, on: self)
+        let completion = try CompletionRecord(of: resource, suffix: "done", retention: retention, on: self)
         if try await completion.isSet(waitingAtMost: options.waitLimit) { return nil }
         let recorded = Mutex<Result?>(nil)
+        // The lock must not be the record of another name.
+        let lock = resource.isRecordName ? try resource.appending("once") : resource
         do {
-            return try await self.withLock(resource, options: options) { lease in
+            return try await self.withLock(lock, options: options) { lease in
                 // Another may have done it while this one waited.
                 if try await completion.isSet(waitingAtMost: nil) { return nil }
                 try lease.checkValid()
                 let result = try await work(lease)
                 guard self.engine.isStillHeld(lease) else { throw self.engine.lossError(of: lease.core) }
-                try await completion.set(.done)
+                try await BackgroundWork("record of once", of: resource, in: self.engine, hasStarted: true)
+                    .insisting { try await completion.write(.done) }
                 recorded.withLock { $0 = .some(result) }
                 return result
             }

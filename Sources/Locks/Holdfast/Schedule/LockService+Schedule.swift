@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
+import HoldfastSystem
 
 extension LockService {
     /// Runs a job at the times of a schedule, once for each time among all processes that use the same name.
@@ -15,16 +16,16 @@ extension LockService {
     /// that pass during a run are missed.
     ///
     /// Each time has one run, even if the clocks of the hosts differ by up to ten minutes and the job takes a second.
-    /// If a process dies or loses its lock during a run, another process starts the run again; use
-    /// ``ScheduledRun/fencingToken`` to reject late writes of the first one. The store records completed times as
-    /// locks named `NAME/TIME` that expire by themselves. A ZooKeeper store keeps them only while a process that ran the
-    /// job or saw the record is alive.
+    /// If a process stops, dies or loses its lock during a run, any process that is there within 24 hours starts the run
+    /// again; use ``ScheduledRun/fencingToken`` to reject late writes of the first one. After three attempts whose
+    /// processes have died, the run counts as failed. The store keeps one record for the schedule, which
+    /// `holdfast jobs` shows.
     ///
-    /// A job that returns while it holds its lock is completed, even if its task was cancelled. An outage of the store
-    /// does not end the schedule. A ``JobObserver`` receives the outcome of each run.
+    /// A job that returns while it holds its lock is completed, even if its task was cancelled. After its first answer,
+    /// no error of the store ends the schedule. A ``JobObserver`` receives the outcome of each run.
     ///
     /// - Parameters:
-    ///   - name: The name of the job, the same on all hosts, at most 490 bytes.
+    ///   - name: The name of the job, the same on all hosts.
     ///   - schedule: The times, the same on all hosts.
     ///   - missed: What to do about times at which no process could run the job.
     ///   - lease: The lease of the job's lock, after which the run of a dead process starts again; `nil` for the
@@ -32,7 +33,7 @@ extension LockService {
     ///   - work: The job. It is cancelled before the lock can pass to another process.
     /// - Throws: The error of the job. The run counts as completed, and this process stops running the job; see
     ///   ``ScheduleOptions/continuesAfterFailure``. ``LockError`` at once if the store cannot keep the lease or the
-    ///   records, and later if the store refuses a request or the service has stopped.
+    ///   records, or refuses the first request; and when the service has stopped.
     public func runScheduled(
         _ name: Resource,
         every schedule: Schedule,
@@ -48,20 +49,30 @@ extension LockService {
     /// The same as ``runScheduled(_:every:missed:lease:_:)``, with further settings.
     ///
     /// - Parameters:
-    ///   - name: The name of the job, the same on all hosts, at most 490 bytes.
+    ///   - name: The name of the job, the same on all hosts.
     ///   - schedule: The times, the same on all hosts.
     ///   - options: The time limit of a run, whether to continue after a failed one, and the other settings.
     ///   - work: The job. It is cancelled before the lock can pass to another process.
     /// - Throws: Unless ``ScheduleOptions/continuesAfterFailure`` is set, the error of the job, or ``LockError`` with
-    ///   code ``LockError/Code/lost`` for a run that reached its time limit. ``LockError`` if the store refuses a
-    ///   request or the service has stopped.
+    ///   code ``LockError/Code/lost`` for a run that reached its time limit. ``LockError`` if the store refuses the
+    ///   first request or the service has stopped.
     public func runScheduled(
         _ name: Resource,
         every schedule: Schedule,
         options: ScheduleOptions,
         _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
     ) async throws {
-        let job = ScheduledJob(
+        try await self.job(name, every: schedule, options: options, work).run()
+    }
+
+    /// Checks the settings of a schedule, and returns it.
+    package func job(
+        _ name: Resource,
+        every schedule: Schedule,
+        options: ScheduleOptions,
+        _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
+    ) throws(LockError) -> BackgroundJob {
+        try ScheduledJob(
             locks: self,
             name: name,
             schedule: schedule,
@@ -69,8 +80,12 @@ extension LockService {
             lease: options.lease,
             atMost: options.atMost,
             continuesAfterFailure: options.continuesAfterFailure,
-            clock: ScheduledJob.systemClock
-        )
-        try await job.run(work)
+            clock: { [engine = self.engine] in engine.timeOfDay }
+        ).prepare(work)
     }
+}
+
+extension Engine {
+    /// The time of day in seconds since 1970, by the clock of a test if that has one.
+    var timeOfDay: Double { ((self.clock as? any TestClock)?.sinceEpoch ?? WallClock.sinceEpoch).inSeconds }
 }

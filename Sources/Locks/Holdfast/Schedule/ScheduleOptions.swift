@@ -12,7 +12,8 @@ public struct ScheduleOptions: Sendable, Hashable {
     public var atMost: Duration?
     /// Whether this process continues with the next time after a run that failed.
     ///
-    /// The error is then reported only to a ``JobObserver``. Otherwise `runScheduled` throws it.
+    /// The error is then reported to a ``JobObserver``, or without an observer on standard error. Otherwise
+    /// `runScheduled` throws it.
     public var continuesAfterFailure: Bool
 
     /// Creates options.

@@ -263,23 +263,25 @@ package struct LockCommands: Sendable {
     ///
     /// - Parameters:
     ///   - pattern: The pattern of the names.
+    ///   - kind: The keys to look for.
     ///   - position: The cursor; 0 for the first page.
     ///   - destination: The node of a cluster.
     /// - Returns: The command.
     package func scan(
         _ pattern: ResourcePattern,
+        for kind: LockKeys.Kind = .record,
         from position: UInt64,
         on destination: RedisClient.Destination = .any
     ) -> RedisCommand<ScanPage> {
         let prefix = self.prefix
-        let glob = LockKeys.recordGlob(pattern, prefix: prefix)
+        let glob = LockKeys.recordGlob(pattern, prefix: prefix, kind: kind)
         return RedisCommand(destination: destination) { encoder, _ in
             encoder.command(["SCAN", String(position), "MATCH", glob, "COUNT", String(Self.keysPerScan)])
         } read: { answer throws(LockError) in
             let parts = try ScriptReplies.elements(answer.reply, atLeast: 2)
             guard let next = parts[0].text.flatMap({ UInt64($0) }) else { throw ScriptReplies.unreadable }
             let found = try ScriptReplies.elements(parts[1]).compactMap { key in
-                key.text.flatMap { LockKeys.resource(ofRecord: $0, prefix: prefix) }
+                key.text.flatMap { LockKeys.resource(ofRecord: $0, prefix: prefix, kind: kind) }
             }
             return (found.filter(pattern.matches), next)
         }
@@ -342,6 +344,7 @@ extension RedisClient {
     ///
     /// - Parameters:
     ///   - pattern: The pattern of the names.
+    ///   - kind: The keys to look for.
     ///   - commands: The commands of the store.
     ///   - position: The cursor; 0 for the first page.
     ///   - destination: The node of a cluster.
@@ -349,6 +352,7 @@ extension RedisClient {
     /// - Throws: ``LockError``.
     func scan(
         _ pattern: ResourcePattern,
+        for kind: LockKeys.Kind = .record,
         with commands: LockCommands,
         from position: UInt64,
         on destination: Destination = .any
@@ -356,7 +360,7 @@ extension RedisClient {
         var position = position
         var found: Set<Resource> = []
         for _ in 0..<Self.scansPerPage {
-            let page = try await self.run(commands.scan(pattern, from: position, on: destination))
+            let page = try await self.run(commands.scan(pattern, for: kind, from: position, on: destination))
             found.formUnion(page.found)
             position = page.next
             if position == 0 || found.count >= Limits.maximumSurveyPage / 2 { break }

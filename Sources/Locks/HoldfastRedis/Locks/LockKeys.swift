@@ -27,6 +27,15 @@ package struct LockKeys: ScriptKeys {
     /// The name of the lock's record.
     var record: String { "hf:{\(self.layout.prefix)\(self.name)}:h" }
 
+    /// The name of the record of the schedule that uses the lock.
+    var job: String { "hf:{\(self.layout.prefix)\(self.name)\(Kind.job.rawValue)" }
+
+    /// The keys that can be listed, by the end of their names.
+    package enum Kind: String, Sendable {
+        case record = "}:h"
+        case job = "}:j"
+    }
+
     /// The slot of all keys on a cluster; names and prefixes contain no braces.
     package var slot: RedisSlot { RedisSlot(of: self.lock) }
 
@@ -49,10 +58,10 @@ package struct LockKeys: ScriptKeys {
         encoder.part("hf:{", then: prefix, then: name, then: suffix)
     }
 
-    /// Returns the resource of a record's key, or `nil` for any other key.
-    static func resource(ofRecord key: String, prefix: String) -> Resource? {
+    /// Returns the resource of a key of one kind, or `nil` for any other key.
+    static func resource(ofRecord key: String, prefix: String, kind: Kind = .record) -> Resource? {
         // Compare bytes: a `Character` can start in the name and end in the suffix.
-        let (start, end, bytes) = (Array("hf:{\(prefix)".utf8), Array("}:h".utf8), Array(key.utf8))
+        let (start, end, bytes) = (Array("hf:{\(prefix)".utf8), Array(kind.rawValue.utf8), Array(key.utf8))
         guard bytes.count > start.count + end.count, bytes.starts(with: start), bytes.suffix(end.count) == end[...]
         else {
             return nil
@@ -62,7 +71,7 @@ package struct LockKeys: ScriptKeys {
     }
 
     /// Returns a glob pattern that matches at least the records of a resource pattern.
-    static func recordGlob(_ pattern: ResourcePattern, prefix: String) -> String {
+    static func recordGlob(_ pattern: ResourcePattern, prefix: String, kind: Kind = .record) -> String {
         var glob = "hf:{"
         for scalar in prefix.unicodeScalars {
             glob += "*?[]\\^-".unicodeScalars.contains(scalar) ? "\\\(scalar)" : "\(scalar)"
@@ -76,6 +85,6 @@ package struct LockKeys: ScriptKeys {
             default: glob.unicodeScalars.append(scalar)
             }
         }
-        return glob + "}:h"
+        return glob + kind.rawValue
     }
 }

@@ -35,6 +35,8 @@ package enum LockScripts {
     /// For a server of a majority, like ``lift``.
     package static let yield = single(PackageResources.yield_lua, arguments: 5)
     package static let lift = single(PackageResources.lift_lua, arguments: 2)
+    static let job = RedisScript(text(PackageResources.job_lua), keys: 2, arguments: 3)
+    static let done = RedisScript(text(PackageResources.done_lua), keys: 1, arguments: 1)
 
     private static func single(_ script: [UInt8], with functions: String = "", arguments: Int) -> RedisScript {
         RedisScript(rules + functions + text(script), keys: 2, arguments: arguments)

@@ -143,6 +143,7 @@ package struct AcquireVoteCount: Sendable {
         let code = silence?.code == .storeRefused ? LockError.Code.storeRefused : .storeUnavailable
         let what = objection == nil ? "do not answer" : "do not answer or do not count"
         return LockError(code, "\(silent) of \(count) Redis servers \(what), and \(needed) must\(said)")
+            .passing(if: silence?.isPassing == true)
     }
 
     private static func tooYoung(_ count: Int, young: Int) -> LockError {

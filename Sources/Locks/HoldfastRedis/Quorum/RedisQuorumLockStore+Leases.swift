@@ -133,7 +133,7 @@ extension RedisQuorumLockStore {
             return LockError(
                 error.code,
                 "only \(answered) of \(answers.count) Redis servers answered, and \(needed) must; \(error.message)"
-            )
+            ).passing(if: error.isPassing)
         }
         return ScriptReplies.unreadable
     }

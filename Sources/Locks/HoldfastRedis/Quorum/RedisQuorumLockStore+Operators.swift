@@ -116,7 +116,7 @@ extension RedisQuorumLockStore {
         try await self.askAll { node, done in node.run(command, done: done) }
     }
 
-    private func askAll<Reply: Sendable>(
+    func askAll<Reply: Sendable>(
         _ ask: @Sendable (QuorumNode, @escaping @Sendable (Result<Reply, LockError>) -> Void) -> Void
     ) async throws -> [Reply?] {
         let needed = self.needed

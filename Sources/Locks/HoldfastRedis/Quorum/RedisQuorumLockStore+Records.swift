@@ -19,9 +19,12 @@ extension RedisQuorumLockStore: RecordStore {
         guard let record = copies.max(by: { $0.remaining ?? .zero < $1.remaining ?? .zero }) else { return nil }
         // Counted from before the read, so that copying does not prolong the record.
         let rest = min(record.remaining ?? .zero, Limits.maximumLease) - sent.duration(to: .now)
-        if copies.count < answers.count, rest >= Limits.minimumLease, let owner = record.owner {
+        guard copies.count < answers.count, rest >= Limits.minimumLease else { return record }
+        if record.completion == .done {
+            try await self.markDone(resource, for: rest)
+        } else if record.completion != nil, let owner = record.owner {
             var generator = SystemRandomNumberGenerator()
-            // Copies with the same reference count as one holder when the lock is listed.
+            // Copies with the same reference count as one holder.
             let new = RequestID(using: &generator)
             let id = record.reference.flatMap { RequestID(secret: $0 + new.secret.dropFirst($0.count)) } ?? new
             try await self.write(
@@ -32,15 +35,33 @@ extension RedisQuorumLockStore: RecordStore {
     }
 
     package func write(record request: LockRequest) async throws {
+        guard request.owner.label != Completion.done.rawValue else {
+            return try await self.markDone(request.resource, for: request.lease)
+        }
+        try await self.writeToMajority(request.resource) { node, done in
+            node.acquire(request, minimumToken: 0) { done($0.map(\.isRecorded)) }
+        }
+    }
+
+    private func markDone(_ resource: Resource, for retention: Duration) async throws {
+        let command = self.nodes[0].commands.markDone(resource, for: retention)
+        try await self.writeToMajority(resource) { node, done in node.run(command, done: done) }
+    }
+
+    /// Sends a write to all servers, and returns when a majority has accepted it.
+    private func writeToMajority(
+        _ resource: Resource,
+        write: @Sendable (QuorumNode, @escaping @Sendable (Result<Bool, LockError>) -> Void) -> Void
+    ) async throws {
         let needed = self.needed
         let outcome = await FanOut.run(self.nodes.count) { number, done in
-            self.nodes[number].acquire(request, minimumToken: 0, done: done)
-        } decide: { (answers: [Result<AcquireReply, LockError>?]) -> Result<Void, LockError>? in
-            let copies = answers.count { (try? $0?.get())?.isRecorded == true }
+            write(self.nodes[number], done)
+        } decide: { (answers: [Result<Bool, LockError>?]) -> Result<Void, LockError>? in
+            let copies = answers.count { (try? $0?.get()) == true }
             if copies >= needed { return .success(()) }
             guard !answers.contains(where: { $0 == nil }) else { return nil }
             guard answers.contains(where: { if case .failure? = $0 { true } else { false } }) else {
-                return .failure(LockError(.storeUnavailable, "no majority has accepted the record \(request.resource)"))
+                return .failure(LockError(.storeUnavailable, "no majority has accepted the record \(resource)"))
             }
             return .failure(Self.silence(answers, answered: copies, needed: needed))
         }
@@ -51,5 +72,47 @@ extension RedisQuorumLockStore: RecordStore {
         // A grant that this store has forgotten is not repaired with its former lease.
         self.requests.withLock { $0.forget(renewal.key.id) }
         return try await self.renewUnguarded([renewal]).first ?? .unknown
+    }
+}
+
+/// A majority has each record of a schedule, so the highest version in any majority is the last one.
+extension RedisQuorumLockStore: JobStore {
+    package func job(named name: Resource) async throws -> StoredJob? { try await self.jobs(named: [name])[name] }
+
+    package func write(_ job: StoredJob, under grant: GrantKey, keptFor retention: Duration) async throws -> Bool {
+        let command = self.nodes[0].commands.write(job, under: grant, keptFor: retention)
+        let answers = try await self.askAll(command)
+        if answers.count(where: { $0 == true }) >= self.needed { return true }
+        guard answers.count(where: { $0 != false }) >= self.needed else { return false }
+        throw LockError(.storeUnavailable, "no majority has accepted the record of \(grant.resource)")
+    }
+
+    package func jobs() async throws -> [Resource: StoredJob] {
+        var (names, failures): (Set<Resource>, [LockError]) = ([], [])
+        for node in self.nodes {
+            do { names.formUnion(try await node.client.jobNames(with: node.commands)) } catch let error as LockError {
+                failures.append(error)
+            }
+        }
+        guard self.nodes.count - failures.count >= self.needed else { throw failures[0] }
+        var jobs: [Resource: StoredJob] = [:]
+        for some in Array(names).chunked(by: LockCommands.locksPerSurvey) {
+            jobs.merge(try await self.jobs(named: some)) { $1 }
+        }
+        return jobs
+    }
+
+    private func jobs(named names: [Resource]) async throws -> [Resource: StoredJob] {
+        let commands = self.nodes[0].commands
+        let answers = try await self.askAll { node, done in
+            node.run(for: names, command: { commands.jobs(named: $0) }, done: done)
+        }
+        var jobs: [Resource: StoredJob] = [:]
+        for records in answers {
+            for case (let name, let job?) in zip(names, records ?? []) where job.replaces(jobs[name]) {
+                jobs[name] = job
+            }
+        }
+        return jobs
     }
 }

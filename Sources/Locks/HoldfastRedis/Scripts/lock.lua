@@ -9,6 +9,7 @@
 --   hf:{x}:q     sorted set: waiting requests by rank (arrival, moved forward by priority)
 --   hf:{x}:w     hash: details of each waiting request
 --   hf:{x}:t:ID  for one minute: request ID was withdrawn, or its holder was removed
+--   hf:{x}:j     string: the record of the schedule x; see job.lua
 -- These keys do not belong to one lock:
 --   hf:o:{OWNER}      set: the locks that an owner waits for; see waits.lua
 --   hf:o:{TAG}:token  string: the high-water mark, which is the highest token of the server (TAG is empty) or the slot

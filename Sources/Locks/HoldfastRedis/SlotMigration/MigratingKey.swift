@@ -148,10 +148,36 @@ extension LockKeys {
         guard let redirect = redirects.first, redirects.allSatisfy({ $0 == redirect && $0.isOnce }) else {
             return .unknown
         }
-        if redirects.count == 3 { return .target(redirect) }
+        if redirects.count == 3 {
+            guard let target = node(redirect), await self.carryHighWaterMark(from: source, to: target, by: deadline)
+            else { return .unknown }
+            return .target(redirect)
+        }
         guard let key = MigratingKey(replies, of: self), let target = node(redirect),
             await key.move(from: source, to: target, record: self.record, by: deadline)
         else { return .unknown }
         return .target(redirect)
+    }
+
+    /// Gives a lock without a record one with the highest token of its slot, which a script on the target cannot read.
+    ///
+    /// - Returns: Whether both nodes have answered.
+    private func carryHighWaterMark(
+        from source: CommandConnection,
+        to target: CommandConnection,
+        by deadline: NIODeadline
+    ) async -> Bool {
+        let (asking, read) = (CommandRequest.strings(["ASKING"]), ["GET", "hf:o:{\(self.slot.tag)}:token"])
+        guard var mark = try? await source.send(.strings(read), by: deadline).get() else { return false }
+        if case .error = mark {
+            guard let moved = try? await target.send(all: [asking, .strings(read)], by: deadline).last?.get() else {
+                return false
+            }
+            mark = moved
+        }
+        guard let token = mark.number, (1..<ScriptReplies.largest).contains(token) else { return true }
+        // The record of a free lock; see `record.lua`.
+        let write = ["SET", self.record, "G\(token)||0|0|0|0|0|0|0|0|0|0|0|||0||||", "NX", "PX", "60000"]
+        return (try? await target.send(all: [asking, .strings(write)], by: deadline).last?.get()) != nil
     }
 }

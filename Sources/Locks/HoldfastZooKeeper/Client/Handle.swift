@@ -130,7 +130,11 @@ final class Handle: Sendable {
     func send(_ call: ServerCall, by deadline: Instant, onReply: @escaping @Sendable (CallReply) -> Void) {
         if case .delete(let path) = call { return self.delete(path, by: deadline, onReply: onReply) }
         if case .current(let call) = call { return self.sendCurrent(call, by: deadline, onReply: onReply) }
-        let results: TransactionResults? = if case .replace = call { TransactionResults(count: 2) } else { nil }
+        let results: TransactionResults? =
+            switch call {
+            case .replace, .guarded: TransactionResults(count: 2)
+            default: nil
+            }
         let pending = CallbackTable.Call(
             handle: self.number,
             sentAt: .now,
@@ -308,6 +312,22 @@ final class Handle: Sendable {
                         unsafe zoo_create_op_init(&operations[0], new, bytes, count, self.acl, ZOO_EPHEMERAL, nil, 0)
                         unsafe zoo_delete_op_init(&operations[1], old, version)
                         return unsafe zoo_amulti(raw, 2, operations, results.pointer, voidCompletion, context)
+                    }
+                }
+            }
+        case .guarded(let path, let data, let version, let other):
+            guard let results else { return ServerCode.invalidState.rawValue }
+            return unsafe data.withCharacters { bytes, count in
+                unsafe path.withCString { path in
+                    unsafe other.withCString { other in
+                        var steps = unsafe [zoo_op_t(), zoo_op_t()]
+                        unsafe zoo_check_op_init(&steps[0], other, -1)
+                        if let version {
+                            unsafe zoo_set_op_init(&steps[1], path, bytes, count, version, nil)
+                        } else {
+                            unsafe zoo_create_op_init(&steps[1], path, bytes, count, self.acl, ZOO_PERSISTENT, nil, 0)
+                        }
+                        return unsafe zoo_amulti(raw, 2, steps, results.pointer, voidCompletion, context)
                     }
                 }
             }

@@ -20,6 +20,8 @@ enum ServerCall: Sendable {
     case delete(path: String)
     /// Deletes a node, if its data has the given version, and creates another one in one transaction.
     case replace(path: String, version: Int32, by: String, data: [UInt8])
+    /// Writes a persistent node if another one exists, in one transaction; without a version, it creates the node.
+    case guarded(path: String, data: [UInt8], version: Int32?, by: String)
     /// Synchronizes the session's server with the leader.
     ///
     /// After the reply, the server knows all earlier changes, and the session was alive at the leader.
@@ -37,7 +39,7 @@ enum ServerCall: Sendable {
     var reachesLeader: Bool {
         switch self {
         case .children, .read: false
-        case .create, .write, .delete, .replace, .sync, .current: true
+        case .create, .write, .delete, .replace, .guarded, .sync, .current: true
         }
     }
 
@@ -45,7 +47,7 @@ enum ServerCall: Sendable {
     var path: String {
         switch self {
         case .create(let path, _, _), .children(let path), .read(let path, _), .write(let path, _, _),
-            .delete(let path), .replace(let path, _, _, _), .sync(let path):
+            .delete(let path), .replace(let path, _, _, _), .guarded(let path, _, _, _), .sync(let path):
             path
         case .current(let call): call.path
         }
@@ -90,4 +92,6 @@ struct NodeStat: Sendable, Hashable {
     var version: Int32
     /// The number of children.
     var children: Int32
+    /// The time of the last change by the server's wall clock, in milliseconds since 1970.
+    var modifiedAt: Int64 = 0
 }

@@ -22,6 +22,9 @@ struct ServerCode: RawRepresentable, Sendable, Hashable {
     static let authenticationFailed = ServerCode(rawValue: -115)
     /// The session has moved to another server, but the call went to the previous one.
     static let sessionMoved = ServerCode(rawValue: -118)
+    /// The server is cut off from the others, and answers only reads.
+    static let readOnly = ServerCode(rawValue: -119)
+    static let quotaExceeded = ServerCode(rawValue: -125)
     static let throttled = ServerCode(rawValue: -127)
     static let connectionLoss = ServerCode(rawValue: -4)
     static let unimplemented = ServerCode(rawValue: -6)
@@ -100,6 +103,7 @@ struct ServerCode: RawRepresentable, Sendable, Hashable {
             self.isTransient
                 ? LockError(.storeUnavailable, "could not \(what) in ZooKeeper at \(address): \(self.name)")
                 : LockError(.storeRefused, "ZooKeeper at \(address) refused to \(what): \(self.name)")
+                    .passing(if: self == .readOnly || self == .quotaExceeded)
         }
     }
 }
@@ -113,7 +117,8 @@ extension NodeStat {
             createdAt: stat.ctime,
             session: stat.ephemeralOwner,
             version: stat.version,
-            children: stat.numChildren
+            children: stat.numChildren,
+            modifiedAt: stat.mtime
         )
     }
 }

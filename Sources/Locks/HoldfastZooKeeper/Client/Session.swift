@@ -67,6 +67,8 @@ final class Session: Sendable {
         /// When the handle was last seen without a connection on which the servers may have accepted the session.
         var lastApart: Instant?
         var lastProblem: String?
+        /// Whether a server has answered a request, and so has accepted the user. A later refusal is an outage.
+        var wasAccepted = false
         var waiters: [(deadline: Instant, resume: @Sendable () -> Void)] = []
         var confirmations: [Confirmation] = []
         /// Whether a request for confirmation is pending.
@@ -319,6 +321,7 @@ final class Session: Sendable {
         case .answered(let sentAt):
             let mustTell = self.state.withLock { state in
                 if state.epoch == epoch { state.contact.answered(sentAt: sentAt, at: .now) }
+                state.wasAccepted = true
                 return !state.confirmations.isEmpty
             }
             if mustTell { self.settleConfirmations(at: .now) }
@@ -357,6 +360,7 @@ final class Session: Sendable {
         let isUp = handle.connectionState == ZOO_CONNECTED_STATE
         self.state.withLock { state in
             guard state.epoch == epoch else { return }
+            state.lastProblem = nil
             state.contact.moved()
             // The leader accepted the current connection after the handle was last seen without one.
             if isUp, let apart = state.lastApart { state.contact.began(at: apart) }
@@ -370,17 +374,21 @@ final class Session: Sendable {
         self.enter(.suspended(connection), epoch: epoch, tell: .doubted(epoch: epoch))
     }
 
-    private func ended(epoch: Int) {
+    private func ended(epoch: Int, isRefused: Bool = false) {
         let old = self.state.withLock { $0.epoch == epoch ? $0.handle : nil }
         guard let old else { return }
         self.enter(.connecting, epoch: epoch, tell: .ended(epoch: epoch))
-        self.lifecycle.async { [weak self] in
+        self.lifecycle.asyncAfter(deadline: isRefused ? .now() + Self.reopenPause : .now()) { [weak self] in
             old.close()
             self?.open()
         }
     }
 
     private func fail(epoch: Int, with error: LockError) {
+        guard !self.state.withLock({ $0.wasAccepted }) else {
+            self.state.withLock { $0.lastProblem = error.message }
+            return self.ended(epoch: epoch, isRefused: true)
+        }
         let handle = self.state.withLock { $0.epoch == epoch ? $0.handle : nil }
         self.enter(.failed(error), epoch: epoch, tell: .ended(epoch: epoch))
         let listeners = self.state.withLock { state -> [Int: @Sendable (Event) -> Bool]? in

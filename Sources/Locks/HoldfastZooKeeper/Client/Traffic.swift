@@ -49,6 +49,8 @@ enum Traffic {
         case .delete: return path + 4
         case .replace(_, _, let new, let data):
             return 3 * Self.changeHeader + path + 4 + Self.size(of: .create(path: new, data: data, kind: .ephemeral))
+        case .guarded(_, let data, _, let other):
+            return 3 * Self.changeHeader + path + 8 + data.count + Self.size(of: .delete(path: other))
         case .sync, .current: return path
         }
     }

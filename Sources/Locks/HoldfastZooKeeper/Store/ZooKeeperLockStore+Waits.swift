@@ -11,10 +11,7 @@ import Synchronization
 /// because users cannot use each other's locks, so that no deadlock involves several users.
 extension ZooKeeperLockStore {
     /// The path of the node that contains the record.
-    var waitsNode: String {
-        let user = self.configuration.access == .creator ? self.configuration.user : nil
-        return "\(self.configuration.root)/\(LockPath.ownNode(of: user))/waits"
-    }
+    var waitsNode: String { "\(self.ownNode)/waits" }
 
     /// Returns the status of the resources that an owner's requests depend on; see ``LockStore/waits(of:for:)``.
     ///

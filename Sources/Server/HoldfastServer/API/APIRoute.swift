@@ -32,12 +32,13 @@ enum APIRoute: String, RouteList {
     case why = "GET /locks/why"
     case leader = "GET /locks/leader"
     case events = "GET /events"
+    case jobs = "GET /jobs"
     case description = "GET /openapi.yaml"
 
     /// Renewals and releases are never limited, because a refused one could cost a lock.
     var isLimited: Bool {
         switch self {
-        case .acquire, .hold, .revoke, .list, .why, .leader, .events: true
+        case .acquire, .hold, .revoke, .list, .why, .leader, .events, .jobs: true
         case .renew, .release, .convert, .description: false
         }
     }

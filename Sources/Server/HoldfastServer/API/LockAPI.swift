@@ -93,6 +93,7 @@ public final class LockAPI: Sendable {
         case .why: return try await self.why(call)
         case .leader: return try await self.leader(call)
         case .events: return try await self.events(call)
+        case .jobs: return try await self.jobs(call)
         case .description:
             return Response(
                 status: .ok,
@@ -236,6 +237,16 @@ public final class LockAPI: Sendable {
                 "leader": holder.map(LockView.json) ?? .null,
             ])
         )
+    }
+
+    /// The schedules that the caller may see.
+    private func jobs(_ call: APICall) async throws -> Response {
+        try call.caller.requireSome(.seeNames)
+        let pattern = ResourcePattern(call.request.parameter("pattern") ?? "*")
+        let jobs = try await self.feed.jobs.latest().filter { job in
+            pattern.matches(job.name) && (try? call.caller.require(.seeNames, on: job.name)) != nil
+        }
+        return Response(json: .object(["jobs": .array(jobs.map(JobView.json))]))
     }
 
     /// The locks as they were read last, at most a second ago unless the store is slow.

@@ -36,6 +36,7 @@ package final class StoreMonitor: Sendable {
 
     private let feed: SurveyFeed
     private let gauges: StoreGauges
+    private let jobGauges: JobGauges
     private let state = Mutex(State())
     private let requests = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
@@ -48,6 +49,7 @@ package final class StoreMonitor: Sendable {
     package init(of dashboard: LockDashboard, store: String, factory: any MetricsFactory) {
         self.feed = dashboard.feed
         self.gauges = StoreGauges(store: store, factory: factory)
+        self.jobGauges = JobGauges(store: store, factory: factory)
     }
 
     /// Checks the store and reads it on request, until the task is cancelled.
@@ -59,7 +61,9 @@ package final class StoreMonitor: Sendable {
             group.addTask {
                 for await _ in self.requests.stream {
                     let successes = self.state.withLock { $0.successes }
+                    async let jobs = try? self.feed.jobs.latest()
                     let problem = try? await self.feed.latest().problem
+                    _ = await jobs
                     self.state.withLock { state in
                         state.reads += 1
                         // A read that fails just after an outage belongs to it.
@@ -82,6 +86,7 @@ package final class StoreMonitor: Sendable {
         // The read of a silent store has not failed yet, and a store that refuses writes can still be read.
         let isOverdue = !isUp && snapshot.age > self.feed.interval + Self.readLimit
         self.gauges.record(snapshot, isUp: isUp, isOverdue: isOverdue)
+        self.jobGauges.record(isOverdue ? [] : self.feed.jobs.last ?? [])
     }
 
     private func check(log: @escaping @Sendable (String) -> Void) async {

@@ -51,6 +51,8 @@ final class SurveyFeed: Sendable {
     }
 
     let locks: LockService
+    /// The schedules of the same store.
+    let jobs: JobFeed
     private let reader: SurveyReader
     private let empty = Snapshot()
     /// The time between two reads.
@@ -61,6 +63,7 @@ final class SurveyFeed: Sendable {
 
     init(locks: LockService, interval: Duration) {
         self.locks = locks
+        self.jobs = JobFeed(locks: locks, interval: interval)
         self.reader = SurveyReader(locks)
         self.interval = interval
     }

@@ -238,6 +238,23 @@ paths:
                   candidate: { type: [string, "null"], description: The label of the leader. }
                   leader: { oneOf: [{ $ref: "#/components/schemas/Holder" }, { type: "null" }] }
         default: { $ref: "#/components/responses/Problem" }
+  /jobs:
+    get:
+      operationId: jobs
+      tags: [state]
+      summary: List the schedules of Swift programs, and how their last runs went.
+      parameters: [{ $ref: "#/components/parameters/Pattern" }]
+      responses:
+        "200":
+          description: The schedules that you may see, by name.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [jobs]
+                properties:
+                  jobs: { type: array, items: { $ref: "#/components/schemas/Job" } }
+        default: { $ref: "#/components/responses/Problem" }
   /events:
     get:
       operationId: events
@@ -640,6 +657,26 @@ components:
         holders: { type: array, items: { $ref: "#/components/schemas/Holder" } }
         waiters: { type: array, items: { $ref: "#/components/schemas/Waiter" } }
         blocked_for_s: { type: [number, "null"], description: The rest of the lock delay of a holder that vanished. }
+    Job:
+      type: object
+      required: [name, last_run, last_success, next, overdue]
+      properties:
+        name: { type: string }
+        last_run:
+          type: [object, "null"]
+          required: [time, outcome, attempts, started, duration_s, process, fencing_token, error]
+          properties:
+            time: { type: string, format: date-time, description: The time of the schedule. }
+            outcome: { type: string, enum: [running, succeeded, failed, timedOut, interrupted] }
+            attempts: { type: integer, description: One more than the number of processes that have died during the run. }
+            started: { type: [string, "null"], format: date-time }
+            duration_s: { type: [number, "null"] }
+            process: { type: [string, "null"], description: "Who runs it or ran it, as `program[pid]@host`." }
+            fencing_token: { type: [string, "null"] }
+            error: { type: [string, "null"] }
+        last_success: { type: [string, "null"], format: date-time }
+        next: { type: [string, "null"], format: date-time }
+        overdue: { type: boolean, description: A time has passed a minute ago without a success since, and its run is not going on. }
     Holder:
       type: object
       required: [mode]

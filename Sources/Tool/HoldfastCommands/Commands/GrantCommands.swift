@@ -63,6 +63,7 @@ package struct AcquireCommand: AsyncParsableCommand {
         let file = self.grant == "-" ? nil : GrantFile(self.grant, store: store)
         var configuration = LockServiceConfiguration()
         configuration.outageTimeout = lock.outageLimit
+        configuration.shortestRequest = LockArguments.shortestRequest
         configuration.inherited = inherited
         try await self.storage.withService(configuration: configuration) { service, _ in
             let lease = try await WaitNotice(store: store, isQuiet: lock.quiet).awaiting([resource], on: service) {

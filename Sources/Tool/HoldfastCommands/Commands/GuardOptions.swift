@@ -123,10 +123,13 @@ package struct GuardOptions: ParsableArguments {
 
     /// Runs work with a session and a lock service that are configured by the options.
     ///
-    /// - Parameter work: The work.
+    /// - Parameters:
+    ///   - isStandby: Whether the session waits to become a leader.
+    ///   - work: The work.
     /// - Returns: The result of the work.
     /// - Throws: ``CommandFailure`` if there is no command or an option is wrong, or the error of the work.
     package func run(
+        asStandby isStandby: Bool = false,
         _ work: @escaping @Sendable (RunSession, LockService) async throws -> RunSession.Outcome
     ) async throws -> RunSession.Outcome {
         let resources = try self.checkedResources()
@@ -134,7 +137,12 @@ package struct GuardOptions: ParsableArguments {
         var inherited = Inheritance.read(label: self.request.label, program: self.program)
         while true {
             do {
-                let session = try RunSession(options: self, resources: resources, inherited: inherited)
+                let session = try RunSession(
+                    options: self,
+                    resources: resources,
+                    inherited: inherited,
+                    isStandby: isStandby
+                )
                 let configuration = try self.configuration(inheriting: inherited)
                 return try await self.storage.withService(configuration: configuration, observer: observer) {
                     service,
@@ -165,6 +173,7 @@ package struct GuardOptions: ParsableArguments {
         var configuration = LockServiceConfiguration()
         configuration.timeline = try self.margins.policy
         configuration.outageTimeout = self.lock.outageLimit
+        configuration.shortestRequest = LockArguments.shortestRequest
         configuration.inherited = inherited
         configuration.program = self.program
         switch self.deadlocks {

@@ -33,7 +33,7 @@ package struct HoldfastCommand: AsyncParsableCommand {
         version: "holdfast \(HoldfastProgram.version)",
         subcommands: [
             RunCommand.self, ElectCommand.self, AcquireCommand.self, RenewCommand.self, ReleaseCommand.self,
-            ListCommand.self, ShowCommand.self, WhyCommand.self, GraphCommand.self, WatchCommand.self,
+            ListCommand.self, JobsCommand.self, ShowCommand.self, WhyCommand.self, GraphCommand.self, WatchCommand.self,
             TopCommand.self, SlowCommand.self, ProfileCommand.self, ServeCommand.self, RevokeCommand.self,
             CacheCommand.self,
             KeysCommand.self, TokensCommand.self, AuditCommand.self, DoctorCommand.self, MonitoringCommand.self,

@@ -149,7 +149,7 @@ package struct WatchCommand: AsyncParsableCommand {
                     after = try await notice.awaitingStore {
                         try await service.survey(pattern).reduce(into: [:]) { $0[$1.resource] = $1 }
                     }
-                } catch let error as LockError where error.code == .storeUnavailable && !isFirst {
+                } catch let error as LockError where !isFirst && error.isWaitedOut(afterSuccess: true) {
                     // Changes during the outage are reported as one difference afterwards.
                     if !isAway { Output.note("the store does not answer; trying again until it answers") }
                     isAway = true

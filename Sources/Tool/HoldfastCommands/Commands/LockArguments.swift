@@ -68,8 +68,8 @@ package struct LockArguments: ParsableArguments {
     @Flag(name: [.short, .long, .customLong("nb")], help: "Do not wait for the lock; the same as --wait 0.")
     package var nonblock = false
 
-    /// Whether a long wait is not announced.
-    @Flag(name: .shortAndLong, help: "Do not print the line that says what a long wait is for.")
+    /// Whether a long wait and a lock that was not acquired are not reported.
+    @Flag(name: .shortAndLong, help: "Do not say what a long wait is for, or that the lock was not acquired.")
     package var quiet = false
 
     /// The lease.
@@ -104,6 +104,9 @@ package struct LockArguments: ParsableArguments {
     /// The help text for names of locks.
     package static let nameHelp: ArgumentHelp =
         "The name of the lock: 1 to 512 bytes, without control characters and braces."
+
+    /// How long the store has to answer, however short the wait limit is: a new process has to connect first.
+    package static let shortestRequest: Duration = .seconds(2)
 
     /// The mode of the lock.
     package var mode: LockMode { self.chosenMode ?? (self.shared ? .shared : .exclusive) }
@@ -157,6 +160,7 @@ package struct LockArguments: ParsableArguments {
         error: LockError,
         on service: LockService
     ) async -> CommandFailure {
+        guard !self.quiet else { return CommandFailure(ExitStatus.notAcquired) }
         let name = resources.map { TerminalText.escaped($0.name) }.joined(separator: "' and '")
         let waited = (self.wait ?? .zero) > .zero ? " within \(DurationText.short(self.wait ?? .zero))" : ""
         let holders = error.blockers.map(Self.describe).joined(separator: ", ")

@@ -85,7 +85,7 @@ package struct ElectCommand: AsyncParsableCommand {
             leader may lose the lock, its command is stopped before another process becomes the leader, and `elect` \
             waits for the lock again. It exits when the command ends by itself or a signal ends it.
 
-            If the store stops answering for more than 5 s, `elect` tries again every second. With --wait, or if the \
+            If the store stops answering for more than 5 s, or is read-only or full, `elect` tries again every second. With --wait, or if the \
             store does not answer at the start, it exits with 69.
 
             Exit codes: see `holdfast run --help`.
@@ -111,20 +111,21 @@ package struct ElectCommand: AsyncParsableCommand {
         let waitsForever = self.options.lock.wait == nil
         let name = self.options.names.first
         let notice = WaitNotice(store: try self.options.storage.name(), isQuiet: self.options.lock.quiet)
-        let outcome = try await self.options.run { session, service in
+        let outcome = try await self.options.run(asStandby: true) { session, service in
             // A store that has never answered is probably a wrong address, which is reported at once.
             var isKnown = try await Self.unlessInterrupted {
                 await notice.awaitingStore { await Self.answers(service, lock: name) }
             }
             var isOut = false
+            let election = BackgroundWork(electionOf: try Resource(shown: name ?? ""), on: service)
             while true {
                 do {
-                    let outcome = try await session.run(on: service)
+                    let outcome = try await election.requestingLock { try await session.run(on: service) }
                     guard outcome.isLost, !outcome.isInterrupted else { return outcome }
                     Output.note("not the leader any more; waiting for the lock again")
-                    isKnown = true
-                    isOut = false
-                } catch let error as LockError where error.code == .storeUnavailable && isKnown && waitsForever {
+                    (isKnown, isOut) = (true, false)
+                    election.skipStart()
+                } catch let error as LockError where election.waitsOut(error) && isKnown && waitsForever {
                     if !isOut { Output.note("\(error.message); trying again until it answers") }
                     isOut = true
                     try await Self.unlessInterrupted { try await Task.sleep(for: Self.pause) }

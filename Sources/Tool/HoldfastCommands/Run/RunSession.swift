@@ -10,6 +10,7 @@ import Synchronization
 /// One `holdfast run`: waits for the lock, runs the command and releases the lock.
 package struct RunSession: Sendable {
     private let options: GuardOptions
+    private let request: LockOptions
     private let resources: [Resource]
     private let margins: KillMargins
     private let inherited: InheritedOwner?
@@ -71,7 +72,10 @@ package struct RunSession: Sendable {
         case limit
     }
 
-    init(options: GuardOptions, resources: [Resource], inherited: InheritedOwner?) throws {
+    init(options: GuardOptions, resources: [Resource], inherited: InheritedOwner?, isStandby: Bool = false) throws {
+        var request = options.request
+        request.isStandby = isStandby
+        self.request = request
         self.options = options
         self.resources = resources
         self.margins = try options.margins
@@ -161,7 +165,7 @@ package struct RunSession: Sendable {
 
     private func acquire(_ wanted: [Resource], on service: LockService) async throws -> [Lease] {
         guard let first = wanted.first else { return [] }
-        let (mode, options) = (self.lock.mode, self.options.request)
+        let (mode, options) = (self.lock.mode, self.request)
         do {
             return try await self.notice.awaiting(wanted, on: service) {
                 guard wanted.count == 1 else {

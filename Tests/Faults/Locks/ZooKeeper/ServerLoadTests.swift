@@ -195,7 +195,7 @@ struct ServerLoadTests {
         }
     }
 
-    @Test("rejected credentials end the session with an error and without further attempts", .row("Z12"))
+    @Test("credentials that are rejected at the start give an error, without further attempts", .row("Z12"))
     func refusedCredentials() async throws {
         let server = try await ZooKeeperServer()
         var settings = try ZooKeeperConfiguration(url: Fixture.url("anna:secret@\(server.hosts)")).sessionSettings

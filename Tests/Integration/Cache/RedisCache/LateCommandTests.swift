@@ -62,6 +62,25 @@ struct LateCommandTests {
     }
 
     @Test(arguments: [false, true])
+    func `a set that is sent again does not undo what has happened since its first copy`(isRemoved: Bool) async throws {
+        let (bench, server) = (try await CacheBench.shared(), try await SharedServers.redis.value)
+        let proxy = try FaultProxy(to: server.port, isFramed: false)
+        let tier = try CacheEntry.tier("redis://127.0.0.1:\(proxy.port)?timeout=60s", prefix: bench.tier.prefix)
+        _ = try await tier.put(CacheEntry.write("k", "first"))
+        proxy.dropReplies()
+        let call = Task { try await tier.put(CacheEntry.write("k", "code")) }
+        // A copy that has arrived too late is not run, and nothing is lost then.
+        let end = ContinuousClock.now + .seconds(5)
+        try await eventually { try await bench.tier.get("k").payload == Array("code".utf8) || .now > end }
+        if isRemoved { _ = try await bench.tier.remove(["k"], in: "n", keepFor: .seconds(600)) }
+        proxy.refuse()
+        proxy.cut()
+        proxy.pass()
+        #expect((try? await call.value) == nil ? isRemoved : !isRemoved)
+        #expect(try await bench.tier.get("k").payload == (isRemoved ? nil : Array("code".utf8)))
+    }
+
+    @Test(arguments: [false, true])
     func `a repeated write does not take an equal one of another process for its own`(isReplacedAgain: Bool)
         async throws
     {

@@ -68,6 +68,37 @@ struct InstallationTests {
         #expect(await store.diagnose().allSatisfy { $0.severity != .problem })
     }
 
+    @Test func `an earlier installation gets the table of schedules from its owner, for all its roles`() async throws {
+        let (role, name) = ("plain\(UInt32.random(in: 0 ... .max))", #""\#(self.schema)""#)
+        try await self.server.addRole(role)
+        try await self.server.execute(
+            PostgresLockStore.installationSQL(schema: self.schema) + """
+                DROP FUNCTION \(name).job_run_v1; DROP TABLE \(name).job_records;
+                GRANT USAGE ON SCHEMA \(name) TO \(role); GRANT ALL ON ALL TABLES IN SCHEMA \(name) TO \(role)
+                """,
+            as: PostgresServer.role
+        )
+        let (owner, user) = (try PostgresLockStore(url: self.url()), try PostgresLockStore(url: self.url(as: role)))
+        let (held, job) = (Make.request("x", lease: .seconds(600)), StoredJob("a", after: nil, token: .zero))
+        _ = try await user.acquire(held)
+        #expect(try await user.job(named: "x") == nil)
+        let error = await #expect(throws: LockError.self) {
+            try await user.write(job, under: held.key, keptFor: .seconds(600))
+        }
+        #expect(error?.code == .unsupported && error?.message.contains("holdfast sql") == true)
+        for store in [owner, user] { #expect(try await store.write(job, under: held.key, keptFor: .seconds(600))) }
+        #expect(try await user.jobs() == ["x": job])
+    }
+
+    @Test func `many schedules share one connection`() async throws {
+        let store = try PostgresLockStore(url: self.url() + "&application_name=\(self.schema)")
+        try await withThrowingDiscardingTaskGroup { group in
+            for number in 0..<30 { group.addTask { _ = try await store.job(named: "job/\(number)") } }
+        }
+        let count = "SELECT count(*) FROM pg_stat_activity WHERE application_name = '\(self.schema)'"
+        #expect(try await self.server.execute(count) == ["1"])
+    }
+
     @Test func `a foreign table of our name is named, and nothing is changed`() async throws {
         let table = #""\#(self.schema)".lock_signals"#
         try await self.server.execute(

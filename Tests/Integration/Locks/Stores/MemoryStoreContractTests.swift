@@ -13,7 +13,7 @@ struct MemoryStoreContractTests {
         try simulate { clock in
             let store = MemoryStore(clock: clock)
             try await promise.check(
-                StoreContract.Subject(namePrefix: "contract/", pass: clock.elapse) { store }
+                StoreContract.Subject(namePrefix: "contract/", pass: { await clock.elapse($0) }) { store }
             )
         }
     }
@@ -40,9 +40,6 @@ struct MemoryStoreContractTests {
 }
 
 extension ManualClock {
-    /// Lets time pass in a simulation, where tasks that wait at the same time do not add up their waits.
-    @Sendable func elapse(_ duration: Duration) async throws { try await self.sleep(for: duration) }
-
     /// Lets time pass, and everybody who was woken by it or by something else run before.
     @Sendable func pass(_ duration: Duration) async {
         await Task.yield()

@@ -12,7 +12,7 @@ struct SimulatedStoreContractTests {
         try simulate { clock in
             let server = SimulatedServer(clock: clock)
             try await promise.check(
-                StoreContract.Subject(namePrefix: "contract/", pass: clock.elapse) {
+                StoreContract.Subject(namePrefix: "contract/", pass: { await clock.elapse($0) }) {
                     server.connect(deadline: .seconds(3600))
                 }
             )
@@ -24,7 +24,7 @@ struct SimulatedStoreContractTests {
         try simulate { clock in
             let server = SimulatedServer(clock: clock, modes: [.exclusive])
             try await promise.check(
-                StoreContract.Subject(namePrefix: "contract/", pass: clock.elapse) {
+                StoreContract.Subject(namePrefix: "contract/", pass: { await clock.elapse($0) }) {
                     server.connect(deadline: .seconds(3600))
                 }
             )
@@ -36,7 +36,7 @@ struct SimulatedStoreContractTests {
         try simulate { clock in
             let server = SimulatedServer(clock: clock)
             try await promise.check(
-                StoreContract.Subject(namePrefix: "contract/", pass: clock.elapse) {
+                StoreContract.Subject(namePrefix: "contract/", pass: { await clock.elapse($0) }) {
                     FaultyStore(
                         server.connect(deadline: .seconds(3600)),
                         plan: .none,

@@ -44,7 +44,7 @@ struct AccessTests {
         }
     }
 
-    @Test("A store whose user is refused says so in each call, and its holders are told", .row("Z12"))
+    @Test("A store whose user is refused later tells its holders, and connects again", .row("Z12"))
     func refusedUser() async throws {
         let root = try await SharedRoot()
         let store = try root.store(user: "anna:secret@")
@@ -54,16 +54,12 @@ struct AccessTests {
         let connection = try await store.connect().connection
         // ZOO_AUTH_FAILED_STATE: servers with digest authentication take every user, so the library is spoken for.
         CallbackTable.shared.changed(connection.handle.number, to: -113)
-        for _ in 0..<2 {
-            let error = await #expect(throws: LockError.self) { _ = try await store.acquire(Fixture.request("x")) }
-            #expect(error?.code == .storeRefused)
-            #expect(error?.message.contains("refused the user") == true)
-            #expect(error?.message.contains("secret") == false)
-        }
-        await #expect(throws: LockError.self) { try await store.run() }
         #expect(await signals.first(within: .seconds(60)) { $0 == .lost(request.id, .expired) } != nil)
         let session = "sid=0x\(String(UInt64(bitPattern: connection.id), radix: 16)),"
         try await eventually("still connected") { try !root.server.command("cons").contains(session) }
+        try await Fixture.running([store]) {
+            try await eventually { (try? await store.acquire(Fixture.request("x")).token) != nil }
+        }
     }
 
     @Test("What a user may not read is counted, and a root that it may not read is an error")

@@ -40,6 +40,18 @@ struct RunOptionTests {
     }
 
     @Test
+    func `a skip with --quiet prints nothing`() async throws {
+        let end = try await self.directory.script(
+            #"""
+            holdfast run -n --at-least 10m a -- true || exit 1
+            [ -z "$(holdfast run -q -n -E 0 a -- echo ran 2>&1)" ] || exit 2
+            holdfast run -q -n a -- true; [ $? = 75 ] || exit 3
+            """#
+        )
+        #expect(end == .exited(0), "\(self.directory.text("said"))")
+    }
+
+    @Test
     func `the options of flock work as they do there`() async throws {
         let end = try await self.directory.script(
             #"""

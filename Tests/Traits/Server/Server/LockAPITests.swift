@@ -97,7 +97,8 @@ struct LockAPITests {
                 let response = try await client.execute(uri: "/v1\(path)", method: .get)
                 #expect(String(buffer: response.body).contains("worker"), "\(path)")
             }
-            for (path, status) in [("/locks", 200), ("/events", 200), ("/locks/why", 422), ("/locks/hold", 405)] {
+            let statuses = ["/locks": 200, "/jobs": 200, "/events": 200, "/locks/why": 422, "/locks/hold": 405]
+            for (path, status) in statuses {
                 #expect(try await client.execute(uri: "/v1\(path)", method: .head).status.code == status, "\(path)")
             }
         }

@@ -35,6 +35,28 @@ struct StoreGaugeTests {
         }
     }
 
+    @Test("a job is late by its record, though no process has its schedule any more")
+    func lateJob() async throws {
+        let clock = ManualClock()
+        let locks = try LockService(store: MemoryStore(clock: clock), clock: clock)
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask { try await locks.run() }
+            let schedule = Task { try await locks.runScheduled("nightly", every: .cron("0 3 * * *")) { _ in } }
+            try await eventually { try await !locks.jobs().isEmpty }
+            schedule.cancel()
+            try await schedule.value
+            clock.advance(by: .seconds(4 * 3600))
+            let monitor = StoreMonitor(of: LockDashboard(locks: locks), store: "memory", factory: self.metrics)
+            group.addTask { await monitor.run { _ in } }
+            try await eventually {
+                await monitor.record()
+                return self.gauge(LockNames.jobLateSeconds)?.rounded() == 5400
+            }
+            #expect(self.gauge(LockNames.jobRunning) == 0 && self.gauge(LockNames.jobDue) == 1_893_466_800)
+            group.cancelAll()
+        }
+    }
+
     @Test("a holder blocks only while others wait, and a check of the store is no holder")
     func blocker() async throws {
         let store = MemoryStore()

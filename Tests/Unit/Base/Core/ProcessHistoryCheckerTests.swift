@@ -88,14 +88,14 @@ import Testing
         #expect(self.rules(self.completion, again, self.loss(since: 4)) == ["ONCE"])
     }
 
-    @Test("A record that ends with its session allows only its own job to run again")
-    func forgottenRecords() {
-        let again = self.steps("b", .started(job: "j"))
-        #expect(self.rules(self.completion, self.steps("a", .forgot(job: "j")), again) == [])
-        #expect(self.rules(self.completion, self.steps("a", .forgot(job: nil)), again) == [])
-        #expect(self.rules(self.completion, self.steps("a", .forgot(job: "k")), again) == ["ONCE"])
-        #expect(self.rules(self.completion, self.steps("c", .forgot(job: nil)), again) == ["ONCE"])
-        #expect(self.rules(self.completion, again, self.steps("a", .forgot(job: nil))) == ["ONCE"])
+    @Test("A time of a schedule has a finished run or a reason, and a run that began is restarted")
+    func reasons() {
+        let (time, begun) = (self.steps("driver", .scheduled(job: "j")), self.steps("a", .started(job: "j")))
+        #expect(self.rules(self.completion, time) == [])
+        #expect(self.rules(time) == ["JOB"])
+        #expect(self.rules(self.steps("b", .missed(job: "j")), time) == [])
+        #expect(self.rules(begun, self.steps("b", .missed(job: "j")), time) == ["JOB"])
+        #expect(self.rules(begun, self.steps("b", .givenUp(job: "j")), time) == [])
     }
 
     @Test("A job that is due, or counts as completed, has run")

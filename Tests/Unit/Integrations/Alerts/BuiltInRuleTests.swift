@@ -85,6 +85,11 @@ struct RuleCase: Sendable, CustomTestStringConvertible {
         } bad: {
             $0.set("holdfast_lock_oldest_blocker_seconds", Self.redis, to: 1000)
         },
+        RuleCase(.jobNotRun, within: .seconds(315)) {
+            $0.set("holdfast_job_late_seconds", ["store": "redis", "schedule": "nightly"], to: 1800)
+        } bad: {
+            $0.set("holdfast_job_late_seconds", ["store": "redis", "schedule": "nightly"], to: 4000)
+        },
         RuleCase(.storeDown, within: .seconds(45)) {
             $0.set("holdfast_store_up", Self.redis, to: 1)
             $0.set("holdfast_lock_survey_age_seconds", Self.redis, to: 0)
@@ -218,7 +223,7 @@ struct BuiltInRuleTests {
     @Test("Prometheus gets each rule, and promtool has a test for it")
     func prometheus() throws {
         let names = AlertRule.prometheusFile.matches(of: /- alert: (\w+)/).map { String($0.output.1) }
-        #expect(names == AlertRule.builtIn.map(\.name) + ["HoldfastJobNotRun"])
+        #expect(names == AlertRule.builtIn.map(\.name))
         let tests = try Self.checkout("Docs/Monitoring/holdfast.rules.test.yml")
         for name in names { #expect(tests.contains("ALERTS{alertname=\"\(name)\""), "\(name)") }
     }

@@ -30,6 +30,18 @@ struct HealthCheckTests {
         return { count.withLock { $0 } }
     }
 
+    @Test("A schedule that waits for the store is a warning")
+    func jobs() async throws {
+        let holdfast = HoldfastService(locks: try LockService(store: self.store), caches: try CacheService())
+        try await withHoldfast(holdfast) { holdfast in
+            self.store.script.withLock { $0.beforeJobWrite = { throw LockError(.storeRefused, "canary") } }
+            try holdfast.schedule("nightly", .cron("0 3 * * *")) { _ in }
+            try await eventually { !holdfast.locks.backgroundFailures.isEmpty }
+            let report = await HealthCheck(holdfast).report()
+            #expect(report.status == .warn && !"\(report)".contains("canary"))
+        }
+    }
+
     @Test("The store is checked once in each interval, regardless of the number of requests")
     func interval() async throws {
         let (clock, acquires) = (self.clock, self.countAcquires())

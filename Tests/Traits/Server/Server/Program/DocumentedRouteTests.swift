@@ -43,7 +43,7 @@ struct DocumentedRouteTests {
         Sample("POST /v1/locks/revoke", 200, #"{"name":"@","force":true,"reason":"test"}"#),
         Sample("GET /"), Sample("GET /metrics"), Sample("GET /v1/locks"), Sample("GET /v1/events"),
         Sample("GET /v1/locks/why", 200, "name=@"), Sample("GET /v1/locks/leader", 200, "name=@"),
-        Sample("GET /v1/caches"), Sample("GET /v1/caches/show", 200, "cache=products"),
+        Sample("GET /v1/jobs"), Sample("GET /v1/caches"), Sample("GET /v1/caches/show", 200, "cache=products"),
         Sample("GET /v1/caches/sizes", 200, "cache=products"), Sample("GET /v1/caches/keys", 200, "cache=products"),
         Sample("GET /v1/caches/explain", 200, "cache=products&key=42"),
         Sample("POST /v1/caches/value", 200, #"{"cache":"products","key":"42"}"#),

@@ -45,7 +45,8 @@ struct TableInvalidatorTests {
             let invalidator = ChangeFeedInvalidator(feed, invalidating: [nodes[0].cache], clock: shared.clock) { _ in
                 ends.next()
             }
-            async let _ = invalidator.run()
+            // Not `run()`: ServiceLifecycle answers its cancellation in a task outside of the simulation.
+            async let _ = invalidator.follow()
             try await shared.clock.sleep(for: .seconds(100))
             #expect(ends.value >= 40)
         }

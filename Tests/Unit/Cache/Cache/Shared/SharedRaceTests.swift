@@ -170,6 +170,27 @@ struct SharedRaceTests {
         }
     }
 
+    @Test("an update whose old value was invalidated shows nobody its result, and spares a later set")
+    func updateBeforeSet() throws {
+        try self.simulateLate { tier, a, b in
+            try await b.set("old", for: "a", options: tenSeconds.with { $0.tags = ["t"] })
+            let (write, check) = (Gate(), Gate())
+            tier.writeBarrier.withLock { $0 = write }
+            let made = Task.simulated { try await a.update("a") { ($0 ?? "none") + "+1" } }
+            await write.arrived()
+            try await b.invalidate(tag: "t")
+            tier.writeGate.withLock { $0 = check }
+            write.open()
+            await check.arrived()
+            let between = try await b.get("a", consistency: .confirmed)
+            #expect(between == nil)
+            try await b.set("new", for: "a")
+            check.open()
+            let value = try await made.value
+            #expect(value == "new+1")
+        }
+    }
+
     @Test("an update does not use a value that was invalidated or has expired meanwhile")
     func updateOfInvalid() throws {
         try self.simulateLate { tier, a, b in

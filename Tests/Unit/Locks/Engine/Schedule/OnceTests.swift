@@ -36,6 +36,25 @@ struct OnceTests {
         }
     }
 
+    @Test("Every name of a lock has a record of its own")
+    func names() throws {
+        try Bench.run { bench in
+            let long = String(repeating: "é", count: 255)
+            let names = ["a", "a/done", "a/done/done", "a/done/once", long + "/1", long + "/2"]
+            for expected in [1, nil] {
+                for name in names {
+                    #expect(try await bench.locks.once(Resource(name), keptFor: .seconds(60)) { _ in 1 } == expected)
+                }
+            }
+            // A lock with the name of a record is none.
+            let lease = try await bench.locks.acquire("b/done")
+            let work = bench.start { try await bench.locks.once("b", keptFor: .seconds(60)) { _ in 1 } }
+            try await bench.sleep(.seconds(1))
+            await lease.release()
+            #expect(try await work.value == 1)
+        }
+    }
+
     @Test("Work that throws is not done, and is done again after the store has forgotten it")
     func again() throws {
         struct Broken: Error {}

@@ -94,7 +94,7 @@ struct ScheduleFaultTests {
             try await bench.sleep(.seconds(100))
             try await self.stop(first, second)
             #expect(hourly.runs.values == [0, 0])
-            #expect(bench.events.outcomes == [.interrupted, .missed])
+            #expect(bench.events.outcomes == [.interrupted, .succeededElsewhere])
             #expect(other.events.outcomes == [.succeeded])
         }
     }

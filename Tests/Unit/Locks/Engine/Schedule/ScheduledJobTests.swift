@@ -68,8 +68,8 @@ struct ScheduledJobTests {
                     for job in jobs { try await job.value }
                 }
             }
-            // For the host that is late, the minute before the first was less than a minute ago.
-            #expect(runs.values.sorted() == self.minutes(-1...21))
+            // The host that is late runs the minute before the first only if no other has begun a later one.
+            #expect([self.minutes(0...21), self.minutes(-1...21)].contains(runs.values))
             #expect(room.most == 1)
             #expect(tokens.values == tokens.values.sorted())
         }

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// The two options that calls set most often, as arguments.
+extension Cache {
+    /// Returns the value of a key, and loads it with tags or a lifetime of its own if it is missing.
+    ///
+    /// - Parameters:
+    ///   - key: The key.
+    ///   - tags: Tags of the entry, in addition to those of the cache.
+    ///   - timeToLive: How long the entry is fresh; `nil` for the setting of the cache.
+    ///   - loader: Loads the value; throws ``NotFound`` when there is none.
+    /// - Returns: The value.
+    /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)``.
+    @inlinable
+    @_disfavoredOverload
+    public func value(
+        for key: Key,
+        tags: @autoclosure () -> Set<String> = [],
+        timeToLive: Duration? = nil,
+        loader: @escaping @Sendable () async throws -> Value
+    ) async throws -> Value {
+        let hash = Self.hash(key)
+        if case .hit(let value) = self.fastRead(key, hash: hash, at: nil) { return value }
+        let options = self.options.with(tags: tags(), timeToLive: timeToLive)
+        return try await self.valueOnSlowPath(for: key, hash: hash, options: options) { _ in try await loader() }
+    }
+
+    /// Stores a value with tags or a lifetime of its own, as ``set(_:for:options:)`` does.
+    ///
+    /// - Parameters:
+    ///   - value: The value.
+    ///   - key: The key.
+    ///   - tags: Tags of the entry, in addition to those of the cache.
+    ///   - timeToLive: How long the entry is fresh; `nil` for the setting of the cache.
+    /// - Throws: As ``set(_:for:options:)``.
+    @_disfavoredOverload
+    public func set(_ value: Value, for key: Key, tags: Set<String> = [], timeToLive: Duration? = nil)
+        throws(CacheError)
+    {
+        try self.set(value, for: key, options: self.options.with(tags: tags, timeToLive: timeToLive))
+    }
+}
+
+extension SharedCache {
+    /// Returns the value of a key, and loads it with tags or a lifetime of its own if it is missing.
+    ///
+    /// - Parameters:
+    ///   - key: The key.
+    ///   - tags: Tags of the entry, in addition to those of the cache.
+    ///   - timeToLive: How long the entry is fresh; `nil` for the setting of the cache.
+    ///   - loader: Loads the value; throws ``NotFound`` when there is none.
+    /// - Returns: The value.
+    /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)``.
+    @inlinable
+    @_disfavoredOverload
+    public func value(
+        for key: Key,
+        tags: @autoclosure () -> Set<String> = [],
+        timeToLive: Duration? = nil,
+        loader: @escaping @Sendable () async throws -> Value
+    ) async throws -> Value {
+        try await self.memory.value(for: key, tags: tags(), timeToLive: timeToLive, loader: loader)
+    }
+
+    /// Stores a value with tags or a lifetime of its own, as ``set(_:for:options:)`` does.
+    ///
+    /// - Parameters:
+    ///   - value: The value.
+    ///   - key: The key.
+    ///   - tags: Tags of the entry, in addition to those of the cache.
+    ///   - timeToLive: How long the entry is fresh; `nil` for the setting of the cache.
+    /// - Throws: As ``set(_:for:options:)``.
+    @_disfavoredOverload
+    public func set(_ value: Value, for key: Key, tags: Set<String> = [], timeToLive: Duration? = nil) async throws {
+        try await self.set(value, for: key, options: self.options.with(tags: tags, timeToLive: timeToLive))
+    }
+}
+
+extension CacheOptions {
+    @usableFromInline
+    func with(tags: Set<String>, timeToLive: Duration?) -> CacheOptions {
+        self.with { options in
+            options.tags.formUnion(tags)
+            options.timeToLive = timeToLive ?? options.timeToLive
+        }
+    }
+}

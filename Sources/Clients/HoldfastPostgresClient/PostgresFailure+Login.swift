@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+
+extension PostgresFailure {
+    /// What libpq and PgBouncer say when another login does not help; neither has a code for it.
+    private static let refusalsWithoutCode = [
+        "authentication failed", "does not exist", "certificate", "does not support SSL", "no such database",
+        "no such user", "unsupported startup", "invalid ", "not found",
+    ]
+
+    /// Creates the failure of a login.
+    ///
+    /// - Parameters:
+    ///   - message: The message for the user.
+    ///   - report: The verbose message of libpq. Each attempt begins a line in the same way, and has the SQLSTATE if a
+    ///     server has answered.
+    package init(_ message: String, ofLogin report: String) {
+        let lines = report.split(separator: "\n")
+        let attempts = lines.filter { $0.starts(with: lines[0].prefix(8)) }
+        let states = attempts.map(Self.state(in:))
+        let isRefused =
+            switch states.last ?? nil {
+            // After a broken handshake libpq tries without TLS, which `pg_hba.conf` may forbid.
+            case Self.loginRefused?: states.count < 2 || states[states.count - 2] != nil
+            // PgBouncer has this one state for all errors.
+            case nil, "08P01"?: Self.refusalsWithoutCode.contains { report.contains($0) }
+            case let state?: PostgresFailure("", state: state).isRefusal
+            }
+        if isRefused { self.init(message, state: Self.loginRefused) } else { self.init(message) }
+    }
+
+    private static func state(in line: Substring) -> String? {
+        line.split(separator: " ").first { word in
+            word.utf8.count == 6 && word.last == ":" && word.contains(where: \.isNumber)
+                && word.dropLast().allSatisfy { $0.isASCII && ($0.isNumber || $0.isUppercase) }
+        }.map { String($0.dropLast()) }
+    }
+}

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+import HoldfastCache
+
+#if Logging
+public import Logging
+
+/// The type of the argument `logger:`, which needs the package trait `Logging`.
+public typealias ServiceLogger = Logger
+#else
+/// Stands for the type of the argument `logger:` without the package trait `Logging`.
+public enum LoggerNeedsTheTraitLogging: Sendable {}
+/// The type of the argument `logger:`, which needs the package trait `Logging`.
+public typealias ServiceLogger = LoggerNeedsTheTraitLogging
+#endif
+
+#if Metrics
+public import Metrics
+
+/// The type of the argument `metrics:`, which needs the package trait `Metrics`.
+public typealias ServiceMetrics = any MetricsFactory
+#else
+/// Stands for the type of the argument `metrics:` without the package trait `Metrics`.
+public enum MetricsNeedTheTraitMetrics: Sendable {}
+/// The type of the argument `metrics:`, which needs the package trait `Metrics`.
+public typealias ServiceMetrics = MetricsNeedTheTraitMetrics
+#endif
+
+extension HoldfastConfiguration {
+    /// Adds the observers for a log and for metrics.
+    mutating func observe(logger: ServiceLogger?, metrics: ServiceMetrics?, store: String) {
+        #if Logging
+        if let logger { self.add(LoggingObserver(logger: logger), and: CacheLoggingObserver(logger: logger)) }
+        #endif
+        #if Metrics
+        if let metrics {
+            self.add(MetricsObserver(store: store, factory: metrics), and: CacheMetricsObserver(factory: metrics))
+        }
+        #endif
+    }
+
+    private mutating func add(_ locks: any LockObserver, and caches: any CacheObserver) {
+        self.lockObserver = self.lockObserver.map { ObserverGroup([$0, locks]) } ?? locks
+        self.cacheObserver = self.cacheObserver.map { CacheObserverGroup([$0, caches]) } ?? caches
+    }
+}

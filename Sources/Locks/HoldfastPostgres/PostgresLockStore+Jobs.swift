@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import HoldfastCore
+import HoldfastPostgresClient
+
+extension PostgresLockStore: JobStore {
+    /// What an installation of an earlier version lacks.
+    static let jobScript = PostgresScript(
+        function: "job_run_v1",
+        files: [PackageResources.queries_sql, PackageResources.jobs_sql]
+    )
+
+    /// Creates the queue in which the commands of all schedules share one connection.
+    static func jobBatcher(on pool: PostgresPool) -> PostgresBatcher {
+        PostgresBatcher { lines, count throws(PostgresFailure) in
+            let writes = lines.contains("write\t")
+            do throws(PostgresFailure) {
+                return try await pool.call("job_run_v1(\(lines))", of: Self.jobScript, installs: writes)
+            } catch {
+                guard error.isNotInstalled, pool.settings.installs, !writes else { throw error }
+                return Array(repeating: "", count: count)
+            }
+        }
+    }
+
+    package func job(named name: Resource) async throws -> StoredJob? {
+        try await self.readJobs("read\t\(name.name)")[name]
+    }
+
+    package func jobs() async throws -> [Resource: StoredJob] { try await self.readJobs("list") }
+
+    package func write(_ job: StoredJob, under grant: GrantKey, keptFor retention: Duration) async throws -> Bool {
+        let fields = ["write", grant.resource.name, grant.id.secret, String(retention.nanoseconds / 1000), job.text]
+        return try await self.sendJobCommand(fields.joined(separator: "\t")) == "held"
+    }
+
+    private func readJobs(_ command: String) async throws -> [Resource: StoredJob] {
+        var jobs: [Resource: StoredJob] = [:]
+        for line in try await self.sendJobCommand(command).parts(between: "\n") {
+            let parts = line.parts(between: "\t", most: 2)
+            if parts.count == 2, let name = try? Resource(parts[0]) { jobs[name] = StoredJob(text: parts[1]) }
+        }
+        return jobs
+    }
+
+    private func sendJobCommand(_ command: String) async throws -> String {
+        do { return try await self.jobCommands.send([command])[0] } catch { throw self.jobError(for: error) }
+    }
+
+    /// A role that can use locks but not the records of schedules goes on without them.
+    private func jobError(for failure: PostgresFailure) -> LockError {
+        guard failure.isNotInstalled || failure.state == "42501" else { return self.error(for: failure) }
+        return LockError(
+            .unsupported,
+            "\(self.pool) keeps no records of schedules for this role; let the owner of the tables run the output of "
+                + "`holdfast sql --schema \(self.pool.settings.schema) --grant ROLE`",
+            underlying: failure
+        )
+    }
+}
