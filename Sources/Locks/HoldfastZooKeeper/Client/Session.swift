@@ -67,7 +67,7 @@ final class Session: Sendable {
         /// When the handle was last seen without a connection on which the servers may have accepted the session.
         var lastApart: Instant?
         var lastProblem: String?
-        /// Whether a server has answered a request, and so has accepted the user. A later refusal is an outage.
+        /// Whether a server has answered a request, after which a refusal of the user is an outage.
         var wasAccepted = false
         var waiters: [(deadline: Instant, resume: @Sendable () -> Void)] = []
         var confirmations: [Confirmation] = []
