@@ -15,6 +15,7 @@ extension HoldfastService {
     ///
     /// The guarantees are those of `LockService.runScheduled`. An error of the job is logged, and the schedule goes on.
     /// At the shutdown a run is cancelled while locks and caches still work, and another process starts it again.
+    /// The run of a dead process starts again after the configured lease.
     ///
     /// Call it before or after the start. Before it, a store that refuses the job fails the start.
     ///
@@ -22,8 +23,6 @@ extension HoldfastService {
     ///   - name: The name of the job, the same in all processes.
     ///   - schedule: The times, the same in all processes.
     ///   - missed: What to do about times at which no process could run the job.
-    ///   - lease: The lease of the job's lock, after which the run of a dead process starts again; `nil` for the
-    ///     configured lease.
     ///   - atMost: The longest time for a run, or `nil` for no limit.
     ///   - work: The job. It is cancelled before the lock can pass to another process.
     /// - Throws: `LockError` when a setting is invalid, the service has a job of this name, or it has stopped.
@@ -31,11 +30,10 @@ extension HoldfastService {
         _ name: Resource,
         _ schedule: Schedule,
         missed: MissedRuns = .skip,
-        lease: Duration? = nil,
         atMost: Duration? = nil,
         _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
     ) throws(LockError) {
-        let options = ScheduleOptions(missed: missed, lease: lease, atMost: atMost, continuesAfterFailure: true)
+        let options = ScheduleOptions(missed: missed, atMost: atMost, continuesAfterFailure: true)
         try self.locks.checkNotStopped()
         try self.jobs.add(self.locks.job(name, every: schedule, options: options, work), named: name)
     }

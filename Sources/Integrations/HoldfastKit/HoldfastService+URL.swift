@@ -142,7 +142,6 @@ extension HoldfastService {
 /// - Parameters:
 ///   - url: A Redis or PostgreSQL URL, `file:/DIRECTORY`, `sqlite:PATH` or `memory:`.
 ///   - logger: Gets the log of locks, jobs and caches. Without one, failures go to standard error.
-///   - metrics: Gets their metrics, such as `MetricsSystem.factory`.
 ///   - clock: The clock of leases, lifetimes and schedules; replace it in tests, with the URL `memory:`.
 ///   - configuration: Settings and further observers.
 ///   - body: The work. It runs in a child task, in the caller's isolation.
@@ -151,22 +150,15 @@ extension HoldfastService {
 public func withHoldfast<Result>(
     url: String,
     logger: ServiceLogger? = nil,
-    metrics: ServiceMetrics? = nil,
     clock: any LeaseClock = ContinuousClock(),
     configuration: HoldfastConfiguration = HoldfastConfiguration(),
     _ body: (HoldfastService) async throws -> Result
 ) async throws -> Result {
-    let service = try HoldfastService(
-        url: url,
-        logger: logger,
-        metrics: metrics,
-        clock: clock,
-        configuration: configuration
-    )
+    let service = try HoldfastService(url: url, logger: logger, clock: clock, configuration: configuration)
     return try await withHoldfast(service, body)
 }
 
-/// Runs locks and caches during a closure, as ``withHoldfast(url:logger:metrics:clock:configuration:_:)`` does.
+/// Runs locks and caches during a closure, as ``withHoldfast(url:logger:clock:configuration:_:)`` does.
 public func withHoldfast<Result>(
     url: String,
     configuration: HoldfastConfiguration = HoldfastConfiguration(),

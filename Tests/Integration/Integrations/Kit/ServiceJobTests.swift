@@ -83,7 +83,8 @@ struct ServiceJobTests {
     func failures() async throws {
         let (log, metrics) = (InMemoryLogHandler(), TestMetrics())
         let logger = Logger(label: "test") { _ in log }
-        try await withHoldfast(url: "memory:", logger: logger, metrics: metrics, clock: self.clock) { holdfast in
+        let service = try HoldfastService(url: "memory:", logger: logger, metrics: metrics, clock: self.clock)
+        try await withHoldfast(service) { holdfast in
             try holdfast.schedule("job", .interval(.seconds(3600))) { _ in throw Broken() }
             try holdfast.lead("leader") { _ in
                 try await self.clock.sleep(for: .seconds(3000))
