@@ -33,6 +33,8 @@ class Mutant:
     file: str
     old: str
     new: str
+    # The workloads to run; all if empty.
+    work: str = ""
 
     def applied(self):
         text = (ROOT / "Sources" / self.file).read_text(encoding="utf-8")
@@ -92,8 +94,8 @@ MUTANTS = [
     ),
     Mutant(
         "restart", "a run counts as ended from its beginning", "sqlite",
-        "Locks/Holdfast/Schedule/RunOperation.swift",
-        "$0.begin(run)", "&; $0.run?.outcome = .failed",
+        "Locks/Holdfast/Schedule/StartWindow.swift",
+        "let ending = run.completion", "& ?? Completion?(.done)", work="schedule",
     ),
 ]  # fmt: skip
 
@@ -137,11 +139,11 @@ def mutated(mutant):
     return folder
 
 
-def run(folder, store):
+def run(folder, store, work):
     """Runs a program on a store, and returns the rules that it found broken and its seconds."""
     start = time.monotonic()
     result = subprocess.run(
-        ["./HoldfastChaos", f"ONLY={store}", "SEED=1", "DURATION=60"],
+        ["./HoldfastChaos", f"ONLY={store}", f"WORK={work}", "SEED=1", "DURATION=60"],
         cwd=folder,
         env=os.environ | {"HOLDFAST_CHAOS_STORE": ""},
         capture_output=True,
@@ -161,9 +163,10 @@ def hunt(mutants):
     pool = ThreadPoolExecutor(max_workers=2)
     try:
         folder = compiled("original")
-        controls = {store: pool.submit(run, folder, store) for store in dict.fromkeys(each.store for each in mutants)}
-        runs = [pool.submit(run, mutated(mutant), mutant.store) for mutant in mutants]
-        return {store: control.result() for store, control in controls.items()}, [each.result() for each in runs]
+        setups = dict.fromkeys((each.store, each.work) for each in mutants)
+        controls = {setup: pool.submit(run, folder, *setup) for setup in setups}
+        runs = [pool.submit(run, mutated(mutant), mutant.store, mutant.work) for mutant in mutants]
+        return {setup: control.result() for setup, control in controls.items()}, [each.result() for each in runs]
     finally:
         pool.shutdown(cancel_futures=True)
 
@@ -192,7 +195,8 @@ def main(arguments):
     controls, results = hunt(chosen)
     lines = ["| mutant | bug | store | caught by | run |", "|---|---|---|---|---|"]
     for mutant, (rules, seconds) in zip(chosen, results, strict=True):
-        verdict = "**violations without the mutant too**" if controls[mutant.store][0] else rules or "**not caught**"
+        without, _ = controls[mutant.store, mutant.work]
+        verdict = "**violations without the mutant too**" if without else rules or "**not caught**"
         lines.append(f"| `{mutant.name}` | {mutant.bug} | {mutant.store} | {verdict} | {seconds:.0f} s |")
     print("\n".join(lines))
     if page:
