@@ -13,6 +13,11 @@ public struct FencingToken: Sendable, Hashable, Comparable, Codable, RawRepresen
     /// Creates a token from a number.
     public init(rawValue: UInt64) { self.rawValue = rawValue }
 
+    /// The number as a signed integer, which database drivers bind as `bigint`.
+    ///
+    /// It is exact for every token of a store. A larger number than `Int64.max` becomes that.
+    public var int64Value: Int64 { Int64(clamping: self.rawValue) }
+
     /// A token that is lower than all tokens of a store.
     public static let zero = FencingToken(rawValue: 0)
 

@@ -55,9 +55,9 @@ public struct Holder: Sendable, Hashable, Codable {
         self.note = note
     }
 
-    /// A human-readable name of the holder.
+    /// A human-readable name of the holder, with its ``note``.
     public var name: String {
-        self.owner?.description ?? self.note.map { "a foreign holder (\($0))" } ?? "a foreign holder"
+        (self.owner?.description ?? "a foreign holder") + (self.note.map { " (\($0))" } ?? "")
     }
 }
 
