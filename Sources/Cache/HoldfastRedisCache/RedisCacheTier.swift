@@ -222,17 +222,15 @@ public final class RedisCacheTier: CacheTier {
         let ttl = Self.milliseconds(write.timeToLive)
         let content =
             CacheRecord.times(of: write.payload[...]).map { $0.fresh > .zero ? "fresh" : "expired" } ?? "other"
-        let id = WriteID(of: write, evenIfUnconditional: true)
+        let id = WriteID(of: write)
         let step = Step(
             key: key,
             namespace: namespace,
             keptFor: write.timeToLive,
             isExpendable: write.purpose == .expendable
         )
-        var (answer, found): (RedisClient.Answer, TierWriteReply?)
-        repeat {
-            let firstWindow = Mutex<UInt64?>(nil)
-            answer = try await self.send(step) { [minimum] encoder, isKnown, window in
+        let outcome = try await id.send { [minimum] guarded throws(LockError) in
+            try await self.send(step) { encoder, isKnown, window in
                 CacheScripts.write.begin(&encoder, keys: 1, arguments: 11, isKnown: isKnown)
                 encoder.part(key)
                 encoder.part(condition)
@@ -243,18 +241,12 @@ public final class RedisCacheTier: CacheTier {
                 encoder.part(Int64(id.number))
                 encoder.part(Int64(clamping: minimum))
                 encoder.part(write.tombstoneTTL.millisecondsRoundedUp)
-                // A second copy must not replace what others have made of the first.
-                let earlier = firstWindow.withLock { first in
-                    defer { first = first ?? window.start }
-                    return first
-                }
-                encoder.part(Int64(clamping: id.guardsUnconditionalWrite ? earlier ?? 0 : 0))
+                encoder.part(guarded(window))
                 window.encode(&encoder)
             }
-            found = try id.reply(to: answer)
-            // The server had not run the earlier copy.
-        } while id.guardsUnconditionalWrite && !answer.isRepeat && found?.isRefusal == true
-        guard let reply = found else { throw CacheFailure.unreadable }
+        }
+        let answer = outcome.answer
+        guard let reply = outcome.reply else { throw CacheFailure.unreadable }
         guard case .written(let version) = reply else { return reply }
         self.note(step, version: version, by: answer)
         guard !step.isExpendable, write.purpose != .queuedChange else { return reply }
@@ -377,10 +369,6 @@ public final class RedisCacheTier: CacheTier {
     private static func milliseconds(_ duration: Duration) -> Int64 {
         max(1, min(duration, self.longest).millisecondsRoundedUp)
     }
-}
-
-extension TierWriteReply {
-    fileprivate var isRefusal: Bool { if case .refused = self { true } else { false } }
 }
 
 extension RedisReply {

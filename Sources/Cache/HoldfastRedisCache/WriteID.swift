@@ -3,6 +3,7 @@
 package import HoldfastCache
 package import HoldfastCore
 package import HoldfastRedisClient
+import Synchronization
 
 /// Lets a write that is sent twice recognise the entry of its first copy.
 ///
@@ -19,19 +20,49 @@ package struct WriteID: Sendable {
     private let token: UInt64
     private let isExpendable: Bool
 
-    /// Whether the write has no condition, and its second copy is refused if the entry has changed since the first.
-    var guardsUnconditionalWrite: Bool { self.condition == .always && self.number != 0 }
+    /// Returns the argument of the script for each copy of a write: the version from which an entry must stay, or 0.
+    package typealias Guard = @Sendable (ExecutionWindow) -> Int64
+
+    /// The end of a write.
+    package struct Outcome: Sendable {
+        /// The last answer of the server.
+        package let answer: RedisClient.Answer
+        /// What it means; `nil` if it cannot be read.
+        package let reply: TierWriteReply?
+    }
 
     /// Creates the id of a write.
-    package init(of write: TierWrite, evenIfUnconditional: Bool = false) {
+    package init(of write: TierWrite) {
         (self.condition, self.token, self.isExpendable) = (write.condition, write.token, write.purpose == .expendable)
         let start: UInt64? =
             switch write.condition {
             case _ where write.token != 0: nil
             case .version(let expected): Self.lowest + expected % 10_000_000 * Self.randoms
-            case .always: evenIfUnconditional && write.purpose != .expendable ? Self.lowest - Self.randoms : nil
+            case .always: write.purpose != .expendable ? Self.lowest - Self.randoms : nil
             }
         self.number = start.map { $0 + .random(in: 0..<Self.randoms) } ?? 0
+    }
+
+    /// Sends the write, so that a second copy of an unconditional one does not replace what others made of the first.
+    ///
+    /// - Throws: The error of the call, or ``LockError`` if it is unknown whether the write has taken effect.
+    package func send(
+        _ call: (@escaping Guard) async throws(LockError) -> RedisClient.Answer
+    ) async throws(LockError) -> Outcome {
+        while true {
+            let starts = Mutex<[UInt64]>([])
+            let answer = try await call { window in
+                guard self.condition == .always, self.number != 0 else { return 0 }
+                return starts.withLock { starts in
+                    defer { starts.append(window.start) }
+                    return Int64(clamping: starts.first ?? 0)
+                }
+            }
+            let reply = try self.reply(to: answer)
+            // The guard may have refused the write although the server had not run the earlier copy.
+            if case .refused? = reply, !answer.isRepeat, starts.withLock({ $0.count > 1 }) { continue }
+            return Outcome(answer: answer, reply: reply)
+        }
     }
 
     /// Reads the answer of a script that writes: 1 and the new version, or 0 and version, token and base of the entry.
@@ -39,7 +70,7 @@ package struct WriteID: Sendable {
     /// - Returns: The reply to the write; `nil` if the answer has another form.
     /// - Throws: ``LockError`` if an earlier copy may have been written and replaced since. A refusal would make the
     ///   caller apply its change a second time.
-    package func reply(to answer: RedisClient.Answer) throws(LockError) -> TierWriteReply? {
+    private func reply(to answer: RedisClient.Answer) throws(LockError) -> TierWriteReply? {
         guard let parts = answer.reply.elements, parts.count >= 2, let version = parts[1].version else { return nil }
         if parts[0] == .integer(1) { return .written(version: version) }
         guard answer.isRepeat else { return .refused(version: version) }

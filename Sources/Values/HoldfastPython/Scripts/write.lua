@@ -3,7 +3,8 @@
 --
 -- KEYS: the value, the note, the generations. ARGV: 'always' or the expected version (20 digits), the token (20 digits),
 -- the TTL in ms, the invalidation generation (20 digits), the head of the envelope, what to store, the value,
--- the id of the write (20 digits, all 0 for none), how long the write counts as a removal in ms, the window.
+-- the id of the write (20 digits, all 0 for none), how long the write counts as a removal in ms, the start of the first
+-- window if an unconditional write must not be applied twice or else 0, the window.
 -- What to store is 'none', 'value', or 'dated' for a value after the metadata of dogpile.cache, which contain the time.
 --
 -- Returns { 1, new version }, or 0 and the version, token and base of the entry if the condition is not met, or if
@@ -11,7 +12,8 @@
 -- a head and a value, the write is a removal that has to be remembered for its TTL.
 local entry = read_entry()
 local condition, token, ttl, head = ARGV[1], ARGV[2], tonumber(ARGV[3]), ARGV[5]
-local has_value, base, is_refused = ARGV[6] ~= 'none', condition, false
+local has_value, base = ARGV[6] ~= 'none', condition
+local is_refused = ARGV[10] ~= '0' and entry.version >= tonumber(ARGV[10])
 if condition ~= 'always' and entry.version > 0 then
   local have_tokens = entry.token ~= ZERO and token ~= ZERO
   if have_tokens and entry.token > token then
@@ -36,7 +38,7 @@ if is_refused then
   return { 0, entry.version, entry.token, entry.base }
 end
 entry.version = math.max(entry.version + 1, now)
-entry.base = condition == 'always' and digits(entry.version) or ARGV[8] ~= ZERO and ARGV[8] or base
+entry.base = ARGV[8] ~= ZERO and ARGV[8] or condition == 'always' and digits(entry.version) or base
 entry.token, entry.head, entry.ends, entry.digest = token, head, now + ttl * 1000, NO_VALUE
 if ARGV[9] ~= '0' then entry.removed = math.max(entry.removed, now + tonumber(ARGV[9]) * 1000) end
 if has_value then

@@ -168,13 +168,16 @@ public final class PythonCacheTier: CacheTier {
         let keys = self.keys(namespace)
         return try await withCacheErrors { () async throws(LockError) in
             try await self.client.concurrently(plain) { write throws(LockError) in
-                let answer = try await self.client.sendExpiring(to: .any) { encoder, isKnown, window in
-                    PythonTierScripts.write.begin(&encoder, keys: 3, arguments: 11, isKnown: isKnown)
-                    for key in [write.key, keys.note(write.key), keys.generations] { encoder.part(key) }
-                    write.encode(&encoder)
-                    window.encode(&encoder)
+                let outcome = try await write.id.send { guarded throws(LockError) in
+                    try await self.client.sendExpiring(to: .any) { encoder, isKnown, window in
+                        PythonTierScripts.write.begin(&encoder, keys: 3, arguments: 12, isKnown: isKnown)
+                        for key in [write.key, keys.note(write.key), keys.generations] { encoder.part(key) }
+                        write.encode(&encoder)
+                        encoder.part(guarded(window))
+                        window.encode(&encoder)
+                    }
                 }
-                guard let reply = try write.id.reply(to: answer) else { throw .unreadableReply }
+                guard let reply = outcome.reply else { throw .unreadableReply }
                 return reply
             }
         }

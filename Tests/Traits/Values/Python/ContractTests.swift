@@ -58,6 +58,30 @@ struct PythonTierContractTests {
         try await detour.deliver()
         #expect(try await tier.get("k").payload == Array("next".utf8))
     }
+
+    @Test(arguments: [false, true])
+    func `a set that is sent again does not undo what has happened since its first copy`(isRemoved: Bool) async throws {
+        let server = try await SharedServers.redis.value
+        let (proxy, prefix) = (try FaultProxy(to: server.port, isFramed: false), SharedServers.uniqueName("again"))
+        let partner = PythonPartner(name: "bytes", keys: PythonKeyRule(prefix: prefix), values: PythonValueRule(.json))
+        func connect(to port: UInt16) throws -> EnvelopingTier {
+            let connection = try RedisCacheConnection(url: "redis://127.0.0.1:\(port)?timeout=60s")
+            return EnvelopingTier(tier: try PythonCacheTier(connection, partner: partner))
+        }
+        let (tier, other) = (try connect(to: proxy.port), try connect(to: server.port))
+        _ = try await tier.put(CacheEntry.write("k", "first"))
+        proxy.dropReplies()
+        let call = Task { try await tier.put(CacheEntry.write("k", "code")) }
+        // A copy that has arrived too late is not run, and nothing is lost then.
+        let end = ContinuousClock.now + .seconds(5)
+        try await eventually { try await other.get("k").payload == Array("code".utf8) || .now > end }
+        if isRemoved { _ = try await other.remove(["k"], in: "n", keepFor: .seconds(600)) }
+        proxy.refuse()
+        proxy.cut()
+        proxy.pass()
+        #expect((try? await call.value) == nil ? isRemoved : !isRemoved)
+        #expect(try await other.get("k").payload == (isRemoved ? nil : Array("code".utf8)))
+    }
 }
 
 /// Puts the payloads of the contract into envelopes, as shared caches do.
