@@ -49,6 +49,7 @@ extension RetrySchedule {
     ///
     /// - Parameters:
     ///   - attempts: The largest number of calls.
+    ///   - immediate: How many of the first retries follow without a pause.
     ///   - isTransient: Whether to try again after an error.
     ///   - sleep: Waits for a pause.
     ///   - call: The call.
@@ -56,6 +57,7 @@ extension RetrySchedule {
     /// - Throws: The error of the last call, or that of `sleep`.
     package func retrying<Result>(
         attempts: Int = .max,
+        immediate: Int = 0,
         while isTransient: (any Error) -> Bool = { _ in true },
         sleep: (Duration) async throws -> Void,
         _ call: () async throws -> Result
@@ -68,7 +70,7 @@ extension RetrySchedule {
             } catch {
                 left -= 1
                 guard left > 0, isTransient(error) else { throw error }
-                try await sleep(pauses.next(using: &generator))
+                if attempts - left > immediate { try await sleep(pauses.next(using: &generator)) }
             }
         }
     }

@@ -98,25 +98,11 @@ package struct KeyValueSwap: Sendable {
     package let timeToLive: Duration
 }
 
-/// Repeats a read and a swap while others change the same item.
-package struct SwapAttempts {
-    private static let maximum = 200
-
-    private let clock: any LeaseClock
-    private var count = 0
-    private var pauses = CacheLimits.pausesBetweenAttempts
-
-    package init(on clock: any LeaseClock) { self.clock = clock }
-
-    /// Pauses before the next attempt.
-    ///
-    /// - Throws: `CacheError` with code `conflict` after the last one, or `CancellationError`.
-    package mutating func pause() async throws {
-        self.count += 1
-        guard self.count < Self.maximum else {
-            throw CacheError(.conflict, "others changed an item during each attempt to write it")
-        }
-        var generator = SystemRandomNumberGenerator()
-        if self.count > 2 { try await self.clock.sleep(for: self.pauses.next(using: &generator)) }
-    }
+/// Repeats a read and a swap, which returns `nil` when another process has changed the item.
+///
+/// - Throws: The error of an attempt, `CacheError` with code `conflict` after the last one, or `CancellationError`.
+package func untilSwapped<Result>(on clock: any LeaseClock, _ attempt: () async throws -> Result?) async throws
+    -> Result
+{
+    try await CacheLimits.pausesBetweenAttempts.untilWritten(on: clock, attempts: 200, immediate: 2, attempt)
 }

@@ -91,9 +91,10 @@ package struct KeyValueTier: Sendable {
         decide: (_ index: Int, EntryRecord, ServerTime) -> EntryRecord.Decision
     ) async throws -> [TierWriteReply] {
         var replies = items.map { _ in TierWriteReply.refused(version: 0) }
-        var (indices, current) = (Array(items.indices), items)
-        var attempts = SwapAttempts(on: self.clock.pauses)
-        while true {
+        var (indices, known) = (Array(items.indices), Optional(items))
+        return try await untilSwapped(on: self.clock.pauses) { () -> [TierWriteReply]? in
+            let current =
+                if let first = known.take() { first } else { try await self.store.get(indices.map { items[$0].name }) }
             let now = try await self.now()
             var swaps: [IndexedSwap] = []
             for (index, item) in zip(indices, current) {
@@ -109,9 +110,7 @@ package struct KeyValueTier: Sendable {
                 }
             }
             indices = try await self.perform(swaps, id: id)
-            if indices.isEmpty { return replies }
-            try await attempts.pause()
-            current = try await self.store.get(indices.map { items[$0].name })
+            return indices.isEmpty ? replies : nil
         }
     }
 

@@ -78,8 +78,7 @@ final class StoredGenerations: Sendable {
     /// Reads the table of a namespace and other items, usually in one round trip.
     func read(_ namespace: String, with names: [String] = [], at now: ServerTime) async throws -> Reading {
         let name = ItemName(.generations, in: namespace).text
-        var attempts = SwapAttempts(on: self.pauses)
-        while true {
+        return try await untilSwapped(on: self.pauses) { () -> Reading? in
             let before = self.known.withLock { $0[name] }
             var items = try await self.store.get(names + [name])
             let item = items.removeLast()
@@ -100,7 +99,7 @@ final class StoredGenerations: Sendable {
             if try await self.replace(item, with: table, at: now), !isCovered {
                 self.covered.withLock { $0[name] = rollbacks }
             }
-            try await attempts.pause()
+            return nil
         }
     }
 
@@ -112,15 +111,12 @@ final class StoredGenerations: Sendable {
 
     /// Adds invalidations with one write of the table, and returns their generations.
     func add(_ batch: [Invalidation], in namespace: String, at now: ServerTime) async throws -> [UInt64] {
-        var attempts = SwapAttempts(on: self.pauses)
-        while true {
-            if let (generations, table) = try await self.attempt(batch, in: namespace, at: now) {
-                // Each read fetches the table. Its tags can move only now, because the archive must have no generation
-                // that the table never had. If this fails, the next invalidation moves them.
-                if table.tagCount > Self.recentTags { _ = try? await self.attempt([], in: namespace, at: now) }
-                return generations
-            }
-            try await attempts.pause()
+        try await untilSwapped(on: self.pauses) { () -> [UInt64]? in
+            guard let (generations, table) = try await self.attempt(batch, in: namespace, at: now) else { return nil }
+            // Each read fetches the table. Its tags can move only now, because the archive must have no generation
+            // that the table never had. If this fails, the next invalidation moves them.
+            if table.tagCount > Self.recentTags { _ = try? await self.attempt([], in: namespace, at: now) }
+            return generations
         }
     }
 

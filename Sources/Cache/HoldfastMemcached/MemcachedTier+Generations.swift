@@ -57,16 +57,15 @@ extension MemcachedTier {
     private func add(_ batch: [Invalidation], in namespace: String) async throws -> [UInt64] {
         let names = self.names(namespace)
         var known = self.cachedGenerations(of: namespace)
-        var attempts = SwapAttempts(on: self.clock)
-        while true {
-            var cached = if let known { known } else { try await self.refreshGenerations(namespace, names: names) }
+        return try await untilSwapped(on: self.clock) { () -> [UInt64]? in
+            var cached =
+                if let first = known.take() { first } else {
+                    try await self.refreshGenerations(namespace, names: names)
+                }
             let generations = cached.table.add(batch, now: self.clock.now)
-            if let new = try await self.write(cached, names: names) {
-                _ = self.adopt(new, for: namespace)
-                return generations
-            }
-            known = nil
-            try await attempts.pause()
+            guard let new = try await self.write(cached, names: names) else { return nil }
+            _ = self.adopt(new, for: namespace)
+            return generations
         }
     }
 

@@ -196,7 +196,7 @@ public final class MemcachedTier: CacheTier {
         var failed: Set<Int> = []
         var turn: String?
         defer { if let turn { self.contended.leave(turn) } }
-        var pauses = RetrySchedule(base: .milliseconds(1), cap: .milliseconds(20))
+        var pauses = CacheLimits.pausesBetweenAttempts
         var generator = SystemRandomNumberGenerator()
         for attempt in 0..<(Self.maximumAttempts * 3) {
             let open = changes.indices.filter { changes[$0].reply == nil && !failed.contains($0) }

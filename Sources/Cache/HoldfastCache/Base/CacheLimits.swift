@@ -51,7 +51,7 @@ public enum CacheLimits {
     /// How long a tier keeps the generation of an invalidation: longer than the TTL of any entry.
     public static let markLife: Duration = .seconds(31 * 24 * 60 * 60)
     /// The number of attempts to change one entry of a tier that others change at the same time.
-    static let maximumAttempts = 100
+    package static let maximumAttempts = 100
     /// The number of attempts when a tier switches to another store meanwhile.
     ///
     /// It switches once a second at most.

@@ -163,11 +163,11 @@ final class GuardedTier: Sendable {
     ) async throws -> Answer {
         // Calls that timed out are not retried.
         let end = self.clock.now.after(min(self.retries.within, (self.tier.timeout ?? .seconds(60)) / 2))
-        var isFirstRetry = true
         return try await RetrySchedule(base: self.retries.shortestPause, cap: self.retries.longestPause).retrying(
             attempts: repetitions + 1,
+            immediate: 1,
             while: { ($0 as? CacheError)?.isTierOutage == true && self.clock.now < end && self.circuit == .closed },
-            sleep: { if isFirstRetry { isFirstRetry = false } else { try await self.clock.sleep(for: $0) } },
+            sleep: self.clock.sleep,
             { try await call(self.tier) }
         )
     }

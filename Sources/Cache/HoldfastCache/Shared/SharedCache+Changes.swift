@@ -104,7 +104,7 @@ extension SharedCache {
                 var entry = try self.entry(.value(new), for: key, options: options, generation: generation, by: change)
                 entry.write.condition = .version(version)
                 // The update has taken effect, whatever becomes of this write.
-                _ = try? await change.write([entry])
+                do { _ = try await change.write([entry]) } catch { self.memory.noteTierFailure(error) }
             }
             return .some(new)
         }
