@@ -425,15 +425,7 @@ extension CacheService {
     ///
     /// - Throws: ``CacheError`` when it is called twice, or when a journal cannot be opened.
     public func run() async throws {
-        #if ServiceLifecycle
-        try await withGracefulShutdownHandler {
-            try await self.work()
-        } onGracefulShutdown: {
-            self.stopRequest.wake(.stopped)
-        }
-        #else
-        try await self.work()
-        #endif
+        try await runService(self.work) { self.stopRequest.wake(.stopped) }
     }
 
     /// Makes ``run()`` drain and return.

@@ -82,15 +82,7 @@ public final class HoldfastService: Sendable {
     ///   service has run before; ``CacheError`` when a journal cannot be opened.
     public func run() async throws {
         guard self.begin() else { throw LockError(.invalidArgument, "a HoldfastService can run only once") }
-        #if ServiceLifecycle
-        try await withGracefulShutdownHandler {
-            try await self.work()
-        } onGracefulShutdown: {
-            self.stopRequest.wake(.stopped)
-        }
-        #else
-        try await self.work()
-        #endif
+        try await runService(self.work) { self.stopRequest.wake(.stopped) }
     }
 
     /// Runs locks and caches in a task of the service, until ``shutDown()``.

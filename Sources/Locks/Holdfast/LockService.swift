@@ -3,10 +3,6 @@
 public import HoldfastCore
 import Synchronization
 
-#if ServiceLifecycle
-import ServiceLifecycle
-#endif
-
 /// Acquires locks in a store and renews their leases.
 ///
 /// ```swift
@@ -77,15 +73,7 @@ public final class LockService: Sendable {
     ///
     /// - Throws: ``LockError`` when the store cannot work at all, for example because of a wrong password.
     public func run() async throws {
-        #if ServiceLifecycle
-        try await withGracefulShutdownHandler {
-            try await self.runUntilStopped()
-        } onGracefulShutdown: {
-            self.stop()
-        }
-        #else
-        try await self.runUntilStopped()
-        #endif
+        try await runService(self.runUntilStopped) { self.stop() }
     }
 
     /// Runs the service as a part of another one, which stops it when its own graceful shutdown needs no more locks.

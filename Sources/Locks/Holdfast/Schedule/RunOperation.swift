@@ -153,10 +153,9 @@ final class RunOperation: Sendable {
         case .adopt(let completion):
             let change = self.recordEnd(Ending(outcome: completion == .done ? .succeeded : .failed))
             // If this fails, the next look at the record finds the run again.
-            if let lease {
-                _ = try? await self.recorder.write(after: reading, under: lease, change: change)
-            } else {
-                _ = try? await self.recorder.changeIfFree(change)
+            await self.writeOnce {
+                guard let lease else { return try await self.recorder.changeIfFree(change) }
+                return try await self.recorder.write(after: reading, under: lease, change: change) != nil
             }
             fallthrough
         case .ended(let completion):
@@ -246,7 +245,7 @@ final class RunOperation: Sendable {
         guard let completion = ending.outcome.completion else {
             // Without this record, the attempt counts as one whose process has died.
             if self.engine.isStillHeld(lease) {
-                _ = try? await self.recorder.write(after: reading, under: lease, change: change)
+                await self.writeOnce { try await self.recorder.write(after: reading, under: lease, change: change) }
             }
             return
         }
@@ -264,6 +263,13 @@ final class RunOperation: Sendable {
         await self.insist {
             try await self.completion.write(completion)
             self.state.withLock { $0.isMarked = true }
+        }
+    }
+
+    /// Makes a write without which the schedule can go on, and logs its failure.
+    private func writeOnce<Reply>(_ write: () async throws -> Reply) async {
+        do { _ = try await write() } catch {
+            if !(error is CancellationError) { self.background.warn("record of a run was not written", error: error) }
         }
     }
 
@@ -298,7 +304,7 @@ final class RunOperation: Sendable {
             await self.mark(completion)
             // If the lock is not free, its holder adopts the completion record.
             if !self.state.withLock({ $0.isRecorded }) {
-                _ = try? await self.recorder.changeIfFree(self.recordEnd(ending))
+                await self.writeOnce { try await self.recorder.changeIfFree(self.recordEnd(ending)) }
             }
         }
         let state = self.state.withLock { $0 }
