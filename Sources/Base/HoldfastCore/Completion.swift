@@ -10,10 +10,13 @@ package enum Completion: String, Sendable {
 
 extension Resource {
     /// Whether a completion record can have this name.
-    package var isRecordName: Bool {
-        guard let slash = self.name.utf8.lastIndex(of: UInt8(ascii: "/")) else { return false }
-        let last = self.name.utf8[slash...].dropFirst()
-        return last.elementsEqual("done".utf8) || Self.isTime(last)
+    package var isRecordName: Bool { self.lastPart?.elementsEqual("done".utf8) == true || self.endsInTime }
+
+    /// Whether the completion record of a schedule can have this name.
+    package var endsInTime: Bool { self.lastPart.map { Self.isTime($0) } ?? false }
+
+    private var lastPart: Substring.UTF8View? {
+        self.name.utf8.lastIndex(of: UInt8(ascii: "/")).map { self.name.utf8[$0...].dropFirst() }
     }
 
     /// Returns whether a text is a time of a schedule, such as `2026-12-18T03:00:00Z`.
@@ -41,12 +44,15 @@ extension OwnerID {
         Self.standbySerials.lowerBound + serial % UInt64(Self.standbySerials.count)
     }
 
+    /// Whether the owner waits only to take over, so that its wait is no delay.
+    package var isStandby: Bool { Self.standbySerials.contains(self.serial) }
+
     /// Whether the owner runs a scheduled job or waits to, so that its label is the time of the run.
     fileprivate var isOfSchedule: Bool { self.label.map { Resource.isTime($0.utf8) } ?? false }
 
     /// Returns whether the owner waits only to take over from a leader, or from a holder that runs the same job.
     fileprivate func standsBy(behind holder: Holder?) -> Bool {
-        guard self.isOfSchedule else { return Self.standbySerials.contains(self.serial) }
+        guard self.isOfSchedule else { return self.isStandby }
         return holder.map { $0.owner?.isOfSchedule == true } ?? true
     }
 }

@@ -64,7 +64,7 @@ package struct ClientLocks: Sendable {
         switch reply.content {
         case .granted(let token):
             let grant = try await self.accept(token, for: request, sentAt: reply.sentAt)
-            let waited = started.duration(to: self.engine.now)
+            let waited = request.owner.isStandby ? .zero : started.duration(to: self.engine.now)
             self.engine.observe(.acquired(.init(grant: grant, path: wait.path, waited: waited)))
             return .held(grant)
         case .waiting(let waiting): return .waiting(waiting)
@@ -116,7 +116,7 @@ package struct ClientLocks: Sendable {
         outcome: LockEvent.Failure.Outcome,
         since started: Engine.Instant
     ) {
-        let waited = started.duration(to: self.engine.now)
+        let waited = request.owner.isStandby ? .zero : started.duration(to: self.engine.now)
         self.engine.observe(
             .notAcquired(
                 .init(resource: request.resource, mode: request.mode, outcome: outcome, waited: waited, error: nil)

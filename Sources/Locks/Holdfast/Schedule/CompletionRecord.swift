@@ -43,13 +43,7 @@ struct CompletionRecord: Sendable {
     ///
     /// - Throws: ``LockError`` if the store cannot tell.
     func read() async throws -> Completion? {
-        let holder =
-            if let records = self.locks.engine.records {
-                try await records.record(at: self.resource)
-            } else {
-                try await self.locks.holders(of: self.resource).first
-            }
-        guard let kind = holder?.completion else { return nil }
+        guard let kind = try await self.locks.completion(at: self.resource) else { return nil }
         // Without the copy, the record still lasts as long as the session of its writer.
         if self.endsWithProcess { _ = try? await self.send(kind) }
         return kind
@@ -104,6 +98,14 @@ struct CompletionRecord: Sendable {
         let reply = try await engine.store.acquire(request)
         if case .granted = reply { try await (engine.store as? any DetachableStore)?.detach(request.key) }
         return reply.isRecorded
+    }
+}
+
+extension LockService {
+    /// Returns what the completion record of a name says; `nil` if the name is free, or held as a lock.
+    func completion(at name: Resource) async throws -> Completion? {
+        if let records = self.engine.records { return try await records.record(at: name)?.completion }
+        return try await self.holders(of: name).first?.completion
     }
 }
 

@@ -48,10 +48,8 @@ extension LockService {
         let completion = try CompletionRecord(of: resource, suffix: "done", retention: retention, on: self)
         if try await completion.isSet(waitingAtMost: options.waitLimit) { return nil }
         let recorded = Mutex<Result?>(nil)
-        // The lock must not be the record of another name.
-        let lock = resource.isRecordName ? try resource.appending("once") : resource
         do {
-            return try await self.withLock(lock, options: options) { lease in
+            return try await self.excludingOthers(from: resource, options: options) { lease in
                 // Another may have done it while this one waited.
                 if try await completion.isSet(waitingAtMost: nil) { return nil }
                 try lease.checkValid()
@@ -66,6 +64,20 @@ extension LockService {
             // The lock was lost after the work.
             if let result = recorded.withLock({ $0 }) { return result }
             throw error
+        }
+    }
+
+    /// Runs the work of a name under its lock, which must not be the record of another name.
+    private func excludingOthers<Result: Sendable>(
+        from name: Resource,
+        options: LockOptions,
+        _ work: @escaping @Sendable (Lease) async throws -> Result
+    ) async throws -> Result {
+        guard name.isRecordName else { return try await self.withLock(name, options: options, work) }
+        return try await self.withLock(name.appending("once"), options: options) { lease in
+            // Earlier versions lock the name itself. They would take a holder of `NAME/done` for the record of NAME.
+            guard name.endsInTime, try await self.completion(at: name) == nil else { return try await work(lease) }
+            return try await self.withLock(name, options: options, work)
         }
     }
 

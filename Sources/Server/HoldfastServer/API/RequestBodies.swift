@@ -6,6 +6,7 @@ import HoldfastCore
 struct AcquireBody: Decodable {
     static let names: Set = [
         "name", "request", "mode", "lease", "wait", "label", "priority", "barging", "lock_delay", "owner", "holding",
+        "standby",
     ]
 
     let name: Resource
@@ -18,6 +19,8 @@ struct AcquireBody: Decodable {
     let fairness: LockRequest.Fairness
     let lockDelay: Duration
     let owner: String?
+    /// Whether the request waits to become a leader.
+    let isStandby: Bool
     /// The ids of the requests whose locks the owner holds meanwhile.
     let holding: [RequestID]
 
@@ -34,6 +37,7 @@ struct AcquireBody: Decodable {
         self.fairness = try fields.flag("barging") == true ? .barging : .fair
         self.lockDelay = try fields.duration("lock_delay") ?? .zero
         self.owner = try fields.text("owner")
+        self.isStandby = try fields.flag("standby") == true
         self.holding = try (fields.strings("holding") ?? []).map { text in
             guard let id = RequestFields.requestID(in: text) else {
                 throw Problem.invalid("holding must list the ids of requests")
@@ -50,7 +54,7 @@ struct AcquireBody: Decodable {
             id: caller.storeID(of: id),
             resource: self.name,
             mode: self.mode,
-            owner: caller.owner(of: id, named: self.owner, label: self.label),
+            owner: caller.owner(of: id, named: self.owner, label: self.label, isStandby: self.isStandby),
             lease: self.lease,
             lockDelay: self.lockDelay,
             priority: self.priority,
@@ -66,7 +70,10 @@ struct HoldStreamBody: Decodable {
     private(set) var lock: AcquireBody
 
     init(from decoder: any Decoder) throws {
-        let fields = try RequestFields(from: decoder, known: ["name", "request", "mode", "lease", "wait", "label"])
+        let fields = try RequestFields(
+            from: decoder,
+            known: ["name", "request", "mode", "lease", "wait", "label", "standby"]
+        )
         self.lock = try AcquireBody(fields)
         self.lock.wait = try fields.duration("wait") ?? Limits.maximumWait
     }

@@ -102,8 +102,9 @@ struct Caller: Sendable {
     ///   - name: What the client calls the worker that makes the request. All requests of one worker have the same owner,
     ///     so that deadlocks among them are found. Without a name, each request has an owner of its own.
     ///   - label: A description for people.
+    ///   - isStandby: Whether the request waits to become a leader; the owner of a named worker stays the same.
     /// - Returns: The owner.
-    func owner(of id: RequestID, named name: String?, label: String?) -> OwnerID {
+    func owner(of id: RequestID, named name: String?, label: String?, isStandby: Bool = false) -> OwnerID {
         // The number is visible to everybody, so it must not tell the id, which is a secret.
         let text = name.map { "\(self.client.name)\n\($0)" } ?? id.secret
         let process = ProcessIdentity(
@@ -113,7 +114,11 @@ struct Caller: Sendable {
             started: 0,
             program: self.program
         )
-        return OwnerID(process: process, serial: 0, label: label)
+        return OwnerID(
+            process: process,
+            serial: isStandby && name == nil ? OwnerID.standby(serial: 0) : 0,
+            label: label
+        )
     }
 
     /// Reads a big-endian number.

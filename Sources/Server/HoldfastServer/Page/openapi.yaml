@@ -223,7 +223,7 @@ paths:
       operationId: leader
       tags: [state]
       summary: Name the leader of an election.
-      description: To stand for election, acquire the name of the election, with your own name as `label`.
+      description: To stand for election, acquire the name of the election, with `standby` and your own name as `label`.
       parameters: [{ $ref: "#/components/parameters/Name" }]
       responses:
         "200":
@@ -520,6 +520,7 @@ components:
           maximum: 100
           default: 0
           description: By how many seconds the request is moved forward in the queue.
+        standby: { type: boolean, default: false, description: "You wait to become a leader, and are not listed as a waiter. No effect with `owner`." }
         barging: { type: boolean, default: false, description: Take the lock when it is free and do not queue; faster, not fair. }
         lock_delay:
           description: How long nobody can acquire the lock after you vanished; 60 s at most.
@@ -551,6 +552,7 @@ components:
           $ref: "#/components/schemas/Wait"
           description: How long to wait for the lock; without a limit if it is missing.
         label: { type: string }
+        standby: { type: boolean, default: false, description: "You wait to become a leader, and are not listed as a waiter." }
     Hold:
       type: object
       required: [state, name, request, fencing_token, mode, expires_in_s, renew_every_s, waited_s]

@@ -128,6 +128,26 @@ struct LockAPITests {
         }
     }
 
+    @Test("A candidate that stands by is no waiter, and takes over")
+    func standby() async throws {
+        try await withServer { client in
+            let held = try await Self.send(
+                #"{"name":"a","lease":600,"standby":true}"#,
+                to: "/locks/acquire",
+                over: client
+            )
+            let id = String(repeating: "7f", count: 16)
+            let standby = #"{"name":"a","wait":0.05,"standby":true,"request":"\#(id)"}"#
+            for body in [standby, #"{"name":"a","wait":0.05,"label":"blocked"}"#] {
+                #expect(try await Self.send(body, to: "/locks/acquire", over: client).status == 202)
+            }
+            try await eventually { try await Self.locks(over: client).first?.waiters.map(\.label) == ["blocked"] }
+            let hold = #"{"holds":[{"name":"a","request":"\#(held.answer.request ?? "")"}]}"#
+            #expect(try await Self.send(hold, to: "/holds/release", over: client).status == 200)
+            #expect(try await Self.send(standby, to: "/locks/acquire", over: client).status == 200)
+        }
+    }
+
     @Test("A lock is held as long as its connection is open")
     func hold() async throws {
         try await withServer { client in
