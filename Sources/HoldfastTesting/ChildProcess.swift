@@ -148,3 +148,14 @@ package final class ChildProcess: Sendable {
         }
     }
 }
+
+extension ChildProcess {
+    /// Runs a shell script to its end.
+    ///
+    /// - Throws: ``LockError`` if it fails.
+    package static func shell(_ script: String) async throws {
+        let child = try ChildProcess("/bin/sh", arguments: ["-ec", script])
+        while !child.hasExited { try await Task.sleep(for: .milliseconds(5)) }
+        guard child.status == 0 else { throw LockError(.storeUnavailable, "\(script): \(child.report)") }
+    }
+}

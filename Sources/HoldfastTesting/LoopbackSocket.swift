@@ -8,7 +8,7 @@ package struct LoopbackSocket {
     private let descriptor: Int32
     private var buffer: [UInt8] = []
 
-    init(port: UInt16, patience: Duration) throws {
+    package init(port: UInt16, patience: Duration) throws {
         self.descriptor = try Self.connection(to: port)
         var limit = timeval(tv_sec: Int(patience.components.seconds), tv_usec: 0)
         setsockopt(self.descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
@@ -58,15 +58,15 @@ package struct LoopbackSocket {
         return result == 0 ? UInt16(bigEndian: address.sin_port) : nil
     }
 
-    func close() { HoldfastSystem.close(self.descriptor) }
+    package func close() { HoldfastSystem.close(self.descriptor) }
 
-    func write(_ bytes: [UInt8]) throws {
+    package func write(_ bytes: [UInt8]) throws {
         guard SystemSocket.sendAll(bytes, on: self.descriptor) else {
             throw LockError(.storeUnavailable, "the server closed the connection")
         }
     }
 
-    mutating func line() throws -> String {
+    package mutating func line() throws -> String {
         while true {
             if let end = self.buffer.firstIndex(of: UInt8(ascii: "\n")) {
                 let line = String(decoding: self.buffer[..<end].dropLast(), as: UTF8.self)

@@ -77,6 +77,7 @@ public final class ZooKeeperServer: Sendable {
         return [
             java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx192m", "-Dzookeeper.forceSync=no",
             "-Dreadonlymode.enabled=\(member?.readsAlone ?? false)", "-Dzookeeper.admin.enableServer=false",
+            "-Dzookeeper.enforceQuota=true",
             "-cp", classPath, "org.apache.zookeeper.server.quorum.QuorumPeerMain", "\(directory)/zoo.cfg",
         ]
     }
@@ -152,6 +153,15 @@ public final class ZooKeeperServer: Sendable {
     /// - Returns: The reply.
     /// - Throws: ``LockError`` when the server does not answer.
     public func command(_ word: String) throws -> String { try Self.command(word, port: self.port) }
+
+    /// Runs commands of ZooKeeper's own client, such as `setquota -N 1 /locks`.
+    package func execute(_ commands: String...) async throws {
+        let (java, classPath) = try Self.installation()
+        try await ChildProcess.shell(
+            "echo '\(commands.joined(separator: "\n"))\nquit' | '\(java)' -XX:TieredStopAtLevel=1 -cp '\(classPath)' "
+                + "org.apache.zookeeper.ZooKeeperMain -server \(self.hosts)"
+        )
+    }
 
     private static func command(_ word: String, port: UInt16) throws -> String {
         var socket = try LoopbackSocket(port: port, patience: Self.patience)

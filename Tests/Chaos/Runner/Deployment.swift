@@ -5,6 +5,7 @@ import HoldfastPostgres
 import HoldfastRedis
 import HoldfastSQLiteLocks
 import HoldfastSupport
+import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastZooKeeper
 
@@ -19,7 +20,8 @@ enum StoreKind: String, Sendable, CaseIterable {
     /// Starts the servers.
     func deploy(in directory: String) async throws -> any Deployment {
         switch self {
-        case .sqlite: SQLiteDeployment(directory: directory)
+        case .sqlite:
+            SQLiteDeployment(directory: directory, disk: SQLiteDisk.isAvailable ? try await SQLiteDisk() : nil)
         case .redis: try await RedisDeployment()
         case .majority: try await MajorityDeployment()
         case .sentinel: try await SentinelDeployment()
@@ -62,6 +64,17 @@ struct ServerFault {
     let cause: (_ duration: Duration, _ choice: Int) async throws -> Void
 }
 
+extension ServerFault {
+    /// A state that is switched on, and off again.
+    static func state(_ name: String, set: @escaping (_ isOn: Bool) async throws -> Void) -> ServerFault {
+        ServerFault(name: name) { duration, _ in
+            try await set(true)
+            try await Task.sleep(for: duration)
+            try await set(false)
+        }
+    }
+}
+
 /// The servers of one run, which end with this value.
 protocol Deployment {
     /// The name in the table.
@@ -101,12 +114,21 @@ extension Deployment {
     }
 }
 
-/// A lock file and a cache directory, for which the workers are all that can fail.
+/// A lock file and a cache directory.
 struct SQLiteDeployment: Deployment {
     let title = "SQLite"
     let directory: String
+    /// The disk of the lock file; without it, only the workers fail.
+    let disk: SQLiteDisk?
 
-    func url(through ports: [UInt16]) -> String? { "sqlite:\(self.directory)/locks.db" }
+    var faults: [ServerFault] {
+        guard let disk = self.disk else { return [] }
+        return [
+            .state("the disk is full", set: disk.setFull), .state("the files are read-only", set: disk.setReadOnly),
+        ]
+    }
+
+    func url(through ports: [UInt16]) -> String? { "sqlite:" + (self.disk?.file ?? "\(self.directory)/locks.db") }
     func tier(through ports: [UInt16]) -> String? { "\(self.directory)/cache" }
 }
 

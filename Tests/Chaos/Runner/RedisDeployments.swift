@@ -71,6 +71,15 @@ extension RedisServers {
         }
     }
 
+    /// The masters refuse writes and keep their roles, as those do that are cut off from their replicas.
+    fileprivate var tooFewReplicas: ServerFault {
+        .state("the masters are read-only") { isOn in
+            for server in self.servers {
+                try server.execute("CONFIG", "SET", "min-replicas-to-write", isOn ? "9" : "0")
+            }
+        }
+    }
+
     fileprivate var restartReplica: ServerFault {
         ServerFault(name: "a replica is killed") { duration, choice in
             try await self.servers.filter { !$0.isMaster }.pick(1, by: choice).down {
@@ -180,7 +189,9 @@ struct SentinelDeployment: RedisServers {
 
     var servers: [RedisServer] { self.group.servers }
     var faults: [ServerFault] {
-        self.failovers { _ in try self.group.master() } + [self.restartReplica, self.cutConnections, self.fullMemory]
+        self.failovers { _ in try self.group.master() } + [
+            self.restartReplica, self.cutConnections, self.fullMemory, self.tooFewReplicas,
+        ]
     }
 
     func url(through ports: [UInt16]) -> String? { self.group.url }
@@ -221,7 +232,7 @@ struct ClusterDeployment: RedisServers {
             try await self.cluster.move(slotOf: key(choice), to: target) { try await Task.sleep(for: duration / 2) }
         }
         return self.failovers { try self.cluster.owner(of: key($0)) } + [
-            migration, self.restartReplica, self.cutConnections, self.fullMemory,
+            migration, self.restartReplica, self.cutConnections, self.fullMemory, self.tooFewReplicas,
         ]
     }
 

@@ -11,7 +11,7 @@ extension ZooKeeperServer: Server {
     }
 }
 
-/// An ensemble of three servers.
+/// An ensemble of three servers, each of which is read-only without a majority.
 struct ZooKeeperDeployment: Deployment {
     let title = "ZooKeeper ensemble of 3"
     private let ensemble: ZooKeeperEnsemble
@@ -21,7 +21,8 @@ struct ZooKeeperDeployment: Deployment {
         // By default, servers remove empty containers once a minute, and keep those that never had a child.
         let options = ["checkIntervalMs=1000", "maxNeverUsedIntervalMs=2000"].map { "-Dznode.container.\($0)" }
         setenv("JAVA_TOOL_OPTIONS", options.joined(separator: " "), 1)
-        self.ensemble = try await ZooKeeperEnsemble()
+        self.ensemble = try await ZooKeeperEnsemble(.plain, readsAlone: true)
+        try await self.ensemble.servers[0].execute("create /locks")
         self.nodesAtStart = try self.ensemble.servers[0].nodeCount
     }
 
@@ -37,19 +38,23 @@ struct ZooKeeperDeployment: Deployment {
             ),
             ("two servers are", { self.ensemble.servers.pick(2, by: $0) }),
         ]
-        return victims.flatMap { name, servers in
-            [
-                ServerFault(name: "\(name) killed") { duration, choice in
-                    try await servers(choice).down { try await Task.sleep(for: duration / 2) }
-                },
-                ServerFault(name: "\(name) paused") { duration, choice in
-                    try await servers(choice).paused { try await Task.sleep(for: duration) }
-                },
-            ]
+        let quota = ServerFault.state("the quota is full") {
+            try await self.ensemble.servers[0].execute($0 ? "setquota -N 1 /locks" : "delquota /locks")
         }
+        return [quota]
+            + victims.flatMap { name, servers in
+                [
+                    ServerFault(name: "\(name) killed") { duration, choice in
+                        try await servers(choice).down { try await Task.sleep(for: duration / 2) }
+                    },
+                    ServerFault(name: "\(name) paused") { duration, choice in
+                        try await servers(choice).paused { try await Task.sleep(for: duration) }
+                    },
+                ]
+            }
     }
 
-    func url(through ports: [UInt16]) -> String? { "zookeeper://\(self.hosts(ports))?session=3s&tick=200ms" }
+    func url(through ports: [UInt16]) -> String? { "zookeeper://\(self.hosts(ports))/locks?session=3s&tick=200ms" }
 
     func settle() async throws -> Set<UInt16> {
         try await self.require("a leader has two followers") {

@@ -5,6 +5,7 @@ import Foundation
 import HoldfastCore
 import HoldfastSQLite
 import HoldfastTestSupport
+import HoldfastTesting
 import Testing
 
 /// The embedded store on file systems that are read-only or full; mounted for the test, and only by root.
@@ -59,6 +60,15 @@ struct FileSystemTests {
         try handle.close()
         try FileManager.default.removeItem(atPath: filler)
         #expect(try await store.acquire(Make.request("room")).token != nil)
+    }
+
+    @Test(.enabled(if: SQLiteDisk.isAvailable, "only root can mount"))
+    func `schedules and elections outlast a disk that is full or read-only`() async throws {
+        let disk = try await SQLiteDisk()
+        try await StoreContract.check(
+            SQLiteLockStore(path: disk.file),
+            outlasts: [.init("a full disk", set: disk.setFull), .init("read-only files", set: disk.setReadOnly)]
+        )
     }
 
     private func run(_ program: String, _ arguments: String...) throws {

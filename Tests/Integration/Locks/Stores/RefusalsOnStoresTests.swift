@@ -6,53 +6,26 @@ import HoldfastPostgres
 import HoldfastRedis
 import HoldfastTestSupport
 import HoldfastTesting
+import HoldfastZooKeeper
 import PostgresTestSupport
-import Synchronization
 import Testing
 
 /// Each server refuses in all the ways that it can, and a schedule and an election outlast them.
 @Suite("Refusals of real servers", .timeLimit(.minutes(15)))
 struct RefusalsOnStoresTests {
-    private struct Refusal {
-        let name: String
-        /// Whether the store says that it passes; otherwise it would have failed the start.
-        var isPassing = true
-        let set: (_ isOn: Bool) async throws -> Void
-    }
+    private typealias Refusal = StoreContract.Refusal
 
-    private func outlast(_ refusals: [Refusal], on store: any LockStore) async throws {
-        var configuration = LockServiceConfiguration()
-        (configuration.lease, configuration.outageTimeout) = (.seconds(2), .milliseconds(200))
-        let locks = try LockService(store: store, configuration: configuration)
-        let steps = Mutex([0, 0])
-        let counts = { @Sendable in steps.withLock { $0 } }
-        let count = { @Sendable (index: Int) in steps.withLock { $0[index] += 1 } }
-        try await withThrowingTaskGroup(of: Void.self) { group in
-            group.addTask { try await locks.run() }
-            group.addTask {
-                try await locks.runScheduled("job", every: .interval(.seconds(1))) { _ in
-                    count(0)
+    /// Each new connection ends before the server has said anything.
+    private func brokenHandshake(at proxies: [FaultProxy]) -> Refusal {
+        Refusal("a broken handshake") { isOn in
+            for proxy in proxies {
+                if isOn {
+                    proxy.refuse()
+                    proxy.cut()
+                } else {
+                    proxy.pass()
                 }
             }
-            group.addTask {
-                try await LeaderElection("leader", on: locks).campaign { _ in
-                    count(1)
-                    try await Task.sleep(for: .milliseconds(50))
-                }
-            }
-            try await eventually { counts().allSatisfy { $0 > 0 } }
-            for refusal in refusals {
-                try await refusal.set(true)
-                try await eventually("\(refusal.name) is not shown") {
-                    locks.backgroundFailures.count { $0.error.isPassing == refusal.isPassing } == 2
-                }
-                let before = counts()
-                try await refusal.set(false)
-                try await eventually("\(refusal.name) has ended the work") {
-                    zip(counts(), before).allSatisfy { $0 > $1 } && locks.backgroundFailures.isEmpty
-                }
-            }
-            group.cancelAll()
         }
     }
 
@@ -62,24 +35,34 @@ struct RefusalsOnStoresTests {
         for _ in 0..<count { servers.append(try await RedisServer()) }
         defer { for server in servers { server.kill() } }
         let silent = try ReservedPort()
+        let proxies = try servers.map { try FaultProxy(to: $0.port, isFramed: false) }
+        var admins = try servers.map { try LoopbackSocket(port: $0.port, patience: .seconds(60)) }
+        defer { for index in admins.indices { admins[index].close() } }
         func run(_ commands: String...) throws {
-            for server in servers {
-                for command in commands { try server.execute(command.split(separator: " ").map(String.init)) }
+            for index in admins.indices {
+                for command in commands {
+                    try admins[index].write(Array("\(command)\r\n".utf8))
+                    #expect(try admins[index].line().first != "-")
+                }
             }
         }
         try run("ACL SETUSER app on >secret allkeys allchannels +@all")
-        let url = "redis://app:secret@" + servers.map { "127.0.0.1:\($0.port)" }.joined(separator: ",")
-        try await self.outlast(
-            [
-                Refusal(name: "read-only") {
+        let url = "redis://app:secret@" + proxies.map { "127.0.0.1:\($0.port)" }.joined(separator: ",")
+        try await StoreContract.check(
+            count == 1 ? RedisLockStore(url: url) : RedisQuorumLockStore(url: url + "?guard=off"),
+            outlasts: [
+                self.brokenHandshake(at: proxies),
+                Refusal("out of connections") {
+                    try run("CONFIG SET maxclients \($0 ? 1 : 100)", "CLIENT KILL USER app")
+                },
+                Refusal("read-only") {
                     try run($0 ? "REPLICAOF 127.0.0.1 \(silent.number)" : "REPLICAOF NO ONE")
                 },
-                Refusal(name: "out of memory") { try run("CONFIG SET maxmemory \($0 ? 1 : 0)") },
-                Refusal(name: "a rotated password", isPassing: false) {
+                Refusal("out of memory") { try run("CONFIG SET maxmemory \($0 ? 1 : 0)") },
+                Refusal("a rotated password", isPassing: false) {
                     try run("ACL SETUSER app resetpass >\($0 ? "other" : "secret")", "CLIENT KILL USER app")
                 },
-            ],
-            on: count == 1 ? RedisLockStore(url: url) : RedisQuorumLockStore(url: url + "?guard=off")
+            ]
         )
     }
 
@@ -92,15 +75,35 @@ struct RefusalsOnStoresTests {
             try await server.execute("ALTER ROLE \(role) \(change)")
             try await server.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '\(role)'")
         }
-        try await self.outlast(
-            [
-                Refusal(name: "read-only") { try await alter("SET default_transaction_read_only = \($0)") },
-                Refusal(name: "out of connections") { try await alter("CONNECTION LIMIT \($0 ? 0 : -1)") },
-                Refusal(name: "a rotated password", isPassing: false) {
+        let proxy = try FaultProxy(to: server.port, isFramed: false)
+        try await StoreContract.check(
+            PostgresLockStore(url: server.url(as: role, through: [proxy.port], timeout: "5s") + "&schema=\(role)"),
+            outlasts: [
+                self.brokenHandshake(at: [proxy]),
+                Refusal("read-only") { try await alter("SET default_transaction_read_only = \($0)") },
+                Refusal("out of connections") { try await alter("CONNECTION LIMIT \($0 ? 0 : -1)") },
+                Refusal("a rotated password", isPassing: false) {
                     try await alter("PASSWORD '\(role)-\($0 ? "other" : "secret")'")
                 },
-            ],
-            on: PostgresLockStore(url: server.url(as: role, timeout: "5s") + "&schema=\(role)")
+            ]
+        )
+    }
+
+    @Test("ZooKeeper")
+    func zooKeeper() async throws {
+        let (server, root) = (try await SharedServers.zooKeeper.value, "/\(SharedServers.uniqueName())")
+        let proxy = try FaultProxy(to: server.port)
+        try await server.execute("create \(root)", "create \(root)/job", "create \(root)/leader")
+        try await StoreContract.check(
+            ZooKeeperLockStore(url: "zookeeper://127.0.0.1:\(proxy.port)\(root)?session=10s&tick=200ms&timeout=5s"),
+            outlasts: [
+                self.brokenHandshake(at: [proxy]),
+                Refusal("a full quota") { try await server.execute($0 ? "setquota -N 1 \(root)" : "delquota \(root)") },
+                Refusal("no right to create", isPassing: false) { isOn in
+                    let rights = "world:anyone:\(isOn ? "rda" : "crwda")"
+                    try await server.execute("setAcl \(root)/job \(rights)", "setAcl \(root)/leader \(rights)")
+                },
+            ]
         )
     }
 }
