@@ -135,7 +135,7 @@ public struct NATSConfiguration: Sendable {
             switch setting.name {
             case "subject": self.subject = setting.value
             case "bucket": self.bucket = setting.value
-            case "size": self.bucketSize = Self.bytes(setting.value) ?? 0
+            case "size": self.bucketSize = URLText.bytes(setting.value) ?? 0
             case "replicas": self.replicas = Int(setting.value) ?? 0
             case "storage":
                 guard ["memory", "file"].contains(setting.value) else {
@@ -207,17 +207,6 @@ public struct NATSConfiguration: Sendable {
             }
         }
         return urls
-    }
-
-    /// Reads a size; its units are powers of two, as in the configuration of NATS.
-    private static func bytes(_ text: String) -> Int? {
-        let digits = text.prefix(while: \.isNumber)
-        let unit = text.dropFirst(digits.count).drop(while: \.isWhitespace).lowercased()
-        let shifts = [
-            "": 0, "b": 0, "k": 10, "kb": 10, "kib": 10, "m": 20, "mb": 20, "mib": 20, "g": 30, "gb": 30, "gib": 30,
-        ]
-        guard let number = Int(digits), let shift = shifts[unit], number <= Int.max >> shift else { return nil }
-        return number << shift
     }
 
     /// Returns an error for an address or setting that cannot be used.

@@ -6,7 +6,7 @@ import Synchronization
 
 /// A connection of libpq, which one thread at a time may use.
 ///
-/// Only ``init(_:)`` blocks.
+/// Only ``init(_:)`` and ``resolve(_:)`` block.
 package final class Libpq: @unchecked Sendable {
     /// Set by a warning that a commit has not waited for its standby.
     private final class Warnings: Sendable { let isUnconfirmed = Atomic(false) }
@@ -24,6 +24,14 @@ package final class Libpq: @unchecked Sendable {
     /// Returns the values in a URL by their names; `nil` if it is invalid.
     static func parse(_ url: String) -> [String: String]? { unsafe Self.take(PQconninfoParse(url, nil)) }
 
+    /// Returns the values of a URL together with those of the environment and the service file, without connecting.
+    static func resolve(_ url: String) -> [String: String] {
+        // libpq merges them only for a connection, which it gives up at a value that it does not know.
+        let handle = Self.open(["dbname": url, "sslmode": "unknown"])
+        defer { unsafe PQfinish(handle.pointer) }
+        return unsafe Self.take(PQconninfo(handle.pointer)) ?? [:]
+    }
+
     private static func take(_ options: UnsafeMutablePointer<PQconninfoOption>?) -> [String: String]? {
         guard let first = unsafe options else { return nil }
         defer { unsafe PQconninfoFree(first) }
@@ -36,14 +44,10 @@ package final class Libpq: @unchecked Sendable {
         return values
     }
 
-    /// Connects, which blocks: only then does libpq pass over silent hosts.
-    ///
-    /// Later values replace earlier ones, unless they are empty.
-    init(_ values: KeyValuePairs<String, String>) throws(PostgresFailure) {
+    private static func open(_ values: KeyValuePairs<String, String>) -> Handle {
         let texts = values.flatMap { [$0.key, $0.value] }
         let bytes = texts.flatMap(\.utf8CString)
-        let start = ContinuousClock.now
-        self.handle = unsafe bytes.withUnsafeBufferPointer { buffer in
+        return unsafe bytes.withUnsafeBufferPointer { buffer in
             var (names, values): ([UnsafePointer<CChar>?], [UnsafePointer<CChar>?]) = unsafe ([], [])
             var offset = 0
             for (index, text) in texts.enumerated() {
@@ -53,6 +57,14 @@ package final class Libpq: @unchecked Sendable {
             }
             return unsafe Handle(pointer: PQconnectdbParams(names + [nil], values + [nil], 1))
         }
+    }
+
+    /// Connects, which blocks: only then does libpq pass over silent hosts.
+    ///
+    /// Later values replace earlier ones, unless they are empty.
+    init(_ values: KeyValuePairs<String, String>) throws(PostgresFailure) {
+        let start = ContinuousClock.now
+        self.handle = Self.open(values)
         if unsafe PQstatus(self.handle.pointer) != CONNECTION_OK {
             try self.logInAgain(isQuick: start.duration(to: .now) < .seconds(1))
         }
@@ -94,8 +106,8 @@ package final class Libpq: @unchecked Sendable {
         throw PostgresFailure(message, ofLogin: unsafe Self.text(PQerrorMessage(self.handle.pointer)))
     }
 
-    /// The values of the URL, with those of the environment and the service file.
-    var options: [String: String] { unsafe Self.take(PQconninfo(self.handle.pointer)) ?? [:] }
+    /// The host and the port that have answered, as the URL names them.
+    var server: [String] { unsafe [Self.text(PQhost(self.handle.pointer)), Self.text(PQport(self.handle.pointer))] }
 
     var socket: Int32 { unsafe PQsocket(self.handle.pointer) }
 
@@ -142,14 +154,14 @@ package final class Libpq: @unchecked Sendable {
         return nil
     }
 
-    /// Discards the notifications that have arrived, and returns whether there were any.
-    func takeNotifications() -> Bool {
-        var hasAny = false
+    /// Returns the channels of the notifications that have arrived.
+    func takeNotifications() -> Set<String> {
+        var channels: Set<String> = []
         while let notification = unsafe PQnotifies(self.handle.pointer) {
+            channels.insert(unsafe Self.text(notification.pointee.relname))
             unsafe PQfreemem(notification)
-            hasAny = true
         }
-        return hasAny
+        return channels
     }
 
     private var lastFailure: PostgresFailure {

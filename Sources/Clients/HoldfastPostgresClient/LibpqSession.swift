@@ -18,7 +18,7 @@ package final class LibpqSession: PostgresSession {
         var caller: CheckedContinuation<Outcome, Never>?
         var hasUnsent = false
         var end: PostgresFailure?
-        var onNotification: (@Sendable () -> Void)?
+        var onNotification: [String: @Sendable () -> Void] = [:]
     }
 
     private let state = Mutex(State())
@@ -26,25 +26,27 @@ package final class LibpqSession: PostgresSession {
     private let wakeUp: (reading: Int32, writing: Int32)
     /// Whether the user has named this server for notifications, so that a pooler in front of it is no obstacle.
     private let isForListening: Bool
+    /// What begins each transaction.
+    private let preamble: String
 
     /// Connects to the first server of a URL that accepts writes.
-    package init(_ url: PostgresURL, isForListening: Bool = false) async throws(PostgresFailure) {
+    package convenience init(_ url: PostgresURL) async throws(PostgresFailure) {
+        try await self.init(PrimarySearch(url.endpoint, timeout: url.settings.timeout), isForListening: false)
+    }
+
+    init(_ search: PrimarySearch, isForListening: Bool) async throws(PostgresFailure) {
         var ends: [Int32] = [-1, -1]
         guard unsafe pipe(&ends) == 0 else { throw PostgresFailure("this process has no free file descriptor") }
         for end in ends { _ = (fcntl(end, F_SETFD, FD_CLOEXEC), fcntl(end, F_SETFL, O_NONBLOCK)) }
         self.wakeUp = (ends[0], ends[1])
-        self.isForListening = isForListening && url.listener != nil
-        let text = isForListening ? url.listener ?? url.connection : url.connection
-        // A name can have a second address.
-        let limit = Int64(url.hosts + 1) * url.secondsPerHost
+        self.isForListening = isForListening
+        // A statement that this client has given up would keep its connection on the server while it waits for a table.
+        self.preamble =
+            "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; "
+            + "SET LOCAL statement_timeout = \(search.timeout.millisecondsRoundedUp + 100); "
         let outcome = await withCheckedContinuation { caller in
             self.state.withLock { $0.caller = caller }
-            DispatchQueue(label: "holdfast.postgres").async { self.serve(text, secondsPerHost: url.secondsPerHost) }
-            // libpq has no limit for looking up a name.
-            DispatchQueue.global().asyncAfter(deadline: .now() + .seconds(Int(limit))) { [weak self] in
-                guard self?.state.withLock({ $0.connection == nil }) == true else { return }
-                self?.end(PostgresFailure("there is no connection after \(Duration.seconds(limit).brief)"))
-            }
+            DispatchQueue(label: "holdfast.postgres").async { self.serve(search) }
         }
         _ = try outcome.get()
     }
@@ -54,13 +56,13 @@ package final class LibpqSession: PostgresSession {
     package var isClosed: Bool { self.state.withLock { $0.end != nil } }
 
     package func query(_ statement: String) async throws -> [String] {
-        try await self.send("SET TRANSACTION ISOLATION LEVEL READ COMMITTED; " + statement)
+        try await self.send(self.preamble + statement)
     }
 
     package func listen(to channel: String, onNotification: @escaping @Sendable () -> Void) async throws {
         // A pooler would leave the LISTEN on a connection of other clients.
         guard try await !self.isPooled() || self.isForListening else { throw PostgresFailure("a pooler is in between") }
-        self.state.withLock { $0.onNotification = onNotification }
+        self.state.withLock { $0.onNotification[channel] = onNotification }
         _ = try await self.send("LISTEN \"\(channel)\"")
     }
 
@@ -101,14 +103,25 @@ package final class LibpqSession: PostgresSession {
         }
         self.wake()
         last.caller?.resume(returning: .failure(failure))
-        last.onNotification?()
+        for notify in last.onNotification.values { notify() }
     }
 
     // MARK: - On the thread
 
-    private func serve(_ url: String, secondsPerHost: Int64) {
+    /// Ends a login that takes too long, because libpq has no limit for looking up a name.
+    private func limitLogin(toSeconds limit: Int) {
+        DispatchQueue.global().asyncAfter(deadline: .now() + .seconds(limit)) { [weak self] in
+            guard self?.state.withLock({ $0.connection == nil }) == true else { return }
+            self?.end(PostgresFailure("there is no connection after \(Duration.seconds(limit).brief)"))
+        }
+    }
+
+    private func serve(_ search: PrimarySearch) {
         do throws(PostgresFailure) {
-            let connection = try PrimarySearch(url: url, secondsPerHost: secondsPerHost).connection()
+            let plan = search.plan()
+            // A name can have a second address.
+            if plan.secondsPerHost > 0 { self.limitLogin(toSeconds: (plan.servers.count + 1) * plan.secondsPerHost) }
+            let connection = try search.connection(by: plan)
             defer { withExtendedLifetime(connection) {} }
             let socket = connection.socket
             let caller = self.state.withLock { state in
@@ -135,7 +148,7 @@ package final class LibpqSession: PostgresSession {
     /// Reads and writes what is possible now, and returns whether there is more to write; `nil` after the end.
     private func advance() throws(PostgresFailure) -> Bool? {
         var reply: (caller: CheckedContinuation<Outcome, Never>, outcome: Outcome)?
-        var onNotification: (@Sendable () -> Void)?
+        var notifications: [@Sendable () -> Void] = []
         let hasUnsent = try self.state.withLock { state throws(PostgresFailure) -> Bool? in
             guard let connection = state.connection else { return nil }
             try connection.receive()
@@ -143,14 +156,16 @@ package final class LibpqSession: PostgresSession {
             if let caller = state.caller, let outcome = connection.takeOutcome() {
                 (reply, state.caller) = ((caller, outcome), nil)
             }
-            if connection.takeNotifications() { onNotification = state.onNotification }
+            for channel in connection.takeNotifications() {
+                if let notify = state.onNotification[channel] { notifications.append(notify) }
+            }
             return state.hasUnsent
         }
         if let reply {
             NetworkMeter.postgres.received(bytes: (try? reply.outcome.get())?.reduce(0) { $0 + $1.utf8.count } ?? 0)
             reply.caller.resume(returning: reply.outcome)
         }
-        onNotification?()
+        for notify in notifications { notify() }
         return hasUnsent
     }
 }

@@ -3,9 +3,15 @@
 extension PostgresFailure {
     /// What libpq and PgBouncer say when another login does not help; neither has a code for it.
     private static let refusalsWithoutCode = [
-        "authentication failed", "does not exist", "certificate", "does not support SSL", "no such database",
-        "no such user", "unsupported startup", "invalid ", "not found",
+        "authentication failed", "does not exist", "certificate", Self.noTLS, "no such database",
+        "no such user", "unsupported startup", "invalid ", "not found", "private key", "channel binding",
+        "service file", "could not match", "could not parse", "is too long", "encryption required", "requirepeer",
+        "method requirement",
     ]
+    private static let noTLS = "does not support SSL"
+
+    /// Whether the server has answered that it has no TLS; the text of a certificate cannot pass for that.
+    var lacksTLS: Bool { self.description.hasSuffix("\(Self.noTLS), but SSL was required") }
 
     /// Creates the failure of a login.
     ///
@@ -19,13 +25,20 @@ extension PostgresFailure {
         let states = attempts.map(Self.state(in:))
         let isRefused =
             switch states.last ?? nil {
-            // After a broken handshake libpq tries without TLS, which `pg_hba.conf` may forbid.
-            case Self.loginRefused?: states.count < 2 || states[states.count - 2] != nil
+            // After a broken handshake or at a full server, libpq tries without TLS, which `pg_hba.conf` may forbid.
+            case Self.loginRefused?:
+                states.count < 2 || states[states.count - 2].map { PostgresFailure("", state: $0).isRefusal } == true
             // PgBouncer has this one state for all errors.
             case nil, "08P01"?: Self.refusalsWithoutCode.contains { report.contains($0) }
             case let state?: PostgresFailure("", state: state).isRefusal
             }
-        if isRefused { self.init(message, state: Self.loginRefused) } else { self.init(message) }
+        if isRefused {
+            self.init(message, state: Self.loginRefused)
+        } else if states.contains(Self.serverFull) {
+            self.init(message, state: Self.serverFull)
+        } else {
+            self.init(message)
+        }
     }
 
     private static func state(in line: Substring) -> String? {

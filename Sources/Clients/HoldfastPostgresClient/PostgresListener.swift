@@ -56,7 +56,9 @@ package final class PostgresListener: Sendable {
             defer { state.nextAttempt = state.nextAttempt ?? .now }
             return state.nextAttempt == nil
         }
-        if self.pool.settings.listens, isUrgent || !isFirst { await self.keepListening() }
+        if let connection = self.pool.connections.listening, isUrgent || !isFirst {
+            await self.keepListening(on: connection)
+        }
         let (stream, sleeper) = AsyncStream.makeStream(of: Void.self)
         defer { self.state.withLock { ($0.isWoken, $0.sleeper) = (false, nil) } }
         let isWoken = self.state.withLock { state in
@@ -76,19 +78,17 @@ package final class PostgresListener: Sendable {
     }
 
     /// Gives up a connection that is deaf, connects if that is due, and tests a connection that is new or silent.
-    private func keepListening() async {
+    private func keepListening(on connection: ListeningConnection) async {
         let now = ContinuousClock.now
         var state = self.state.withLock { $0 }
         if state.session?.isClosed == true || state.probedAt.map({ now > $0 + self.pool.settings.timeout }) == true {
+            state.session?.close()
             return self.disconnect()
         }
         if state.session == nil {
             guard state.nextAttempt ?? now <= now else { return }
             do {
-                let session = try await self.pool.open(isForListening: true)
-                try await session.call(within: self.pool.settings.timeout) {
-                    try await $0.listen(to: self.channel) { [weak self] in self?.hear() }
-                }
+                guard let session = try await connection.add(self, to: self.channel) else { return }
                 self.state.withLock { ($0.session, $0.heardAt, $0.failure) = (session, nil, nil) }
                 state.heardAt = nil
             } catch {
@@ -102,7 +102,8 @@ package final class PostgresListener: Sendable {
         _ = try? await self.pool.query("SELECT pg_catalog.pg_notify(\(self.channel.sqlLiteral), '')::text")
     }
 
-    private func hear() {
+    /// Notes a notification, or the end of the session.
+    func hear() {
         self.state.withLock { state in
             (state.heardAt, state.probedAt) = (.now, nil)
             if state.session?.isClosed == false { state.pauses.reset() }
@@ -110,7 +111,9 @@ package final class PostgresListener: Sendable {
         self.wake()
     }
 
-    private func disconnect() {
+    /// Polls from now on, and listens again after a pause.
+    func disconnect() {
+        defer { self.wake() }
         // The session is closed after the lock is released, because it can call `hear`.
         _ = self.state.withLock { state in
             var generator = SystemRandomNumberGenerator()

@@ -18,7 +18,7 @@ public protocol PostgresSession: Sendable {
     /// - Throws: ``PostgresFailure`` with the SQLSTATE for an error of the server; any error if the connection fails.
     func query(_ statement: String) async throws -> [String]
 
-    /// Runs `LISTEN`, for the rest of the session.
+    /// Runs `LISTEN`, for the rest of the session, which can have several channels.
     ///
     /// - Parameters:
     ///   - channel: The name of the channel, to be quoted as an identifier.
@@ -50,6 +50,11 @@ public struct PostgresFailure: Error, Sendable, CustomStringConvertible {
     /// The state of a login that the server or the client has refused.
     static let loginRefused = "28000"
 
+    /// The state of a login for which the server, the database or the role has no connection left.
+    static let serverFull = "53300"
+
+    var isServerFull: Bool { self.state == Self.serverFull }
+
     /// Whether the schema or a function is missing.
     package var isNotInstalled: Bool { ["3F000", "42883"].contains(self.state) }
 
@@ -60,6 +65,7 @@ public struct PostgresFailure: Error, Sendable, CustomStringConvertible {
     ///
     /// A server that has become read-only is no longer the one to talk to. A standby refuses unlogged tables with `0A000`.
     package var endsSession: Bool {
-        self.state.hasPrefix("08") || self.state.hasPrefix("57P") || ["25006", "0A000"].contains(self.state)
+        self.state.hasPrefix("08") || self.state.hasPrefix("57P")
+            || ["25006", "0A000", Self.serverFull].contains(self.state)
     }
 }

@@ -16,10 +16,18 @@ public struct PostgresSettings: Sendable, Hashable {
     public var timeout: Duration = .seconds(2)
     /// Whether missing tables and functions are created at their first use; `install=no` in a URL.
     public var installs = true
-    /// Whether to listen for notifications, on a further connection; `listen=no` in a URL.
+    /// The largest number of connections, 4 by default, and from 2 to 100; `pool_size=` in a URL.
+    ///
+    /// Of 3 or more, one is for notifications.
+    public var poolSize = 4
+    /// Whether to listen for notifications, on one of the connections; `listen=no` in a URL.
     ///
     /// Without them, Holdfast polls.
     public var listens = true
+    /// The most bytes of cached entries, at least 1 MB; `cache_size=` in a URL.
+    ///
+    /// With `nil`, the limit is the one that another program of the schema has set within the last hour, or else 256 MiB.
+    public var cacheSize: Int?
 
     /// Creates the default settings.
     public init() {}
@@ -29,8 +37,14 @@ public struct PostgresSettings: Sendable, Hashable {
         guard isPlain, (1...48).contains(self.schema.count) else {
             throw LockError(.invalidArgument, "the name of a schema has 1 to 48 ASCII letters, digits, _ and -")
         }
+        guard (2...100).contains(self.poolSize) else {
+            throw LockError(.invalidArgument, "the pool_size of PostgreSQL must be a number from 2 to 100")
+        }
         guard (Duration.milliseconds(1) ... .seconds(86_400)).contains(self.timeout) else {
             throw LockError(.invalidArgument, "the timeout of PostgreSQL must be from 1ms to 24h")
+        }
+        guard self.cacheSize ?? .max >= 1_000_000 else {
+            throw LockError(.invalidArgument, "the size of the cache in PostgreSQL must be at least 1MB")
         }
     }
 }

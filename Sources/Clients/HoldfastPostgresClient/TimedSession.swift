@@ -21,7 +21,11 @@ final class TimedSession: Sendable {
     private let session: any PostgresSession
     private let state = Mutex(State())
 
-    init(_ session: any PostgresSession) { self.session = session }
+    init(opening connect: PoolConnections.Connect) async throws(PostgresFailure) {
+        do { self.session = try await connect() } catch {
+            throw error as? PostgresFailure ?? PostgresFailure("\(error)")
+        }
+    }
 
     deinit { self.session.close() }
 
@@ -42,6 +46,8 @@ final class TimedSession: Sendable {
             throw error as? PostgresFailure ?? PostgresFailure("\(error)")
         }
     }
+
+    func close() { self.session.close() }
 
     /// Replaces the deadline.
     func close(after limit: Duration?) {

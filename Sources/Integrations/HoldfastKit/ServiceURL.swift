@@ -61,7 +61,8 @@ package enum ServiceURL: Sendable {
             }
             self = .redis(url: text)
         case "redis", "rediss": self = .redis(url: try Self.server(text, after: rest))
-        case "postgres", "postgresql": self = .postgres(url: text)
+        case "postgres", "postgresql", "postgres+tcp", "postgresql+tcp", "postgres+uds", "postgresql+uds":
+            self = .postgres(url: text)
         case "file":
             guard let path = try Self.path(String(rest.dropLast(rest.hasSuffix("/") ? 1 : 0)), scheme: scheme) else {
                 throw Problem(description: "the URL of the file cache has no directory; use file:/DIRECTORY")

@@ -32,6 +32,17 @@ package enum URLText {
         PercentEncoding.decode(Substring(text)).flatMap { $0.utf8.contains(0) ? nil : $0 }
     }
 
+    /// Reads a size such as `256MB`; its units are powers of two, as in the settings of PostgreSQL and NATS.
+    package static func bytes(_ text: String) -> Int? {
+        let digits = text.prefix(while: \.isNumber)
+        let unit = text.dropFirst(digits.count).drop(while: \.isWhitespace).lowercased()
+        let shifts = [
+            "": 0, "b": 0, "k": 10, "kb": 10, "kib": 10, "m": 20, "mb": 20, "mib": 20, "g": 30, "gb": 30, "gib": 30,
+        ]
+        guard let number = Int(digits), let shift = shifts[unit], number <= Int.max >> shift else { return nil }
+        return number << shift
+    }
+
     /// Reads the duration of a setting: a ``DurationText`` of up to 24 h, rounded down to milliseconds.
     package static func duration(_ text: String) -> Duration? {
         guard let milliseconds = try? DurationText.milliseconds(text), milliseconds <= 86_400_000 else { return nil }

@@ -17,6 +17,8 @@ struct LoginFailureTests {
             (["FATAL:  57P03: das Datenbanksystem startet"], false),
             (["Connection refused\n\tIs the server running?", "FATAL:  28P01: falsch"], true),
             ([Self.noEntry], true), ([Self.noEntry, Self.noEntry], true), ([Self.cut, Self.noEntry], false),
+            (["FATAL:  53300: zu viele Verbindungen", Self.noEntry], false),
+            (["private key file \"k\" has group or world access"], true),
             ([Self.cut], false), (["SSL error: certificate verify failed"], true),
             (["FATAL:  08P01: SASL authentication failed"], true),
             (["FATAL:  08P01: no more connections allowed (max_client_conn)"], false),

@@ -11,10 +11,32 @@ struct URLTests {
         ("\u{FEFF}\"PostgreSQL://u@db:5433/shop?sslmode=require&password=canary\"\r\n", "postgres://db:5433/shop"),
         ("postgres://u:can%40ary@a:1,[::1]:2/shop?schema=Jobs", "postgres://a:1,[::1]:2/shop?schema=Jobs"),
         ("postgres:///shop?host=/run/postgresql&user=me@example.com", "postgres://%2Frun%2Fpostgresql/shop"),
-        ("postgres://u@db", "postgres://db/u"),
+        ("postgres://u@db", "postgres://db/u"), ("postgresql+tcp://u:canary@db:5433/shop/", "postgres://db:5433/shop"),
+        (
+            "postgres+uds://u:canary@localhost/run/a:b/.s.PGSQL.5433?schema=x#shop",
+            "postgres://%2Frun%2Fa:b:5433/shop?schema=x"
+        ),
     ])
     func `a URL is shown without its login`(url: String, shown: String) throws {
         #expect(try PostgresPool(url: url).description == shown)
+    }
+
+    @Test(arguments: [
+        ("postgres://db/x?tlsmode=require", "sslmode=verify-full", false),
+        ("postgres+tcp://db/x?sslmode=require", "sslmode=verify-full", false),
+        ("postgres://db/x?ssl=false&SSLMode=verify-ca", "sslmode=verify-full", false),
+        ("postgres://db/x?tls=true", "sslmode=verify-full", true), ("postgres+tcp://db/x", "sslmode=verify-full", true),
+        ("postgres://db/x?sslmode=require&tlsmode=disable", "?sslmode=disable", false),
+        ("postgres://db/x?sslmode=require", "?sslmode=require", false),
+        ("postgres://db/x?ssl=true", "?ssl=true", false),
+    ])
+    func `the forms of Vapor verify the server, and those of libpq keep their meaning`(
+        url: String,
+        end: String,
+        isOptional: Bool
+    ) throws {
+        let endpoint = try PostgresURL(url).endpoint
+        #expect(endpoint.url.hasSuffix(end) && endpoint.allowsServerWithoutTLS == isOptional, "\(endpoint)")
     }
 
     @Test func `the settings of Holdfast are taken out of the query`() throws {
@@ -27,7 +49,14 @@ struct URLTests {
         ("postgres://u:can@ary@db/shop", "%40"), ("postgres://u:can/ary@db/shop", "%2F"),
         ("postgres://u:12?canary@db", "%3F"), ("postgres://u:canary#@db/shop", "%23"),
         ("postgres://u:canary%zz@db/shop", "cannot read"), ("postgres://u:canary@db:port/shop", "port"),
-        ("postgres://u:canary@db/shop?tlsmode=require", "tlsmode"), ("postgres://u:canary@db/x?schema=a'b", "schema"),
+        ("postgres://u:canary@db/shop?tlsmode=yes", "tlsmode"),
+        ("postgres://u:canary@db/shop?pgbouncer=true", "pgbouncer"),
+        ("postgres://u:50%canary%@db/shop", "%25"), ("postgres://db/x?sslmode=required", "verify-full"),
+        ("postgres://db/x?connect_timeout=5s", "seconds"), ("postgres:///x?host=a,b,c&port=1,2", "one for each"),
+        ("postgres://db/x?pool_size=1", "2 to 100"), ("postgres://db/x?cache_size=big", "256MB"),
+        ("postgres+uds://u:canary@/run/postgresql#shop", ".s.PGSQL."), ("postgres+tcp://u:can#ary@db/shop", "%23"),
+        ("postgres+uds://u@/tmp/.s.PGSQL.5432?tlsmode=require", "no TLS"),
+        ("postgres://u:canary@db/x?schema=a'b", "schema"),
         ("postgres://db/x?timeout=0s", "timeout"), ("postgres://db/x?listen=canary", "listen"),
         ("mysql://u:canary@db/shop", "postgres://"), ("postgres://db/a\0b", "postgres://"),
     ])

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Synchronization
+
+/// Opens and lends the connections of a pool, as ``PoolState`` decides.
+final class PoolConnections: Sendable {
+    typealias Connect = @Sendable () async throws -> any PostgresSession
+    private typealias Caller = CheckedContinuation<Result<TimedSession?, PostgresFailure>, Never>
+
+    private struct Reference { weak var connections: PoolConnections? }
+
+    private static let idleLimit: Duration = .seconds(30)
+    private static let byURL = Mutex<[PostgresURL: Reference]>([:])
+
+    /// The connection for notifications; `nil` if the pool has none.
+    let listening: ListeningConnection?
+    /// Whether that connection leads where the others do, so that it can replace one.
+    private let listensOnSameServer: Bool
+    private let timeout: Duration
+    private let connect: Connect
+    private let state: Mutex<PoolState<TimedSession, Caller>>
+
+    init(settings: PostgresSettings, connect: @escaping Connect, connectForListening: Connect? = nil) {
+        // Statements need two connections.
+        let listens = settings.listens && settings.poolSize > 2
+        self.listening =
+            listens ? ListeningConnection(timeout: settings.timeout, connect: connectForListening ?? connect) : nil
+        (self.timeout, self.connect, self.listensOnSameServer) = (settings.timeout, connect, connectForListening == nil)
+        self.state = Mutex(PoolState(size: settings.poolSize - (listens ? 1 : 0)))
+    }
+
+    /// Returns the connections that all pools of this process with one URL share.
+    static func shared(for url: PostgresURL) -> PoolConnections {
+        func connect(to endpoint: PostgresURL.Endpoint, isForListening: Bool) -> Connect {
+            let search = PrimarySearch(endpoint, timeout: url.settings.timeout)
+            return { try await LibpqSession(search, isForListening: isForListening) }
+        }
+        return Self.byURL.withLock { known in
+            if let connections = known[url]?.connections { return connections }
+            let connections = PoolConnections(
+                settings: url.settings,
+                connect: connect(to: url.endpoint, isForListening: false),
+                connectForListening: url.listener.map { connect(to: $0, isForListening: true) }
+            )
+            known = known.filter { $0.value.connections != nil }
+            known[url] = Reference(connections: connections)
+            return connections
+        }
+    }
+
+    /// Waits for a connection, and makes one call on it within the timeout.
+    func call<Reply>(priority: PostgresPriority, _ call: (any PostgresSession) async throws -> Reply)
+        async throws(PostgresFailure) -> Reply
+    {
+        let session = try await self.session(for: priority)
+        do {
+            let reply = try await session.call(within: self.timeout, call)
+            self.release(session, priority: priority)
+            return reply
+        } catch {
+            if error.endsSession {
+                session.close()
+                for caller in self.change({ $0.lose(priority: priority) }) { caller.resume(returning: .failure(error)) }
+            } else {
+                self.release(session, priority: priority)
+            }
+            throw error
+        }
+    }
+
+    private func session(for priority: PostgresPriority, afterRefusal: Bool = false) async throws(PostgresFailure)
+        -> TimedSession
+    {
+        let turn = await withCheckedContinuation { (caller: Caller) in
+            self.change { $0.enqueue(caller, priority: priority) }
+        }
+        if let session = try turn.get() {
+            session.close(after: nil)
+            if !session.isClosed { return session }
+        }
+        do { return try await TimedSession(opening: self.connect) } catch {
+            // Polling can replace notifications; nothing can replace the second connection for statements.
+            if error.isServerFull, self.listensOnSameServer, self.state.withLock({ $0.count <= 2 }),
+                let session = self.listening?.surrender()
+            {
+                return session
+            }
+            var hasOthers = false
+            let failing = self.change { state in
+                defer { hasOthers = state.count > 0 }
+                return state.refuse(priority: priority, at: .now)
+            }
+            for caller in failing { caller.resume(returning: .failure(error)) }
+            guard hasOthers, !afterRefusal || error.isServerFull else { throw error }
+            return try await self.session(for: priority, afterRefusal: true)
+        }
+    }
+
+    private func release(_ session: TimedSession, priority: PostgresPriority) {
+        session.close(after: Self.idleLimit)
+        self.change { $0.release(session, priority: priority, at: .now) }
+    }
+
+    /// Changes the state, and resumes the callers whose turn it is then.
+    private func change<Value: Sendable>(_ change: (inout PoolState<TimedSession, Caller>) -> Value) -> Value {
+        var turns: [PoolState<TimedSession, Caller>.Turn] = []
+        let value = self.state.withLock { state in
+            defer { turns = state.admit { !$0.isClosed } }
+            return change(&state)
+        }
+        for turn in turns { turn.caller.resume(returning: .success(turn.session)) }
+        return value
+    }
+}
