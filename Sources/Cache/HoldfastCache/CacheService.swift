@@ -56,6 +56,8 @@ public final class CacheService: Sendable {
 
     let configuration: CacheServiceConfiguration
     private let guardedLocks: GuardedLocks?
+    /// The locks of writes. The source compares their tokens for ever, so they cannot come from a tier.
+    let writeLocks: GuardedLocks?
     /// The service behind ``locks`` if they are kept in the tier; this service runs it.
     let tierLocks: LockService?
     /// The name of this process in the entries that it writes to the tier.
@@ -120,8 +122,11 @@ public final class CacheService: Sendable {
         self.jobs = (stream, input)
         let host = GuardedService.Host(clock: time, timers: self.timers) { input.yield(Self.inContext($0)) }
         let limit = tier?.timeout ?? CacheLimits.longestWait
-        self.tierLocks = locks == nil ? try TierLockStore.service(on: tier, clock: clock) : nil
-        self.guardedLocks = (locks ?? self.tierLocks).map { GuardedLocks($0, host: host, limit: limit) }
+        let locksInTier = locks == nil || locks?.capabilities.name == tier?.traits.replacedLockStore
+        self.tierLocks = locksInTier ? try TierLockStore.service(on: tier, clock: clock) : nil
+        let writeLocks = locks.map { GuardedLocks($0, host: host, limit: limit) }
+        self.writeLocks = writeLocks
+        self.guardedLocks = self.tierLocks.map { GuardedLocks($0, host: host, limit: limit) } ?? writeLocks
         var generator = generator
         let origin = generator.next()
         self.name = (locks?.identity ?? .current(instance: origin)).name
@@ -271,7 +276,7 @@ public final class CacheService: Sendable {
 
     // MARK: - For caches
 
-    /// The locks of loads and writes; `nil` if there are none.
+    /// The locks of loads; `nil` if there are none.
     var locks: GuardedLocks? {
         self.tierLocks == nil || self.tier?.tier.keepsLoadLocks == true ? self.guardedLocks : nil
     }

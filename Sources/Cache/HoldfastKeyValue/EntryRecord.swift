@@ -34,7 +34,7 @@ struct EntryRecord: Sendable {
     private var writtenAt: UInt64 = 0
     private var entryEnd: UInt64 = 0
     private var tombstoneEnd: UInt64 = 0
-    private var payload: ArraySlice<UInt8> = []
+    private(set) var payload: ArraySlice<UInt8> = []
 
     /// Creates the record of a key that has nothing.
     init() {}
@@ -126,6 +126,13 @@ struct EntryRecord: Sendable {
         var next = self.successor(id: id, at: now)
         next.tombstoneEnd = max(self.tombstoneEnd, now.end(after: timeToLive))
         return next
+    }
+
+    /// The record as if its entry had expired, so that it refuses the same late writes.
+    var withoutEntry: EntryRecord {
+        var rest = self
+        (rest.entryEnd, rest.payload) = (0, [])
+        return rest
     }
 
     /// Versions follow the clock of the server, so that they also grow when it has lost the record.

@@ -150,6 +150,43 @@ package struct KeyValueTier: Sendable {
         return tags.isEmpty ? [] : try await self.generations.generations(of: tags, in: namespace, at: self.now())
     }
 
+    // MARK: - For servers that evict nothing by themselves
+
+    /// Returns whether the first bytes of an item are too few for ``invalid(among:)``.
+    package static func endsWithinHead(_ item: KeyValueItem) -> Bool {
+        guard let payload = EntryRecord(item.value)?.payload else { return false }
+        return Envelope.generation(of: Array(payload)) != nil && EntryHead(payload, for: "") == nil
+    }
+
+    /// Returns the entries that no read can use any more, from the first bytes of items of one namespace.
+    package func invalid(among items: [KeyValueItem]) async throws -> [KeyValueItem] {
+        guard let namespace = items.first.flatMap({ ItemName(text: $0.name) })?.namespace else { return [] }
+        let now = try await self.now()
+        let table = try await self.generations.read(namespace, at: now).table
+        let records = items.map { EntryRecord($0.value) }
+        let heads = zip(items, records).map { item, record -> EntryHead? in
+            guard let record, case .entry(let key)? = ItemName(text: item.name)?.kind else { return nil }
+            return EntryHead(record.payload, for: key)
+        }
+        let areInvalidated = try await EntryHead.areInvalidated(heads, by: table.marks) {
+            try await self.generations.generations(of: $0, in: namespace, at: now)
+        }
+        return items.indices.filter { index in
+            records[index].map { areInvalidated[index] || $0.entry(in: table.epoch, at: now).payload == nil } ?? false
+        }.map { items[$0] }
+    }
+
+    /// Frees the values of entries that have not changed, from the first bytes of their items.
+    package func discard(_ items: [KeyValueItem]) async throws {
+        guard !items.isEmpty else { return }
+        let now = try await self.now()
+        let swaps = items.map { item in
+            let rest = (EntryRecord(item.value) ?? EntryRecord()).withoutEntry
+            return KeyValueSwap(item: item, value: rest.encoded, timeToLive: rest.timeToLive(at: now))
+        }
+        _ = try await self.store.swap(swaps)
+    }
+
     // MARK: - For operators
 
     package func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage {

@@ -88,7 +88,8 @@ struct EntryTable: KeyValueStore {
         try await self.pool.reporting { try await self.reads.send(commands) }
     }
 
-    private static func item(_ line: String) throws -> KeyValueItem {
+    /// Reads a line with an item.
+    static func item(_ line: String) throws -> KeyValueItem {
         let fields = line.parts(between: "\t")
         guard fields.count == 3, let value = Hex.bytes(of: fields[2]) else { throw CacheSchema.unreadable }
         return KeyValueItem(name: fields[0], value: value[...], revision: Array(fields[1].utf8))
@@ -97,7 +98,7 @@ struct EntryTable: KeyValueStore {
 
 /// The times on the clock of the server from which it ignores statements with swaps.
 ///
-/// Nothing is evicted, so the row of a later call is still there before that time, and refuses a swap that expects none.
+/// Eviction leaves the row of a later call, so it is still there before that time, and refuses a swap that expects none.
 final class SwapDeadlines: Sendable {
     private struct Reading {
         var time = Duration.zero

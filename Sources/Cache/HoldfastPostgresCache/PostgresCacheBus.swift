@@ -16,7 +16,7 @@ public final class PostgresCacheBus: CacheBus {
     private let subscribers = BusSubscribers()
     private let messages: PostgresBatcher
     /// That of the one call of ``run()`` that reads.
-    private let reader = Mutex<MessageReader?>(nil)
+    private let listener = Mutex<PostgresListener?>(nil)
 
     /// Creates a bus without connecting yet.
     ///
@@ -35,21 +35,25 @@ public final class PostgresCacheBus: CacheBus {
     ///
     /// - Throws: `CacheError` with code `tierRefused` if the first answer of the server is a refusal.
     public func run() async throws {
-        let reader = MessageReader(of: Self.topic, in: self.pool)
-        while !self.reader.withLock({ present in
-            present = present ?? reader
-            return present === reader
+        let listener = PostgresListener(to: "\(self.pool.settings.schema) \(Self.topic)", in: self.pool)
+        while !self.listener.withLock({ present in
+            present = present ?? listener
+            return present === listener
         }) {
             guard (try? await Task.sleep(for: .milliseconds(100))) != nil else { return }
         }
         var (isListening, hasListened) = (false, false)
+        var cursor: String?
         defer {
             if isListening { self.subscribers.tell(.interrupted) }
-            self.reader.withLock { $0 = nil }
+            self.listener.withLock { $0 = nil }
         }
         while !Task.isCancelled {
             do {
-                let messages = try await reader.fetch()
+                // A failure is an interruption, after which the messages before it are of no use.
+                let page = try await MessagePage(of: Self.topic, after: cursor.take(), in: self.pool)
+                let messages = page.messages
+                cursor = page.cursor
                 if messages == nil, isListening { self.subscribers.tell(.interrupted) }
                 self.subscribers.welcome(everybody: messages == nil || !isListening)
                 (isListening, hasListened) = (true, true)
@@ -60,7 +64,7 @@ public final class PostgresCacheBus: CacheBus {
                 isListening = false
                 try? await Task.sleep(for: .milliseconds(250))
             }
-            await reader.listener.wait(isUrgent: true)
+            await listener.wait(isUrgent: true)
         }
     }
 
@@ -78,7 +82,7 @@ public final class PostgresCacheBus: CacheBus {
     /// - Parameter onEvent: Called in the task of ``run()``.
     /// - Returns: The subscription, which can be cancelled.
     public func subscribe(_ onEvent: @escaping @Sendable (CacheBusEvent) -> Void) -> SignalSubscription {
-        defer { self.reader.withLock { $0 }?.listener.wake() }
+        defer { self.listener.withLock { $0 }?.wake() }
         return self.subscribers.add(onEvent)
     }
 }

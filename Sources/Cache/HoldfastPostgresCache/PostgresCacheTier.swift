@@ -13,18 +13,22 @@ public import HoldfastPostgresClient
 /// ```
 ///
 /// Entries are not written to the write-ahead log, and do not reach standbys. A crash or a failover therefore empties
-/// the table, which costs loads and never makes a removed or invalidated value valid again. Nothing is evicted: an entry
-/// stays for its time to live.
+/// the table, which costs loads and never makes a removed or invalidated value valid again. Above
+/// `PostgresSettings.cacheSize`, the entries that were written first are evicted.
 public final class PostgresCacheTier: CacheTier, CountingTier {
     /// The connections.
     public let pool: PostgresPool
-    private let table: EntryTable
+    let sweeper: EntrySweeper
     private let tier: KeyValueTier
 
     /// `postgres`.
     public var name: String { "postgres" }
-    /// Counts its keys for operators.
-    public var traits: TierTraits { TierTraits(counting: self) }
+    /// Counts its keys for operators, and keeps the locks of loads in place of a lock store in PostgreSQL.
+    public var traits: TierTraits {
+        var traits = TierTraits(counting: self)
+        traits.replacedLockStore = "postgres"
+        return traits
+    }
     /// The schema.
     public var keyspace: String { "postgres/\(self.pool.settings.schema)" }
     /// The timeout of a round trip.
@@ -38,13 +42,14 @@ public final class PostgresCacheTier: CacheTier, CountingTier {
     public convenience init(_ pool: PostgresPool) { self.init(pool, clock: ServerClock()) }
 
     package init(_ pool: PostgresPool, clock: ServerClock) {
-        (self.pool, self.table) = (pool, EntryTable(in: pool))
-        self.tier = KeyValueTier(self.table, clock: clock)
+        let table = EntryTable(in: pool)
+        (self.pool, self.tier) = (pool, KeyValueTier(table, clock: clock))
+        self.sweeper = EntrySweeper(of: self.tier, table: table, in: pool)
     }
 
     /// Returns one statement that creates the tables and functions of caches unless they exist, for a migration.
     ///
-    /// It also replaces an unsafe trigger function of an earlier version, for which it must run as the owner.
+    /// It also migrates those of an earlier version, for which it must run as the owner.
     ///
     /// - Parameter schema: The schema, which is created if it is missing.
     /// - Returns: The statement, which also serves the bus and the feed.
@@ -53,17 +58,13 @@ public final class PostgresCacheTier: CacheTier, CountingTier {
         try CacheSchema.script.statement(for: schema)
     }
 
-    /// Removes expired entries until the task is cancelled; writes do so too.
+    /// Deletes entries that are expired, invalidated or over the limit of size, until the task is cancelled.
     ///
-    /// - Throws: `CacheError` with code `tierRefused` if the server refuses this client at the start. A server that
-    ///   cannot be reached is no error.
+    /// - Throws: `CacheError` with code `tierRefused` if the server refuses this client at the start, or the role
+    ///   lacks a right for this. A server that cannot be reached is no error.
     public func run() async throws {
         try await self.tier.check()
-        var hasMore = false
-        while (try? await Task.sleep(for: hasMore ? .milliseconds(20) : .seconds(10))) != nil {
-            // What fails a sweep also fails the calls of caches, which report it.
-            hasMore = (try? await self.table.sweep()) ?? false
-        }
+        try await self.sweeper.run()
     }
 
     /// Reads entries and generations in one round trip, or two after an invalidation.
@@ -73,7 +74,8 @@ public final class PostgresCacheTier: CacheTier, CountingTier {
 
     /// Writes entries after reading them.
     public func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
-        try await self.tier.write(writes, in: namespace)
+        defer { self.sweeper.count(writes, in: namespace) }
+        return try await self.tier.write(writes, in: namespace)
     }
 
     /// Replaces entries by tombstones.

@@ -37,6 +37,8 @@ package struct BusOutbox: Sendable {
     /// The positions of changes in the queue.
     private var indexByName: [Name: Int] = [:]
     private var hasLostSome = false
+    /// The number of changes that have entered the queue, and of those that have left it.
+    private(set) var counts = (added: 0, removed: 0)
 
     /// Creates an empty queue.
     ///
@@ -67,6 +69,7 @@ package struct BusOutbox: Sendable {
         }
         self.indexByName[name] = self.queue.count
         self.queue.append(queued)
+        self.counts.added += 1
     }
 
     /// Removes the next message from the queue.
@@ -95,6 +98,7 @@ package struct BusOutbox: Sendable {
             message.changes.append(queued.change)
         }
         self.queue.removeFirst(count)
+        self.counts.removed += count
         self.indexByName = self.indexByName.compactMapValues { $0 >= count ? $0 - count : nil }
         return message
     }

@@ -23,6 +23,8 @@ final class BusPort: Sendable {
         var outbox: BusOutbox
         /// Whether a message is being sent.
         var isSending = false
+        /// The number of changes that the bus has accepted.
+        var sent = 0
         /// Whether a change that is not sent yet was promised to a caller.
         var mustFlush = false
         /// Why the last attempt to send failed.
@@ -75,6 +77,9 @@ final class BusPort: Sendable {
 
     /// Whether an acknowledged change is still unpublished.
     var mustFlush: Bool { self.state.withLock { $0.mustFlush } }
+
+    /// The number of changes that were ever queued, and of those that are sent, which happens in order.
+    var counts: (queued: Int, sent: Int) { self.state.withLock { ($0.outbox.counts.added, $0.sent) } }
 
     /// Queues a change for the other processes.
     func publish(_ change: BusMessage.Change, in namespace: String) {
@@ -152,7 +157,7 @@ final class BusPort: Sendable {
         try? await CacheLimits.pausesOfRecovery.retrying(sleep: self.clock.sleep) {
             do {
                 try await self.bus.publish(message)
-                self.state.withLock { $0.sendError = nil }
+                self.state.withLock { ($0.sendError, $0.sent) = (nil, $0.outbox.counts.removed) }
             } catch  where !Task.isCancelled {
                 self.state.withLock { $0.sendError = error }
                 self.progress.wake(.signal)

@@ -15,6 +15,9 @@ public import ServiceLifecycle
 ///
 /// Entries need the tags of ``TableTags``. When the feed begins, and after each interruption, all entries with such tags
 /// are invalidated, because changes before that may have been missed.
+///
+/// With `PostgresChangeFeed`, the processes of a shared cache elect one that invalidates for all. It goes on from a stored
+/// position, so such a cache keeps its entries unless changes were lost.
 public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
     private let feed: Feed
     private let invalidator: TableInvalidator
@@ -33,8 +36,8 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
     ///   - caches: The caches, each a `Cache` or a `SharedCache`.
     ///   - tags: The tags of their entries.
     ///   - clock: The clock of the pauses between attempts to subscribe; replace it in tests.
-    ///   - onInterruption: Called when the feed fails, or ends without an error. Until it works again, changes are not
-    ///     noticed.
+    ///   - onInterruption: Called when the feed fails, has lost changes, or ends without an error. Until it works again,
+    ///     changes are not noticed.
     public init(
         _ feed: Feed,
         invalidating caches: [any TaggedCache],
@@ -84,15 +87,26 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
     private func followOnce() async throws {
         var (hasWorked, failure): (Bool, (any Error)?) = (false, nil)
         do {
-            let changes = try await self.feed.changes()
             // A feed of tables that seldom change has worked too.
-            let start = self.clock.now
-            defer { if start.duration(to: self.clock.now) >= .seconds(1) { hasWorked = true } }
-            // What was committed before the subscription.
-            self.invalidator.invalidate(.unknown)
-            for try await change in changes {
-                hasWorked = true
-                self.invalidator.invalidate(change)
+            var start: ContinuousClock.Instant?
+            defer { if let start, start.duration(to: self.clock.now) >= .seconds(1) { hasWorked = true } }
+            if let log = try await (self.feed as? any ResumableChangeFeed)?.openLog() {
+                let position = try await log.read(after: nil).position
+                start = self.clock.now
+                try await ChangeLogFollower(
+                    log: log,
+                    invalidator: self.invalidator,
+                    onInterruption: self.onInterruption
+                ).run(from: position)
+            } else {
+                let changes = try await self.feed.changes()
+                start = self.clock.now
+                // What was committed before the subscription.
+                self.invalidator.invalidate(.unknown)
+                for try await change in changes {
+                    hasWorked = true
+                    self.invalidator.invalidate(change)
+                }
             }
         } catch {
             failure = error

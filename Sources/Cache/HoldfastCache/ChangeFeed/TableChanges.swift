@@ -59,6 +59,17 @@ public struct TableChanges: Sendable, Hashable {
         return changes
     }
 
+    /// Adds other changes.
+    mutating func formUnion(_ other: TableChanges) {
+        if other.mayBeIncomplete { self.mayBeIncomplete = true }
+        for (table, rows) in other.tables {
+            switch rows {
+            case .unknown: self.insert(table: table)
+            case .ids(let rows): for row in rows { self.insert(row: row, of: table) }
+            }
+        }
+    }
+
     /// Adds a change of unknown rows of a table.
     ///
     /// - Parameter table: The name of the table.

@@ -20,14 +20,20 @@ package final class TableInvalidator: Sendable {
         self.tags = tags
     }
 
+    /// The caches that are invalidated.
+    var caches: [any TaggedCache] { self.targets.map(\.cache) }
+
     /// Whether a cache is one of those that are invalidated.
     package func covers(_ cache: some TaggedCache) -> Bool { self.targets.contains { $0.cache === cache } }
 
     /// Invalidates what was made from changed tables, without waiting for a shared tier.
-    package func invalidate(_ changes: TableChanges) {
+    package func invalidate(_ changes: TableChanges) { self.invalidate(changes, except: []) }
+
+    /// Does the same, but for caches that learn of the changes in another way.
+    func invalidate(_ changes: TableChanges, except others: [any TaggedCache]) {
         guard !changes.isEmpty else { return }
         let tags = self.tags.invalidated(by: changes)
-        for target in self.targets {
+        for target in self.targets where !others.contains(where: { $0 === target.cache }) {
             let own = target.isBehind ? self.tags.invalidated(by: changes.ofWholeTables) : tags
             target.invalidate(own, orAll: self.tags.anyChange)
         }
@@ -46,13 +52,6 @@ package final class TableInvalidator: Sendable {
     }
 }
 
-/// A cache that sends invalidations to its tier one by one.
-private protocol TieredCache { var unsentInvalidations: Int { get } }
-
-extension SharedCache: TieredCache {
-    fileprivate var unsentInvalidations: Int { self.tierClient.recovery.pending.unsent.scopes.count }
-}
-
 /// A cache, and its invalidations that have not begun.
 ///
 /// A cache may return invalidations that begin later. One invalidation of a tag is enough for any number of commits
@@ -69,7 +68,9 @@ private final class Target: Sendable {
     init(_ cache: any TaggedCache) { self.cache = cache }
 
     /// Whether rows change faster than the tier takes their invalidations.
-    var isBehind: Bool { (self.cache as? any TieredCache)?.unsentInvalidations ?? 0 >= Self.maximumUnsent }
+    var isBehind: Bool {
+        (self.cache as? any TieredCache)?.invalidationRecovery.pending.unsent.scopes.count ?? 0 >= Self.maximumUnsent
+    }
 
     /// Invalidates tags.
     ///

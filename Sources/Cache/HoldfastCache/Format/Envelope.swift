@@ -147,27 +147,8 @@ package struct Envelope: Sendable, Hashable {
         guard bytes.count >= 8, var sum = Optional(ByteReader(bytes.suffix(8))),
             sum.number(8) == Self.checksum(bytes.dropLast(8), key: key, namespace: namespace)
         else { throw .damaged }
-        _ = reader.bytes(Self.magic.count + 1)
-        guard let codec = reader.number(1), let flags = reader.number(1), let generation = reader.number(8),
-            let fresh = reader.number(8), let revalidate = reader.number(8), let kept = reader.number(8),
-            let load = reader.number(8), let tagLength = reader.number(2), let entityTag = reader.text(Int(tagLength)),
-            let writerLength = reader.number(1), let writer = reader.text(Int(writerLength)),
-            let count = reader.number(1)
-        else { throw .damaged }
-        guard !isPacked || flags & ~UInt64(Self.nothing | Self.encrypted) == 0 else { throw .foreign }
-        self.writer = writer
-        self.codec = UInt8(codec)
-        self.isNotFound = UInt8(flags) & Self.nothing != 0
-        self.generation = generation
-        self.freshFor = Int64(bitPattern: fresh)
-        self.revalidateFor = Int64(bitPattern: revalidate)
-        self.keptFor = Int64(bitPattern: kept)
-        self.loadTime = Int64(bitPattern: load)
-        self.entityTag = entityTag.isEmpty ? nil : entityTag
-        for _ in 0..<count {
-            guard let length = reader.number(1), let tag = reader.text(Int(length)) else { throw .damaged }
-            self.tags.append(tag)
-        }
+        let (head, flags) = try Self.readHead(from: &reader)
+        self = head
         if isPacked {
             guard let schema = reader.number(4), let compression = reader.number(1), let size = reader.number(4) else {
                 throw .damaged
@@ -187,6 +168,33 @@ package struct Envelope: Sendable, Hashable {
             self.keptFor >= self.freshFor, self.loadTime >= 0
         else { throw .damaged }
         self.payload = payload
+    }
+
+    /// Decodes an entry up to the end of its tags, without the checksum.
+    static func readHead(from reader: inout ByteReader) throws(Fault) -> (Envelope, flags: UInt64) {
+        guard let version = Self.version(of: Array(reader.bytes(Self.magic.count + 1) ?? [])) else { throw .foreign }
+        let isPacked = version == Self.packedVersion
+        guard let codec = reader.number(1), let flags = reader.number(1), let generation = reader.number(8),
+            let fresh = reader.number(8), let revalidate = reader.number(8), let kept = reader.number(8),
+            let load = reader.number(8), let tagLength = reader.number(2), let entityTag = reader.text(Int(tagLength)),
+            let writerLength = reader.number(1), let writer = reader.text(Int(writerLength)),
+            let count = reader.number(1)
+        else { throw .damaged }
+        guard !isPacked || flags & ~UInt64(Self.nothing | Self.encrypted) == 0 else { throw .foreign }
+        var head = Envelope(codec: UInt8(codec))
+        head.writer = writer
+        head.isNotFound = UInt8(flags) & Self.nothing != 0
+        head.generation = generation
+        head.freshFor = Int64(bitPattern: fresh)
+        head.revalidateFor = Int64(bitPattern: revalidate)
+        head.keptFor = Int64(bitPattern: kept)
+        head.loadTime = Int64(bitPattern: load)
+        head.entityTag = entityTag.isEmpty ? nil : entityTag
+        for _ in 0..<count {
+            guard let length = reader.number(1), let tag = reader.text(Int(length)) else { throw .damaged }
+            head.tags.append(tag)
+        }
+        return (head, flags)
     }
 
     /// The generation of an encoded entry, without decoding the rest; `nil` if the bytes are not an entry.

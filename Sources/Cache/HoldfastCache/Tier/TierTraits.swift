@@ -28,6 +28,8 @@ public struct TierTraits: Sendable {
     package var replicas: (any ReplicaReadingTier)?
     /// Whether ``CacheTier/keepsLoadLocks`` can become true with the first read of a load.
     package var decidesOnLoadLocksLate = false
+    /// The name of a lock store whose locks cost a durable commit, so that loads use those of the tier instead.
+    package var replacedLockStore: String?
 
     /// Whether the lowest bit of versions and generations tells which of two stores they are from.
     package var hasFallback: Bool { !self.fallbacks.isEmpty }
@@ -50,6 +52,7 @@ public struct TierTraits: Sendable {
         self.servers = all.flatMap(\.servers)
         self.fallbacks = all.flatMap(\.fallbacks)
         self.decidesOnLoadLocksLate = all.count == 1 && all[0].decidesOnLoadLocksLate
+        self.replacedLockStore = all.count == 1 ? all[0].replacedLockStore : nil
     }
 }
 

@@ -51,7 +51,7 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable> {
     ) async throws {
         let lease = try await lock()
         do {
-            let token = self.cache.service.locks?.hasLastingTokens == true ? lease?.fencingToken : nil
+            let token = self.cache.service.writeLocks?.hasLastingTokens == true ? lease?.fencingToken : nil
             let version = source.versions.next(token: token, now: self.cache.now)
             try await source.writer.write([CacheChange(key: self.key, action: self.action, version: version)])
         } catch {

@@ -195,9 +195,7 @@ extension SharedCache {
     ///
     /// Loads have another lock, because they may take long.
     private func writeLock(_ key: Key, options: CacheOptions) async throws -> Lease? {
-        let service = self.memory.service
-        // The source compares the tokens for ever, so they cannot come from a tier, which may be replaced.
-        guard service.tierLocks == nil, let locks = service.locks else { return nil }
+        guard let locks = self.memory.service.writeLocks else { return nil }
         // One call cannot do without the lock, because its version has to fit among the tokens of the others.
         guard options.coordination == .distributed || self.options.coordination == .distributed else { return nil }
         do {

@@ -1,17 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
--- The items of the cache tier. The table is unlogged: a crash or a failover empties it, and so can never bring back an
--- entry without its removal.
-CREATE UNLOGGED TABLE holdfast.cache_entries (
-    key text COLLATE "C" PRIMARY KEY,
-    name text NOT NULL,
-    value bytea NOT NULL,
-    revision uuid NOT NULL,
-    expires timestamptz NOT NULL
-) WITH (vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0.05);
-CREATE INDEX ON holdfast.cache_entries (expires);
-
 -- A name, shortened to what an index takes.
-CREATE FUNCTION holdfast.cache_key_v1(name text) RETURNS text LANGUAGE sql STABLE AS $$
+CREATE OR REPLACE FUNCTION holdfast.cache_key_v1(name text) RETURNS text LANGUAGE sql STABLE AS $$
 SELECT CASE WHEN length(name) <= 2000 THEN name ELSE left(name, 2000) || encode(sha256(convert_to(name, 'UTF8')), 'hex') END
 $$;
 
@@ -19,7 +8,7 @@ $$;
 --   time                microseconds since 1970
 --   get NAME            the item, or nothing
 --   scan PREFIX AFTER   the key after which the next page begins, and a line for each item
-CREATE FUNCTION holdfast.cache_read_v1(commands text) RETURNS SETOF text LANGUAGE plpgsql STABLE
+CREATE OR REPLACE FUNCTION holdfast.cache_read_v1(commands text) RETURNS SETOF text LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 SET lock_timeout = '5s' AS $$
 DECLARE
@@ -56,7 +45,7 @@ END $$;
 
 -- Replaces items that have not changed: NAME REVISION SECONDS HEXADECIMAL-VALUE on each line, without a revision for a
 -- new item. Returns t or f for each, and then whether expired items are left, some of which each call removes.
-CREATE FUNCTION holdfast.cache_swap_v1(commands text) RETURNS SETOF text LANGUAGE plpgsql
+CREATE OR REPLACE FUNCTION holdfast.cache_swap_v1(commands text) RETURNS SETOF text LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 SET lock_timeout = '5s' AS $$
 DECLARE

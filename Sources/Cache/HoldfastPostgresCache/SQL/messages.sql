@@ -1,80 +1,164 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- The messages of the bus and of the change feed. A reader remembers a snapshot and asks for what was committed since,
 -- so that writers need no common counter. Every role can send and read a NOTIFY, so that only says to look here.
-CREATE UNLOGGED TABLE holdfast.cache_messages (
-    xid xid8 NOT NULL DEFAULT pg_current_xact_id(),
-    -- No identity: its sequence would be unlogged too, and can be unreadable on a standby that has taken over.
-    sent_at timestamptz NOT NULL DEFAULT clock_timestamp(),
-    topic text NOT NULL,
-    payload bytea NOT NULL
-) WITH (vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0.05);
-CREATE INDEX ON holdfast.cache_messages (xid);
+-- An empty message of the feed says that changes of its transaction are lost.
 
--- One row. A sweep removes the messages that the sweep before it saw, so a reader that has missed two has lost some.
--- The row goes with the messages in a crash or a failover, and the next one has another epoch.
-CREATE UNLOGGED TABLE holdfast.cache_state (
-    id boolean PRIMARY KEY CHECK (id),
-    epoch uuid NOT NULL,
-    sweeps bigint NOT NULL,
-    seen pg_snapshot NOT NULL,
-    swept_at timestamptz NOT NULL
-) WITH (vacuum_truncate = off);
-
-CREATE FUNCTION holdfast.cache_send_v1(topic text, payload bytea) RETURNS text LANGUAGE plpgsql
-SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
+-- Adds such a message for each open transaction that has written to a relation. Readers get it when that one ends.
+CREATE OR REPLACE FUNCTION holdfast.cache_mark_writers_v2(target regclass) RETURNS void LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    own xid8 := pg_current_xact_id();
 BEGIN
-    -- While nobody reads, nobody sweeps. At a higher isolation level this could fail the caller's transaction.
-    IF current_setting('transaction_isolation') = 'read committed' THEN
-        DELETE FROM holdfast.cache_messages WHERE ctid = ANY (ARRAY(
-            SELECT ctid FROM holdfast.cache_messages
-            WHERE NOT EXISTS (SELECT FROM holdfast.cache_state WHERE id AND swept_at > now() - interval '10 minutes')
-            ORDER BY xid LIMIT 4 FOR UPDATE SKIP LOCKED
-        ));
+    WITH locks AS MATERIALIZED (SELECT * FROM pg_locks WHERE granted AND pid IS DISTINCT FROM pg_backend_pid())
+    INSERT INTO holdfast.cache_messages (xid, topic, payload)
+    SELECT (own::text::bigint + age(own::xid) - max(age(t.transactionid)))::text::xid8, 'changes', ''
+    FROM locks AS w JOIN locks AS t USING (virtualtransaction)
+    WHERE w.relation = target AND w.mode = 'RowExclusiveLock' AND t.locktype = 'transactionid' AND t.mode = 'ExclusiveLock'
+        AND w.database = (SELECT oid FROM pg_database WHERE datname = current_database())
+    GROUP BY virtualtransaction;
+END $$;
+
+-- Begins the epoch of a topic if it has none, and deletes some old messages if that is due. Returns whether more are left.
+CREATE OR REPLACE FUNCTION holdfast.cache_sweep_messages_v2(wanted text) RETURNS boolean LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$
+DECLARE
+    step CONSTANT integer := 5000;
+    -- A restored dump has the transaction ids of another server. Those just ahead of ours are swept in due course.
+    future xid8 := (pg_snapshot_xmax(pg_current_snapshot())::text::bigint + 1000000)::text::xid8;
+    state holdfast.cache_topics;
+    removed integer;
+BEGIN
+    SELECT * INTO state FROM holdfast.cache_topics WHERE topic = wanted;
+    IF NOT FOUND OR pg_snapshot_xmax(state.seen) > (SELECT pg_snapshot_xmax(pg_current_snapshot()))
+        OR EXISTS (SELECT FROM holdfast.cache_messages WHERE xid >= future AND topic = wanted)
+    THEN
+        DELETE FROM holdfast.cache_topics WHERE topic = wanted AND epoch = state.epoch;
+        INSERT INTO holdfast.cache_topics (topic) VALUES (wanted) ON CONFLICT DO NOTHING;
+        IF NOT FOUND THEN RETURN false; END IF;
+        DELETE FROM holdfast.cache_messages WHERE xid >= future AND topic = wanted;
+        IF wanted = 'changes' THEN
+            UPDATE holdfast.cache_topics SET dropped = last_value FROM holdfast.cache_change_dropped WHERE topic = wanted;
+            PERFORM holdfast.cache_mark_writers_v2('holdfast.cache_messages'::regclass);
+        END IF;
+        RETURN false;
     END IF;
+
+    IF state.freed IS NULL AND abs(date_part('epoch', now() - state.swept_at)) < 30 THEN RETURN false; END IF;
+    SELECT * INTO state FROM holdfast.cache_topics WHERE topic = wanted FOR UPDATE SKIP LOCKED;
+    IF NOT FOUND THEN RETURN false; END IF;
+    IF abs(date_part('epoch', now() - state.swept_at)) >= 30 THEN
+        UPDATE holdfast.cache_topics SET freed = seen, seen = pg_current_snapshot(), swept_at = now(), sweeps = sweeps + 1
+        WHERE topic = wanted RETURNING * INTO state;
+    END IF;
+    DELETE FROM holdfast.cache_messages WHERE ctid = ANY (ARRAY(
+        SELECT ctid FROM holdfast.cache_messages
+        WHERE xid < pg_snapshot_xmax(state.freed) AND pg_visible_in_snapshot(xid, state.freed) AND topic = wanted
+        LIMIT step FOR UPDATE SKIP LOCKED
+    ));
+    GET DIAGNOSTICS removed = ROW_COUNT;
+    UPDATE holdfast.cache_topics SET freed = NULL WHERE topic = wanted AND removed < step;
+    RETURN removed = step;
+END $$;
+
+-- Lets triggers add 8 MB to the table, and tells all readers of changes that were dropped.
+CREATE OR REPLACE FUNCTION holdfast.cache_admit_changes_v2() RETURNS void LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    next_limit bigint := pg_table_size('holdfast.cache_messages') + (8 << 20);
+    last_drop bigint;
+BEGIN
+    PERFORM setval('holdfast.cache_change_limit', next_limit) FROM holdfast.cache_change_limit
+    WHERE abs(next_limit - last_value) > 1 << 20;
+    SELECT last_value INTO last_drop FROM holdfast.cache_change_dropped;
+    UPDATE holdfast.cache_topics SET dropped = last_drop WHERE topic = 'changes' AND dropped <> last_drop;
+    IF NOT FOUND THEN RETURN; END IF;
+    PERFORM holdfast.cache_mark_writers_v2('holdfast.cache_change_dropped'::regclass);
+    -- For the transactions that end before this one.
+    INSERT INTO holdfast.cache_messages (topic, payload) VALUES ('changes', '');
+END $$;
+
+-- The messages of the transactions that have ended between two snapshots. Those of an open import are not read again.
+CREATE OR REPLACE FUNCTION holdfast.cache_between_v2(before pg_snapshot, present pg_snapshot)
+RETURNS SETOF holdfast.cache_messages LANGUAGE sql STABLE AS $$
+SELECT * FROM holdfast.cache_messages
+WHERE xid >= pg_snapshot_xmax(before) AND xid < pg_snapshot_xmax(present) AND pg_visible_in_snapshot(xid, present)
+UNION ALL
+SELECT * FROM holdfast.cache_messages
+WHERE xid = ANY (ARRAY(SELECT open FROM pg_snapshot_xip(before) AS open WHERE pg_visible_in_snapshot(open, present)))
+$$;
+
+-- Returns the next cursor, whether no message is missing since the given one, and the messages in hexadecimal digits.
+-- A cursor is EPOCH SWEEPS SNAPSHOT. The function is STABLE, so all its statements have one snapshot.
+CREATE OR REPLACE FUNCTION holdfast.cache_messages_v2(wanted text, after text) RETURNS text[] LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    most CONSTANT integer := CASE wanted WHEN 'changes' THEN 2000 ELSE 10000 END;
+    most_summarized CONSTANT integer := 200000;
+    before pg_snapshot := nullif(split_part(after, ' ', 3), '');
+    present pg_snapshot := pg_current_snapshot();
+    state record;
+    messages text[];
+    is_complete boolean;
+BEGIN
+    -- TRUNCATE and a restore give the table another file.
+    SELECT concat(epoch, '/', pg_relation_filenode('holdfast.cache_messages')) AS epoch, sweeps INTO state
+    FROM holdfast.cache_topics WHERE topic = wanted;
+    is_complete := state.epoch = split_part(after, ' ', 1) AND pg_snapshot_xmax(before) <= pg_snapshot_xmax(present)
+        AND state.sweeps - nullif(split_part(after, ' ', 2), '')::bigint IN (0, 1);
+    IF is_complete THEN
+        messages := ARRAY(SELECT encode(payload, 'hex') FROM (
+            SELECT * FROM holdfast.cache_between_v2(before, present) WHERE topic = wanted LIMIT most + 1
+        ) AS m ORDER BY xid, sent_at);
+        is_complete := cardinality(messages) <= most;
+        IF wanted = 'changes' AND NOT is_complete THEN
+            -- Only the names of the tables.
+            SELECT array_agg(encode(name, 'hex')), sum(number) <= most_summarized INTO messages, is_complete FROM (
+                SELECT substr(payload, 1, position(decode('00', 'hex') IN payload || decode('00', 'hex')) - 1), count(*) FROM (
+                    SELECT payload FROM holdfast.cache_between_v2(before, present) WHERE topic = wanted LIMIT most_summarized + 1
+                ) AS m GROUP BY 1
+            ) AS tables (name, number);
+        END IF;
+        is_complete := is_complete AND NOT (wanted = 'changes' AND '' = ANY (messages));
+    END IF;
+    RETURN ARRAY[concat_ws(' ', state.epoch, state.sweeps, present), (is_complete IS TRUE)::text]
+        || CASE WHEN is_complete THEN messages END;
+END $$;
+
+-- Sends a message of the bus. While nobody reads, senders sweep.
+CREATE OR REPLACE FUNCTION holdfast.cache_send_v1(topic text, payload bytea) RETURNS text LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
+BEGIN
+    -- The other topic comes from a trigger that began before the migration.
+    IF topic = 'bus' THEN PERFORM holdfast.cache_sweep_messages_v2(topic); END IF;
     INSERT INTO holdfast.cache_messages (topic, payload) VALUES ($1, $2);
     PERFORM pg_notify('holdfast' || ' ' || $1, '');
     RETURN '';
 END $$;
 
--- Returns the next cursor, whether no message is missing since the given one, and the messages in hexadecimal digits.
-CREATE FUNCTION holdfast.cache_receive_v1(wanted text, after text) RETURNS SETOF text LANGUAGE plpgsql
-SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off SET lock_timeout = '5s' AS $$
+-- Does the upkeep of a topic, and returns the rows of cache_messages_v2.
+CREATE OR REPLACE FUNCTION holdfast.cache_receive_v2(wanted text, after text) RETURNS SETOF text LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
 DECLARE
-    state holdfast.cache_state;
-    before pg_snapshot := nullif(split_part(after, ' ', 3), '');
-    present pg_snapshot;
-    messages text[];
-    is_complete boolean;
+    is_sweeping boolean := holdfast.cache_sweep_messages_v2(wanted);
+    reply text[];
 BEGIN
-    INSERT INTO holdfast.cache_state SELECT true, gen_random_uuid(), 0, pg_current_snapshot(), now()
-    WHERE NOT EXISTS (SELECT FROM holdfast.cache_state WHERE id) ON CONFLICT DO NOTHING;
-    -- A dump that was restored has the transaction ids of another server, which can lie in the future.
-    DELETE FROM holdfast.cache_messages WHERE xid >= pg_snapshot_xmax(pg_current_snapshot());
-    UPDATE holdfast.cache_state SET epoch = gen_random_uuid(), seen = pg_current_snapshot()
-    WHERE id AND (FOUND OR pg_snapshot_xmax(seen) > pg_snapshot_xmax(pg_current_snapshot()));
-    SELECT * INTO state FROM holdfast.cache_state
-    WHERE id AND swept_at NOT BETWEEN now() - interval '30 seconds' AND now() + interval '30 seconds' FOR UPDATE SKIP LOCKED;
-    IF FOUND THEN
-        DELETE FROM holdfast.cache_messages WHERE ctid = ANY (ARRAY(
-            SELECT ctid FROM holdfast.cache_messages
-            WHERE xid < pg_snapshot_xmax(state.seen) AND pg_visible_in_snapshot(xid, state.seen) FOR UPDATE SKIP LOCKED
-        ));
-        -- After a long time without readers, senders may have removed messages.
-        UPDATE holdfast.cache_state SET seen = pg_current_snapshot(), swept_at = now(),
-            sweeps = sweeps + CASE WHEN swept_at < now() - interval '5 minutes' THEN 2 ELSE 1 END
-        WHERE id;
+    PERFORM set_config('synchronous_commit', 'off', true);
+    IF wanted = 'changes' THEN PERFORM holdfast.cache_admit_changes_v2(); END IF;
+    SELECT holdfast.cache_messages_v2(wanted, after) INTO reply;
+    -- Feeds of version 1 wait for the notification that triggers no longer send, or else for 5 s.
+    IF is_sweeping OR cardinality(reply) > 2 THEN
+        PERFORM pg_notify('holdfast' || ' ' || wanted, '') FROM holdfast.cache_topics
+        WHERE topic = wanted AND listened_at > now() - interval '1 minute';
     END IF;
+    RETURN QUERY SELECT unnest(reply);
+END $$;
 
-    SELECT pg_current_snapshot(), s.epoch, s.sweeps, ARRAY(
-        SELECT encode(payload, 'hex') FROM (
-            SELECT * FROM holdfast.cache_messages WHERE xid >= pg_snapshot_xmax(before)
-            UNION ALL
-            SELECT * FROM holdfast.cache_messages WHERE xid = ANY (ARRAY(SELECT pg_snapshot_xip(before)))
-        ) AS m WHERE topic = wanted ORDER BY xid, sent_at LIMIT 10001
-    ) INTO present, state.epoch, state.sweeps, messages FROM holdfast.cache_state AS s WHERE id;
-    is_complete := state.epoch::text = split_part(after, ' ', 1) AND cardinality(messages) <= 10000
-        AND state.sweeps <= nullif(split_part(after, ' ', 2), '')::bigint + 1;
-    RETURN NEXT concat_ws(' ', state.epoch, state.sweeps, present);
-    RETURN NEXT is_complete IS TRUE;
-    IF is_complete THEN RETURN QUERY SELECT unnest(messages); END IF;
+-- The same for programs of version 1.
+CREATE OR REPLACE FUNCTION holdfast.cache_receive_v1(wanted text, after text) RETURNS SETOF text LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
+BEGIN
+    RETURN QUERY SELECT holdfast.cache_receive_v2(wanted, after);
+    UPDATE holdfast.cache_topics SET listened_at = now()
+    WHERE topic = wanted AND wanted = 'changes' AND listened_at < now() - interval '20 seconds';
 END $$;

@@ -6,6 +6,7 @@ import HoldfastTesting
 import PostgresTestSupport
 import Testing
 
+@testable import HoldfastCache
 @testable import HoldfastKeyValue
 @testable import HoldfastPostgresCache
 
@@ -32,6 +33,22 @@ struct CacheTests {
                 }
                 #expect(runs == 1)
             }
+        }
+    }
+
+    @Test func `a miss takes its lock in the tier, and no durable one`() async throws {
+        let server = try await SharedServers.postgres.value
+        try await withHoldfast(url: await PostgresRoute.direct.url(schema: self.schema)) { service in
+            try await service.locks.withLock("installs") { _ in }
+            let cache = try service.caches.sharedCache("c", of: [String].self, keyedBy: String.self)
+            let locks = try await cache.value(for: "k") {
+                try await server.execute(
+                    "SELECT name FROM \(self.schema).lock_resources WHERE name LIKE 'cache%' "
+                        + "UNION ALL SELECT key FROM \(self.schema).cache_entries WHERE key LIKE '%cache/c/k'"
+                )
+            }
+            #expect(locks == ["holdfast=3Alocks.e.cache/c/k"])
+            #expect(service.caches.writeLocks?.hasLastingTokens == true)
         }
     }
     #else
@@ -92,7 +109,7 @@ struct CacheTests {
         #expect(try await table.swap([swap]) == [true])
     }
 
-    @Test(arguments: ["UPDATE @.cache_state SET sweeps = sweeps + 2", "TRUNCATE @.cache_state, @.cache_messages"])
+    @Test(arguments: ["UPDATE @.cache_topics SET sweeps = sweeps + 2", "TRUNCATE @.cache_topics, @.cache_messages"])
     func `a bus that may have missed messages says so`(loss: String) async throws {
         let bus = PostgresCacheBus(try PostgresPool(url: await PostgresRoute.pooled.url(schema: self.schema)))
         let log = BusLog(bus)

@@ -109,13 +109,111 @@ struct ChangeFeedTests {
 
     @Test func `messages do not pile up while nobody reads, and end with unwatch_table`() async throws {
         var changes = try await self.feed().changes().makeAsyncIterator()
-        try await self.execute("UPDATE cache_state SET swept_at = now() - interval '1 hour'")
-        for _ in 0..<20 { try await self.execute("UPDATE product SET price = 2 WHERE id = 1") }
-        let count = "SELECT count(*) FROM \(self.schema).cache_messages"
-        #expect(try await self.server.execute(count) == ["1"])
-        #expect(try await changes.next() == .unknown)
+        // Room for one page instead of 8 MB.
+        try await self.execute("SELECT setval('cache_change_limit', 8192)")
+        try await self.execute(Self.updates(count: 500))
+        #expect(try await self.server.execute("SELECT pg_relation_size('\(self.schema).cache_messages')") == ["16384"])
+        try await eventually { try await changes.next() == .unknown }
+        try await self.execute("DELETE FROM product WHERE id = 2")
+        #expect(try await changes.next() == TableChanges(table: "product", rows: ["2"]))
         try await self.execute("SELECT unwatch_table('product'); TRUNCATE cache_messages; DELETE FROM product")
-        #expect(try await self.server.execute(count) == ["0"])
+        #expect(try await self.server.execute("SELECT count(*) FROM \(self.schema).cache_messages") == ["0"])
+    }
+
+    private static func updates(count: Int) -> String {
+        "DO $$ BEGIN FOR i IN 1..\(count) LOOP UPDATE product SET price = i WHERE id = 1 + i % 3; END LOOP; END $$"
+    }
+
+    @Test(arguments: ["READ COMMITTED", "SERIALIZABLE"])
+    func `a dropped change is reported after its commit too`(level: String) async throws {
+        var changes = try await self.feed().changes().makeAsyncIterator()
+        try await self.execute("SELECT setval('cache_change_limit', 1)")
+        let open = try await self.server.session()
+        defer { open.close() }
+        _ = try await open.send(
+            "BEGIN ISOLATION LEVEL \(level); SAVEPOINT s; DELETE FROM \(self.schema).product WHERE id = 1; RELEASE s"
+        )
+        #expect(try await changes.next() == .unknown)
+        try await self.execute("DELETE FROM product WHERE id = 2")
+        #expect(try await changes.next() == TableChanges(table: "product", rows: ["2"]))
+        _ = try await open.send("COMMIT")
+        #expect(try await changes.next() == .unknown)
+    }
+
+    @Test(arguments: [3, 2001])
+    func `an import that began before the first reader is reported, also after sweeps`(statements: Int) async throws {
+        try await self.execute(PostgresCacheTier.installationSQL(schema: self.schema) + "SELECT watch_table('product')")
+        let open = try await self.server.session()
+        defer { open.close() }
+        _ = try await open.send("BEGIN; SET search_path = \(self.schema); \(Self.updates(count: statements))")
+        var changes = try await self.feed().changes().makeAsyncIterator()
+        for _ in 0..<3 {
+            try await self.execute("UPDATE cache_topics SET swept_at = now() - interval '1 day'; TRUNCATE pair")
+            #expect(try await changes.next() == TableChanges(table: "pair"))
+        }
+        #expect(try await self.server.execute("SELECT count(*) FROM \(self.schema).cache_messages") == ["1"])
+        _ = try await open.send("COMMIT")
+        #expect(
+            try await changes.next() == TableChanges(table: "product", rows: statements == 3 ? ["1", "2", "3"] : nil)
+        )
+    }
+
+    @Test func `a trigger inserts one row, reads none, and leaves lastval alone`() async throws {
+        _ = try await self.feed().changes()
+        let work = try await self.server.execute(
+            """
+            SET search_path = \(self.schema); CREATE SEQUENCE own START 7; SELECT nextval('own'); \(Self.updates(count: 10));
+            SELECT setval('cache_change_limit', 1); DELETE FROM product;
+            SELECT concat_ws(' ', sum(n_tup_ins), sum(n_tup_upd + n_tup_del + seq_scan + idx_scan), lastval())
+            FROM pg_stat_xact_user_tables WHERE relname LIKE 'cache%'
+            """
+        )
+        #expect(work == ["10 0 7"])
+    }
+
+    /// A transaction that has sent a notification cannot be prepared.
+    @Test func `a prepared transaction is reported at its commit, also after a crash`() async throws {
+        let server = try await PostgresServer(settings: ["fsync=off", "max_prepared_transactions=1"])
+        let table = "CREATE TABLE t (id integer PRIMARY KEY); SELECT holdfast.watch_table('t')"
+        try await server.execute(PostgresCacheTier.installationSQL() + table, as: PostgresServer.role)
+        try await server.execute("BEGIN; INSERT INTO t VALUES (1); PREPARE TRANSACTION 'p'")
+        server.process.kill()
+        try await server.process.start()
+        var changes = try await PostgresChangeFeed(PostgresPool(url: server.url())).changes().makeAsyncIterator()
+        try await server.execute("COMMIT PREPARED 'p'")
+        #expect(try await changes.next() == .unknown)
+    }
+
+    @Test func `triggers that another session is adding are not added again`() async throws {
+        try await self.execute(PostgresCacheTier.installationSQL(schema: self.schema))
+        let watch = "SELECT \(self.schema).watch_table('\(self.schema).product')"
+        let first = try await self.server.session()
+        defer { first.close() }
+        let pid = try await first.send("BEGIN; \(watch); SELECT pg_backend_pid()")[0]
+        async let second = self.server.execute(watch)
+        try await self.server.waitUntilSession(pid, blocks: "watch_table")
+        try await self.execute("SELECT cache_watch_v1('product')")
+        var changes = try await self.feed().changes().makeAsyncIterator()
+        _ = try await first.send("COMMIT")
+        #expect(try await second == ["f"])
+        #expect(try await changes.next() == TableChanges(table: "product"))
+    }
+
+    @Test func `the session of a writer follows changes of the key`() async throws {
+        var changes = try await self.feed().changes().makeAsyncIterator()
+        let writer = try await self.server.session()
+        defer { writer.close() }
+        let steps = [
+            ("ADD key integer", "1"), ("ALTER id TYPE text USING 'p' || id", "p1"),
+            ("DROP id, ADD PRIMARY KEY (price)", "7"),
+        ]
+        try await self.execute("DELETE FROM product WHERE id > 1")
+        _ = try await changes.next()
+        for (step, row) in steps {
+            try await self.execute("ALTER TABLE product \(step)")
+            _ = try await writer.send("UPDATE \(self.schema).product SET price = 7")
+            #expect(try await changes.next() == TableChanges(table: "product", rows: [row]))
+        }
     }
 
     @Test func `an open transaction makes the feed give up on a table before it keeps other writers out`() async throws
@@ -157,7 +255,7 @@ struct ChangeFeedTests {
             #"CREATE TABLE t (k text PRIMARY KEY); SELECT holdfast.watch_table('t'); "#
             + #"INSERT INTO t VALUES (convert_from('\xe9', 'SQL_ASCII')); SELECT payload::text FROM holdfast.cache_messages"#
         try await self.server.execute(PostgresCacheTier.installationSQL(), in: self.schema)
-        #expect(try await self.server.execute(statements, in: self.schema) == [#"\x7400e9"#])
+        #expect(try await self.server.execute(statements, in: self.schema) == [#"\x74"#, #"\x7400e9"#])
     }
 
     @Test(arguments: ["nothing", "cheap"])

@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+import HoldfastCore
+
+/// Invalidates a shared cache for all its processes, unless another one is seen to do that.
+///
+/// The lease and the position are one record in the tier. So exactly the processes that share the entries elect a reader,
+/// and a tier that loses its data loses the position too. Two rules keep the cache correct:
+///
+/// - A position is stored only after the tier has all invalidations before it, and the bus has sent them.
+/// - A process that sees no renewal for the time of the lease reads from the last stored position, even if it cannot
+///   write the record. Two readers only cost a second invalidation.
+struct ElectedReader {
+    private struct Record: Codable {
+        /// The reader; `nil` after it has resigned.
+        var reader: String?
+        var position: FeedPosition?
+    }
+
+    private static let lease: Duration = .seconds(3)
+    /// How often the reader renews the record, and the others read it.
+    private static let interval: Duration = .seconds(1)
+    /// How long a record outlasts its last reader.
+    private static let recordLife: Duration = .seconds(7 * 24 * 60 * 60)
+    /// How long a renewal waits for the bus.
+    private static let busTimeout: Duration = .milliseconds(500)
+
+    private let inbox: FeedInbox
+    private let follower: ChangeLogFollower
+    private let id = String(UInt64.random(in: 0 ... .max), radix: 16)
+    /// The record as it was last read or written.
+    private var stored: (record: Record, version: UInt64)?
+    /// Until when another process is relied on.
+    private var leaseEnd: ContinuousClock.Instant
+    /// The position up to which this process has invalidated; `nil` while it does not read.
+    private var position: FeedPosition?
+    /// Whether some of those invalidations were left to the recovery of the cache.
+    private var awaitsRecovery = false
+
+    init(of inbox: FeedInbox, in follower: ChangeLogFollower) {
+        (self.inbox, self.follower, self.leaseEnd) = (inbox, follower, follower.clock.now + Self.lease)
+    }
+
+    private var now: ContinuousClock.Instant { self.follower.clock.now }
+
+    /// Takes part until the task is cancelled or the feed fails, and then hands over.
+    mutating func run() async throws {
+        do {
+            try await self.takePart()
+        } catch {
+            // In a task that is not cancelled.
+            await Task { [self] in
+                var reader = self
+                await reader.resign()
+            }.value
+            throw error
+        }
+    }
+
+    private mutating func takePart() async throws {
+        // The service runs the tier.
+        while !self.inbox.cache.cacheService.isRunning, self.now < self.leaseEnd {
+            try await self.follower.clock.sleep(for: self.follower.log.pollInterval)
+        }
+        var nextElection = self.now
+        while true {
+            try Task.checkCancellation()
+            if self.inbox.isOpen { await self.invalidate(self.inbox.take()) }
+            if self.now >= nextElection {
+                // The tier reports its own failure, and without it the lease decides.
+                try? await self.campaign()
+                nextElection = self.now + Self.interval
+                try await self.setReading(self.now >= self.leaseEnd)
+            }
+            _ = await self.inbox.wakeup.wait(until: nextElection, on: self.follower.clock)
+        }
+    }
+
+    // MARK: - The election
+
+    /// Follows the lease of another process, or else takes or renews it.
+    private mutating func campaign() async throws {
+        // After a refused write, the second read shows who has won.
+        for _ in 0..<2 {
+            let record = try await self.readRecord()
+            if let reader = record.reader, reader != self.id, self.now < self.leaseEnd { return }
+            self.leaseEnd = self.now
+            guard try await self.hasDelivered() else { return }
+            if try await self.write(Record(reader: self.id, position: self.position ?? record.position)) { return }
+        }
+    }
+
+    /// If this fails, the lease ends by itself.
+    private mutating func resign() async {
+        guard let record = self.stored?.record, record.reader == self.id, !self.inbox.tier.isDown else { return }
+        let position = (try? await self.hasDelivered()) == true ? self.position : nil
+        _ = try? await self.write(Record(reader: nil, position: position ?? record.position))
+    }
+
+    private var key: String {
+        let feed = FNV1a.hash("\(self.inbox.source)\n\(self.follower.invalidator.tags.anyChange)".utf8)
+        return "feed/\(self.inbox.cache.name)/\(String(feed, radix: 16))"
+    }
+
+    private mutating func readRecord() async throws -> Record {
+        let key = self.key
+        let reading = try await self.inbox.tier.probe {
+            try await $0.read([key], in: TierLockStore.namespace, for: .lookup)
+        }
+        let entry = reading.entries.first ?? .absent
+        let record = entry.payload.flatMap { try? JSONCacheCodec<Record>().decode($0[...]) } ?? Record()
+        if entry.version != self.stored?.version {
+            // Some tiers know the age only to a second or two, so it counts only without an earlier read.
+            self.leaseEnd = self.now + Self.lease - (self.stored == nil ? entry.age : .zero)
+        }
+        self.stored = (record, entry.version)
+        return record
+    }
+
+    /// Replaces the record, and returns `false` if another process has changed it.
+    private mutating func write(_ record: Record) async throws -> Bool {
+        let write = TierWrite(
+            key: self.key,
+            payload: try JSONCacheCodec<Record>().encode(record),
+            timeToLive: Self.recordLife,
+            condition: .version(self.stored?.version ?? 0)
+        )
+        let replies = try await self.inbox.tier.probe {
+            try await $0.write([write.expendable], in: TierLockStore.namespace)
+        }
+        guard case .written(let version)? = replies.first else { return false }
+        self.stored = (record, version)
+        return true
+    }
+
+    // MARK: - Reading
+
+    private mutating func setReading(_ isReading: Bool) async throws {
+        guard isReading != self.inbox.isOpen else { return }
+        // The inbox is opened first, so that it has all that the read below does not.
+        (self.inbox.isOpen, self.position) = (isReading, nil)
+        guard isReading else { return }
+        await self.invalidate(try await self.follower.read(after: self.stored?.record.position))
+    }
+
+    /// Invalidates all tags at once, so that the tier and the bus can combine them.
+    private mutating func invalidate(_ batch: FeedBatch) async {
+        let (cache, names) = (self.inbox.cache, self.follower.invalidator.tags)
+        let tags = [batch.changes, batch.changes.ofWholeTables].lazy.map(names.invalidated)
+            .first { $0.count <= CacheLimits.maximumBatch }
+        let failed = await withTaskGroup(of: String?.self) { group in
+            for tag in tags ?? [names.anyChange] {
+                group.addTask { (try? await cache.invalidateInTier(tag: tag)) == nil ? tag : nil }
+            }
+            return await group.reduce(into: [String]()) { if let tag = $1 { $0.append(tag) } }
+        }
+        for tag in failed { cache.invalidationRecovery.begin(.tag(tag)) }
+        self.awaitsRecovery = self.awaitsRecovery || !failed.isEmpty
+        self.position = batch.position
+    }
+
+    /// Returns whether the tier has all invalidations of this reader, and the bus has sent them.
+    private mutating func hasDelivered() async throws -> Bool {
+        if self.awaitsRecovery, self.inbox.cache.invalidationRecovery.pending.count > 0 { return false }
+        self.awaitsRecovery = false
+        let (queued, deadline) = (self.inbox.bus.counts.queued, self.now + Self.busTimeout)
+        while self.inbox.bus.counts.sent < queued {
+            guard self.now < deadline else { return false }
+            try await self.follower.clock.sleep(for: .milliseconds(5))
+        }
+        return true
+    }
+}

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// A feed that keeps its changes for a while, so that any process can go on from the position of another one.
+package protocol ResumableChangeFeed: Sendable {
+    /// Prepares the database for one subscription.
+    func openLog() async throws -> any ChangeLog
+}
+
+/// The changes of a database, which several tasks can read from different positions.
+package protocol ChangeLog: Sendable {
+    /// The pause between two reads.
+    var pollInterval: Duration { get }
+
+    /// Returns what was committed since a position; without one, ``TableChanges/unknown``.
+    func read(after position: FeedPosition?) async throws -> FeedBatch
+}
+
+/// Separates the commits that were read from all others.
+package struct FeedPosition: Sendable, Codable {
+    /// Equal for feeds that report the same changes.
+    package let source: String
+    /// The commits, in the feed's own encoding.
+    package let cursor: String
+    /// What the feed has seen of the structure of its tables.
+    package let layouts: Set<String>
+
+    package init(source: String, cursor: String, layouts: Set<String>) {
+        (self.source, self.cursor, self.layouts) = (source, cursor, layouts)
+    }
+}
+
+/// The changes up to a position.
+package struct FeedBatch: Sendable {
+    package var changes = TableChanges()
+    package var position: FeedPosition
+    /// Why changes are missing, to be reported as an interruption.
+    package var loss: CacheError?
+
+    package init(upTo position: FeedPosition) { self.position = position }
+}

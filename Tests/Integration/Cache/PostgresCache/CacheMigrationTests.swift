@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCache
+import HoldfastPostgresClient
+import HoldfastTestSupport
+import PostgresTestSupport
+import Testing
+
+@testable import HoldfastPostgresCache
+
+@Suite("Caches in PostgreSQL migrate from version 1", .timeLimit(.minutes(15)))
+struct PostgresCacheMigrationTests {
+    private let schema = "s\(UInt64.random(in: 0 ... .max))"
+    private let user = "user\(UInt64.random(in: 0 ... .max))"
+    private let server: PostgresServer
+
+    init() async throws {
+        self.server = try await SharedServers.postgres.value
+        try await self.server.installVersion1(schema: self.schema)
+        try await self.server.addRole(self.user)
+        try await self.execute(
+            """
+            CREATE TABLE t (id integer PRIMARY KEY); SELECT watch_table('t');
+            GRANT USAGE ON SCHEMA \(self.schema) TO \(self.user);
+            GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA \(self.schema) TO \(self.user);
+            """
+        )
+    }
+
+    @discardableResult
+    private func execute(_ statements: String, as role: String = PostgresServer.role) async throws -> [String] {
+        try await self.server.execute("SET search_path = \(self.schema); \(statements)", as: role)
+    }
+
+    private func migrate(as role: String = PostgresServer.role) async throws {
+        try await self.execute(PostgresCacheTier.installationSQL(schema: self.schema), as: role)
+    }
+
+    private func pool() throws -> PostgresPool {
+        try PostgresPool(url: self.server.url(as: self.user) + "&schema=\(self.schema)")
+    }
+
+    /// Reads as the feed of version 1 does, and returns whether nothing is missing, and the messages.
+    private func receive(after cursor: inout String) async throws -> [String] {
+        let rows = try await self.execute("SELECT cache_receive_v1('changes', '\(cursor)')", as: self.user)
+        cursor = rows[0]
+        return Array(rows.dropFirst())
+    }
+
+    @Test(arguments: [PostgresServer.role, "postgres"])
+    func `an old feed misses nothing, and an open import does not delay the migration`(role: String) async throws {
+        let open = try await self.server.session()
+        defer { open.close() }
+        // Without a reader, the second trigger of version 1 deletes the message of the first.
+        _ = try await open.send(
+            "BEGIN; SET search_path = \(self.schema); INSERT INTO t VALUES (1); INSERT INTO t VALUES (2)"
+        )
+        var cursor = ""
+        _ = try await self.receive(after: &cursor)
+        try await self.migrate(as: role)
+        #expect(try await self.receive(after: &cursor) == ["false"])
+        try await self.execute("INSERT INTO t VALUES (3)")
+        #expect(try await self.receive(after: &cursor) == ["true", "740033"])
+        _ = try await open.send("INSERT INTO t VALUES (4); COMMIT")
+        #expect(try await self.receive(after: &cursor) == ["false"])
+    }
+
+    @Test func `a new feed notifies old ones`() async throws {
+        try await self.migrate()
+        var cursor = ""
+        _ = try await self.receive(after: &cursor)
+        let (listener, (heard, hear)) = (try await self.server.session(), AsyncStream.makeStream(of: Void.self))
+        defer { listener.close() }
+        try await listener.listen(to: "\(self.schema) changes") { hear.finish() }
+        var changes = try await PostgresChangeFeed(self.pool()).changes().makeAsyncIterator()
+        try await self.execute("INSERT INTO t VALUES (1)")
+        #expect(try await changes.next() == TableChanges(table: "t", rows: ["1"]))
+        for await _ in heard {}
+    }
+
+    @Test func `a role that may not migrate uses version 1, and version 2 without a restart`() async throws {
+        let pool = try self.pool()
+        let tier = PostgresCacheTier(pool)
+        _ = try await tier.write([TierWrite(key: "k", payload: [1], timeToLive: .seconds(900))], in: "n")
+        var changes = try await PostgresChangeFeed(pool, watching: ["\(self.schema).t"]).changes().makeAsyncIterator()
+        for version in 1...2 {
+            if version == 2 {
+                try await self.migrate()
+                #expect(try await changes.next() == .unknown)
+            }
+            try await eventually { try await pool.hasCacheVersion2() == (version == 2) }
+            try await self.execute("INSERT INTO t VALUES (\(version))")
+            #expect(try await changes.next() == TableChanges(table: "t", rows: ["\(version)"]))
+            try await PostgresCacheBus(pool).publish([1])
+            _ = try await tier.sweeper.step(planning: true)
+            #expect(try await tier.read(["k"], in: "n").entries[0].payload == [1])
+        }
+    }
+}
