@@ -229,7 +229,7 @@ support("HoldfastTestSupport", in: "Common")
 support("CacheTestSupport", in: "Cache", uses: ["HoldfastKeyValue"])
 support("RedisTestSupport", in: "Redis", uses: ["HoldfastTestSupport"] + redis)
 support("TierTestSupport", in: "Tiers", uses: ["HoldfastTestSupport"] + tiers, exclude: ["hazelcast_member.py"])
-support("PostgresTestSupport", in: "Postgres", uses: ["HoldfastTestSupport", "HoldfastPostgres"])
+support("PostgresTestSupport", in: "Postgres", uses: ["HoldfastTestSupport", "HoldfastPostgres"], exclude: ["SQL"])
 support("ZooKeeperTestSupport", in: "ZooKeeper", uses: ["HoldfastTestSupport", "HoldfastZooKeeper"])
 support("WebTestSupport", in: "Web", uses: ["HoldfastTestSupport", "HoldfastHummingbird"] + web)
 

@@ -3,59 +3,89 @@
 package import HoldfastCore
 
 /// The tables and functions of one part of Holdfast, from `.sql` files in which the schema is named `holdfast`.
+///
+/// Tables are built up in steps, of which a migration runs those that are missing. Functions have only their present
+/// definitions, which replace the installed ones. Older programs call them too, and so follow the same rules.
 package struct PostgresScript: Sendable {
-    /// The row of ``presence(in:)`` for a part that this role can and should repair.
-    static let repairable = "repairable"
+    /// A change of the tables.
+    package struct Step: Sendable {
+        fileprivate let marker: String
+        fileprivate let files: [[UInt8]]
 
-    let function: String
-    private let files: [[UInt8]]
-    private let repair: [UInt8]?
-    private let additions: [PostgresScript]
+        /// Creates a step.
+        ///
+        /// - Parameters:
+        ///   - marker: The step has run if this function exists.
+        ///   - files: The statements. A line `@LOCK holdfast.TABLE@` must precede the change of a table that is in use.
+        package init(marker: String, files: [[UInt8]]) { (self.marker, self.files) = (marker, files) }
+    }
+
+    let hasLoggedTables: Bool
+    private let steps: [Step]
+    private let functions: [[UInt8]]
+    private let mainTable: String
+    private let repairsUnsafeFunctions: Bool
+    private let functionNames: [String]
 
     /// Creates a script.
     ///
     /// - Parameters:
-    ///   - function: The part is installed if this function exists.
-    ///   - files: The definitions.
-    ///   - repair: The file among them whose functions replace those that ``unsafeFunctions(in:)`` finds.
-    ///   - additions: Later parts that need this one, which ``statement(for:)`` installs too if they are missing.
-    package init(function: String, files: [[UInt8]], repair: [UInt8]? = nil, additions: [PostgresScript] = []) {
-        (self.function, self.files, self.repair, self.additions) = (function, files, repair, additions)
+    ///   - steps: The steps, at least one, from the oldest.
+    ///   - functions: The files with `CREATE OR REPLACE FUNCTION`.
+    ///   - mainTable: The roles that may insert into this table get the rights to what a migration adds.
+    ///   - hasLoggedTables: Whether a publication can carry the tables. No program then installs or migrates them.
+    ///   - repairsUnsafeFunctions: Whether the functions replace those that ``unsafeFunctions(in:)`` finds.
+    package init(
+        steps: [Step],
+        functions: [[UInt8]],
+        mainTable: String,
+        hasLoggedTables: Bool,
+        repairsUnsafeFunctions: Bool = false
+    ) {
+        (self.steps, self.functions, self.mainTable) = (steps, functions, mainTable)
+        (self.hasLoggedTables, self.repairsUnsafeFunctions) = (hasLoggedTables, repairsUnsafeFunctions)
+        self.functionNames = (steps.flatMap(\.files) + functions).flatMap { Self.names(of: ["FUNCTION"], in: $0) }
     }
+
+    /// The function that all versions of the part have.
+    var name: String { self.steps[0].marker }
+    var markers: [String] { self.steps.map(\.marker) }
 
     /// Returns a query for the owner and the schema of each installed function that must be replaced.
     package static func unsafeFunctions(in schema: String) -> String {
         Self.text(PackageResources.unsafe_sql, for: schema)
     }
 
-    /// Returns a query that has a row if the part is installed in a valid schema: ``repairable``, or an empty one.
-    func presence(in schema: String) -> String {
-        let isRepairable =
-            "EXISTS (SELECT FROM (\(Self.unsafeFunctions(in: schema))) AS f WHERE pg_catalog.pg_has_role(f.proowner, 'USAGE') "
-            + "AND pg_catalog.has_schema_privilege(f.pronamespace, 'CREATE'))"
-        return "SELECT CASE WHEN \(self.repair == nil ? "false" : isRepairable) THEN '\(Self.repairable)' ELSE '' END "
-            + "FROM pg_catalog.pg_proc AS p JOIN pg_catalog.pg_namespace AS n ON n.oid = p.pronamespace "
-            + "WHERE n.nspname = '\(schema)' AND p.proname = '\(self.function)'"
+    /// Returns a query for the names of the publications that an installation or a migration would disturb.
+    package static func publications(of schema: String) -> String {
+        Self.text(PackageResources.publications_sql, for: schema)
     }
 
-    /// Returns the statement that installs the part, or repairs it if it is there.
+    /// Returns the query for what is installed in a valid schema.
+    package func presence(in schema: String) -> String { self.filled(PackageResources.presence_sql, for: schema) }
+
+    /// Returns the statement that installs the part, or migrates it if it is there.
     package func statement(for schema: String) throws(LockError) -> String {
         var settings = PostgresSettings()
         settings.schema = schema
         try settings.check()
-        var definitions = self.files.map { Self.text($0, for: schema) }
-        if let repair = self.repair {
-            // A function that is replaced keeps its owner and its triggers. An installation must not adopt another's.
-            definitions.append("    ELSIF EXISTS (\n\(Self.unsafeFunctions(in: schema))    ) THEN")
-            definitions.append(
-                Self.text(repair, for: schema).replacing("CREATE FUNCTION ", with: "CREATE OR REPLACE FUNCTION ")
-            )
+        return self.statement(in: schema, isOptional: false)
+    }
+
+    /// Returns the statement for a valid schema. An optional one does nothing while a table is in long use.
+    func statement(in schema: String, isOptional: Bool) -> String {
+        let steps = self.steps.map { step in
+            let lines = step.files.flatMap { Self.text($0, for: schema).parts(between: "\n") }.map { line in
+                guard line.hasPrefix("@LOCK ") else { return line }
+                return Self.text(PackageResources.exclusive_sql, for: schema)
+                    .replacing("@TABLE@", with: line.dropFirst("@LOCK ".count).dropLast())
+            }
+            return "IF '\(step.marker)' <> ALL (old_functions) THEN\n\(lines.joined(separator: "\n"))END IF;\n"
         }
-        for addition in self.additions {
-            definitions.append("    END IF;\n    IF NOT EXISTS (\(addition.presence(in: schema))) THEN")
-            definitions += addition.files.map { Self.text($0, for: schema) }
-        }
-        return Self.text(PackageResources.install_sql, for: schema).replacing("@FUNCTION@", with: self.function)
+        let relations = self.steps.flatMap(\.files).flatMap { Self.names(of: ["TABLE", "SEQUENCE", "TYPE"], in: $0) }
+        let definitions = steps + self.functions.map { Self.text($0, for: schema) }
+        return self.filled(PackageResources.install_sql, for: schema).replacing("@OPTIONAL@", with: "\(isOptional)")
+            .replacing("@MAIN_TABLE@", with: self.mainTable).replacing("@RELATIONS@", with: Self.array(relations))
             .replacing("@DEFINITIONS@", with: definitions.joined(separator: "\n"))
     }
 
@@ -65,13 +95,31 @@ package struct PostgresScript: Sendable {
             throw LockError(.invalidArgument, "the name of a role cannot be empty or contain control characters")
         }
         let quoted = role.parts(between: "\"").joined(separator: "\"\"")
-        let functions = Set(
-            definitions.replacing("CREATE OR REPLACE ", with: "CREATE ").split(separator: "CREATE FUNCTION ")
-                .dropFirst().map { $0.prefix { $0 != "(" } }
-        ).sorted()
+        func list(_ kind: String) -> String {
+            Set(Self.names(of: [kind], in: Array(definitions.utf8))).sorted().map { "\"\(schema)\".\($0)" }
+                .joined(separator: ",\n    ")
+        }
         return Self.text(PackageResources.grant_sql, for: schema).replacing("@SCHEMA@", with: "\"\(schema)\"")
-            .replacing("@FUNCTIONS@", with: functions.joined(separator: ",\n    "))
-            .replacing("@ROLE@", with: "\"\(quoted)\"")
+            .replacing("@TABLES@", with: list("TABLE")).replacing("@FUNCTIONS@", with: list("FUNCTION"))
+            .replacing("@SEQUENCES@", with: list("SEQUENCE")).replacing("@ROLE@", with: "\"\(quoted)\"")
+    }
+
+    private func filled(_ template: [UInt8], for schema: String) -> String {
+        let isUnsafe = self.repairsUnsafeFunctions ? "EXISTS (\n\(Self.unsafeFunctions(in: schema)))" : "false"
+        return Self.text(template, for: schema).replacing("@IS_UNSAFE@", with: isUnsafe)
+            .replacing("@MARKERS@", with: Self.array(self.markers))
+            .replacing("@FUNCTIONS@", with: Self.array(self.functionNames))
+    }
+
+    private static func array(_ names: [String]) -> String { "'{\(names.joined(separator: ", "))}'::name[]" }
+
+    /// Returns the names in the lines that begin with `CREATE … KIND schema.name`.
+    private static func names(of kinds: Set<String>, in file: [UInt8]) -> [String] {
+        file.split(separator: UInt8(ascii: "\n")).filter { $0.starts(with: "CREATE ".utf8) }.compactMap { line in
+            let halves = String(decoding: line, as: UTF8.self).parts(between: ".", most: 2)
+            guard halves.count == 2, !kinds.isDisjoint(with: halves[0].parts(between: " ")) else { return nil }
+            return String(halves[1].prefix { $0 != "(" && $0 != " " })
+        }
     }
 
     /// Returns a file for a valid schema, without its first line, the licence.

@@ -2,7 +2,7 @@
 
 import HoldfastCore
 
-/// The lines that `lock_run_v1` and `lock_read_v1` take: fields with tabs between them, and times in microseconds.
+/// The lines that all versions of `lock_run` and `lock_read` take: fields between tabs, times in microseconds.
 ///
 /// Names and owners have no control characters, so no field can end early.
 enum LockCommand {

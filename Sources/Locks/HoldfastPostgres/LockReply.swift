@@ -3,7 +3,7 @@
 import HoldfastCore
 import HoldfastPostgresClient
 
-/// The reply to one command: a line with the verdict, then one for each resource, holder, waiter or signal.
+/// The reply to one command: a line with the verdict, then one for each resource, holder, fence, waiter or signal.
 struct LockReply {
     private static let unreadable = LockError(
         .storeCorrupted,
@@ -58,12 +58,15 @@ struct LockReply {
         case "busy": .busy(blockers: try self.holders())
         case "lost": .lost
         case "fenced":
-            throw LockError(.storeRefused, "an open transaction has checked \(resource); end it before the downgrade")
+            throw LockError(
+                .storeRefused,
+                "\(Self.transaction(of: self.head.dropFirst().joined())) has checked \(resource); end it before the downgrade"
+            )
         default: throw Self.unreadable
         }
     }
 
-    func holders() throws -> [Holder] { try self.lines.map(Self.holder) }
+    func holders() throws -> [Holder] { try self.lines.reduce(into: []) { try Self.add($1, to: &$0) } }
 
     func statuses() throws -> [ResourceStatus] {
         var statuses: [ResourceStatus] = []
@@ -80,8 +83,8 @@ struct LockReply {
                         restingFor: delay > .zero ? delay : nil
                     )
                 )
-            } else if let last = statuses.indices.last, line.hasPrefix("holder\t") {
-                statuses[last].holders.append(try Self.holder(line))
+            } else if let last = statuses.indices.last, line.hasPrefix("holder\t") || line.hasPrefix("fence\t") {
+                try Self.add(line, to: &statuses[last].holders)
             } else if let last = statuses.indices.last {
                 statuses[last].waiters.append(try Self.waiter(line))
             }
@@ -111,6 +114,22 @@ struct LockReply {
         return AcquireReply.Waiting(position: position, checkAfter: change + spread, blockers: try self.holders())
     }
 
+    /// Reads a holder, or `fence SESSIONS`, which belongs to the holder before it.
+    private static func add(_ line: String, to holders: inout [Holder]) throws {
+        guard line.hasPrefix("fence\t"), let last = holders.indices.last else {
+            return holders.append(try Self.holder(line))
+        }
+        holders[last].note = Self.note(onFenceOf: line.parts(between: "\t", most: 2)[1])
+    }
+
+    private static func note(onFenceOf sessions: String) -> String {
+        "\(Self.transaction(of: sessions)) has checked the lock, and keeps it until it ends"
+    }
+
+    private static func transaction(of sessions: String) -> String {
+        sessions.isEmpty ? "an open transaction" : "an open transaction (PostgreSQL \(sessions.withoutControls))"
+    }
+
     /// Reads `holder REFERENCE MODE AGE TOKEN REMAINING CLAIMED OWNER…`.
     private static func holder(_ line: String) throws -> Holder {
         let fields = line.parts(between: "\t", most: 8)
@@ -124,7 +143,7 @@ struct LockReply {
             remaining: try Self.duration(fields[5]),
             isAccepting: fields[6] != "t",
             // Only a fence keeps a grant that is over.
-            note: fields[5] == "0" ? "an open transaction has checked the lock, and keeps it until it ends" : nil
+            note: fields[5] == "0" ? Self.note(onFenceOf: "") : nil
         )
     }
 

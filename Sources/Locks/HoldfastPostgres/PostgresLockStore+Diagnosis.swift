@@ -13,6 +13,7 @@ extension PostgresLockStore: DiagnosableStore {
     public func diagnose() async -> [Finding] {
         let query = PostgresScript.text(PackageResources.diagnosis_sql, for: self.pool.settings.schema)
             .replacing("@INSTALLS@", with: "\(self.pool.settings.installs)")
+            .replacing("@PUBLICATIONS@", with: PostgresScript.publications(of: self.pool.settings.schema))
             .replacing("@UNSAFE@", with: PostgresScript.unsafeFunctions(in: self.pool.settings.schema))
         do {
             let findings = try await self.pool.query(query).map { $0.parts(between: "\t", most: 4) }

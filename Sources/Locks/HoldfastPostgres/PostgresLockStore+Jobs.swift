@@ -4,18 +4,14 @@ package import HoldfastCore
 import HoldfastPostgresClient
 
 extension PostgresLockStore: JobStore {
-    /// What an installation of an earlier version lacks.
-    static let jobScript = PostgresScript(
-        function: "job_run_v1",
-        files: [PackageResources.queries_sql, PackageResources.jobs_sql]
-    )
-
     /// Creates the queue in which the commands of all schedules share one connection.
     static func jobBatcher(on pool: PostgresPool) -> PostgresBatcher {
         PostgresBatcher { lines, count throws(PostgresFailure) in
             let writes = lines.contains("write\t")
             do throws(PostgresFailure) {
-                return try await pool.call("job_run_v1(\(lines))", of: Self.jobScript, installs: writes)
+                return try await pool.call(of: LockSchema.script, installs: writes) {
+                    $0.has(LockSchema.jobs) ? "job_run_v1(\(lines))" : nil
+                }
             } catch {
                 guard error.isNotInstalled, pool.settings.installs, !writes else { throw error }
                 return Array(repeating: "", count: count)

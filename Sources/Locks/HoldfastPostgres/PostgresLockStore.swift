@@ -11,22 +11,15 @@ import Synchronization
 /// ```
 ///
 /// - Functions in the database follow the rules of `LockTable`, by the clock of the server. The first command installs
-///   them, unless a migration has done so with ``installationSQL(schema:)``.
-/// - A command takes one round trip, and is on the disk before its reply. Commands of many tasks share a transaction.
+///   or migrates them, unless a migration of yours has done so with ``installationSQL(schema:)``.
+/// - A command takes one round trip, and commands of many tasks share a transaction.
+/// - A grant is on the disk before its reply. A crash can undo a release for which nobody waited; that lock is then held
+///   for the rest of its lease, at most a minute.
 /// - A transaction of yours that runs `SELECT holdfast.check(NAME, TOKEN)` fails unless that grant holds the lock.
 ///   Otherwise the lock passes to nobody else before the transaction has ended.
 /// - A failover to an asynchronous standby can lose the most recent grants. Fencing tokens still grow, because they
 ///   follow the clock.
 public final class PostgresLockStore: LockStore {
-    private static let script = PostgresScript(
-        function: "lock_run_v1",
-        files: [
-            PackageResources.tables_sql, PackageResources.rules_sql, PackageResources.reads_sql,
-            PackageResources.commands_sql, PackageResources.run_sql, PackageResources.fence_sql,
-        ],
-        additions: [PostgresLockStore.jobScript]
-    )
-
     /// The abilities of the store: every mode, for all machines that reach the database.
     public let capabilities = StoreCapabilities(
         name: "postgres",
@@ -50,26 +43,15 @@ public final class PostgresLockStore: LockStore {
     /// - Parameter pool: The connections to the database.
     public init(_ pool: PostgresPool) {
         let mailbox = Mailbox()
-        // The server gives up on a locked row before the client gives up on the connection.
-        let patience = max(1, pool.settings.timeout.millisecondsRoundedUp * 4 / 5)
-        let run: PostgresBatcher.Run = { lines, count throws(PostgresFailure) in
-            let arguments = "'\(mailbox.name)', \(mailbox.highestToken), '\(patience)', \(lines)"
-            do throws(PostgresFailure) {
-                // A program that only looks at locks creates no tables.
-                let rows = try await pool.call("lock_run_v1(\(arguments))", of: Self.script, installs: count > 0)
-                mailbox.deliver(rows.last ?? "")
-                return rows
-            } catch {
-                if !error.isNotInstalled { mailbox.noteFailure() }
-                throw error
-            }
-        }
         (self.pool, self.mailbox) = (pool, mailbox)
-        (self.commands, self.renewals) = (PostgresBatcher(run), PostgresBatcher(run))
+        self.commands = Self.batcher(on: pool, for: mailbox, priority: .lock)
+        self.renewals = Self.batcher(on: pool, for: mailbox, priority: .renewal)
         self.jobCommands = Self.jobBatcher(on: pool)
         self.reads = PostgresBatcher { lines, count throws(PostgresFailure) in
             do throws(PostgresFailure) {
-                return try await pool.call("lock_read_v1(\(lines))", of: Self.script, installs: false)
+                return try await pool.call(of: LockSchema.script, installs: false) {
+                    "lock_read_v\(LockSchema.version(of: $0))(\(lines))"
+                }
             } catch {
                 guard error.isNotInstalled, pool.settings.installs else { throw error }
                 return Array(repeating: "", count: count)
@@ -83,13 +65,13 @@ public final class PostgresLockStore: LockStore {
     /// - Throws: `LockError` with code `invalidArgument` if the URL is invalid.
     public convenience init(url: String) throws(LockError) { self.init(try PostgresPool(url: url)) }
 
-    /// Returns one statement that creates the tables and functions of locks unless they exist, for a migration.
+    /// Returns one statement that creates the tables and functions of locks, or migrates those of an earlier version.
     ///
     /// - Parameter schema: The schema, which is created if it is missing.
     /// - Returns: The statement.
     /// - Throws: `LockError` with code `invalidArgument` if the name of the schema is invalid.
     public static func installationSQL(schema: String = "holdfast") throws(LockError) -> String {
-        try Self.script.statement(for: schema)
+        try LockSchema.script.statement(for: schema)
     }
 
     // MARK: - Requests
@@ -235,6 +217,27 @@ public final class PostgresLockStore: LockStore {
     }
 
     // MARK: - Sending
+
+    private static func batcher(on pool: PostgresPool, for mailbox: Mailbox, priority: PostgresPriority)
+        -> PostgresBatcher
+    {
+        // The server gives up on a locked row before the client gives up on the connection.
+        let patience = max(1, pool.settings.timeout.millisecondsRoundedUp * 4 / 5)
+        return PostgresBatcher { lines, count throws(PostgresFailure) in
+            let arguments = "'\(mailbox.name)', \(mailbox.highestToken), '\(patience)', \(lines)"
+            do throws(PostgresFailure) {
+                // A program that only looks at locks creates no tables.
+                let rows = try await pool.call(of: LockSchema.script, installs: count > 0, priority: priority) {
+                    "lock_run_v\(LockSchema.version(of: $0))(\(arguments))"
+                }
+                mailbox.deliver(rows.last ?? "")
+                return rows
+            } catch {
+                if !error.isNotInstalled { mailbox.noteFailure() }
+                throw error
+            }
+        }
+    }
 
     func send(_ command: String, goesFirst: Bool = false) async throws -> LockReply {
         try await self.send([command], by: self.commands, goesFirst: goesFirst)[0]

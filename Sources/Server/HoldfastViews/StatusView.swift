@@ -39,7 +39,7 @@ package enum StatusView {
             holder.remaining.map(DurationText.short) ?? "no end",
             holder.fencingToken?.description ?? "-",
             String(status.waiters.count),
-            holder.owner?.label ?? holder.note ?? "",
+            [holder.owner?.label, holder.note].compactMap(\.self).joined(separator: "; "),
         ]
     }
 

@@ -83,6 +83,8 @@ protocol Deployment {
     var ports: [UInt16] { get }
     /// The faults of the servers.
     var faults: [ServerFault] { get }
+    /// The change of the stored format, which happens once, in the middle of the faults.
+    var migration: ServerFault? { get }
     /// The files to keep after a violation.
     var logs: [String] { get }
     /// Returns the URL for a client that reaches the servers at these ports; `nil` for the user's own.
@@ -98,6 +100,7 @@ protocol Deployment {
 extension Deployment {
     var ports: [UInt16] { [] }
     var faults: [ServerFault] { [] }
+    var migration: ServerFault? { nil }
     var logs: [String] { [] }
 
     func tier(through ports: [UInt16]) -> String? { nil }

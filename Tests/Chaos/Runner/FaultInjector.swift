@@ -45,9 +45,12 @@ struct FaultInjector {
             + self.deployment.faults.map(Fault.servers)
         var next: [Fault] = []
         var (masters, settled) = (try await self.deployment.settle(), ContinuousClock.now)
-        while .now < end {
+        var migration = self.deployment.migration
+        let middle = settled + settled.duration(to: end) / 2
+        while .now < end || migration != nil {
             try await Task.sleep(for: self.generator.duration(in: .seconds(1) ... .seconds(2.5)))
             if next.isEmpty { next = all.shuffled(using: &self.generator) }
+            if .now >= middle, let fault = migration.take() { next.append(.servers(fault)) }
             let start = ContinuousClock.now
             let loss = try await self.cause(next.removeLast())
             let present = try await self.deployment.settle()

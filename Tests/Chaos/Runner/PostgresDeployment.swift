@@ -17,6 +17,9 @@ final class PostgresDeployment: Deployment {
         // The store must not rely on this default.
         let settings = ["synchronous_commit=off"]
         self.primary = try await PostgresServer(settings: settings)
+        // The workers may not migrate yet.
+        try await self.primary.installVersion1(withJobs: true)
+        try await self.primary.execute("REVOKE CREATE ON SCHEMA holdfast FROM app")
         self.standby = try await PostgresServer(settings: settings, following: self.primary)
         self.poolers = isPooled ? [try await self.primary.pooler(), try await self.standby.pooler()] : []
         self.ports = isPooled ? self.poolers.map(\.port) : [self.primary.port, self.standby.port]
@@ -24,6 +27,15 @@ final class PostgresDeployment: Deployment {
 
     var logs: [String] {
         ([self.primary.process, self.standby.process] + self.poolers).map { "\($0.directory)/output.log" }
+    }
+
+    var migration: ServerFault? {
+        ServerFault(name: "the workers migrate the tables from version 1") { _, _ in
+            try await self.primary.execute("GRANT CREATE ON SCHEMA holdfast TO app")
+            try await self.require("the locks are migrated") {
+                try await self.primary.execute("SELECT to_regproc('holdfast.lock_run_v2') IS NOT NULL") == ["t"]
+            }
+        }
     }
 
     var faults: [ServerFault] {
@@ -53,10 +65,10 @@ final class PostgresDeployment: Deployment {
                 admin.close()
             },
             ServerFault(name: "the primary restarts") { _, _ in try await self.primary.restart() },
-            ServerFault(name: "the primary ends all sessions") { _, _ in
-                try await self.primary.execute(
-                    "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app'"
-                )
+            ServerFault(name: "the primary ends all sessions") { _, _ in try await self.endSessions() },
+            ServerFault.state("the primary is out of connections") { isOn in
+                try await self.primary.execute("ALTER ROLE app CONNECTION LIMIT \(isOn ? 2 : -1)")
+                if isOn { try await self.endSessions() }
             },
             ServerFault(name: "a standby that is behind takes over", loss: .recentWrites) { duration, _ in
                 self.standby.process.kill()
@@ -68,6 +80,10 @@ final class PostgresDeployment: Deployment {
                 try await self.standby.start(following: self.primary)
             },
         ]
+    }
+
+    private func endSessions() async throws {
+        try await self.primary.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app'")
     }
 
     func url(through ports: [UInt16]) -> String? { self.primary.url(through: ports, timeout: "1s") }
@@ -84,7 +100,7 @@ final class PostgresDeployment: Deployment {
     func leftovers(of order: Order) async throws -> [String] {
         let wrong = try await self.primary.execute(
             """
-            SELECT name FROM holdfast.lock_resources AS r WHERE (holders, waiters)
+            SELECT name FROM holdfast.lock_resources AS r WHERE (holders - num_nonnulls(plain), waiters)
                 <> (SELECT count(token), count(rank) FROM holdfast.lock_requests WHERE name = r.name)
             """
         )

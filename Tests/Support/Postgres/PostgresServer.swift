@@ -107,6 +107,23 @@ package final class PostgresServer: Sendable {
         return try await session.send(statements)
     }
 
+    /// Installs locks and caches as the program with version 1 of the SQL does.
+    package func installVersion1(schema: String = "holdfast", withJobs: Bool = false, in database: String = "shop")
+        async throws
+    {
+        for name in withJobs ? ["version1", "version1-jobs"] : ["version1"] {
+            let path = "\(#filePath.dropLast("PostgresServer.swift".count))SQL/\(name).sql"
+            let file = try FileDescriptor(opening: path, flags: O_RDONLY).readToEnd(limit: 1 << 20)
+            try await self.execute(PostgresScript.text(file, for: schema), as: Self.role, in: database)
+        }
+    }
+
+    /// Waits until a statement that contains a text waits for the session with this process id.
+    package func waitUntilSession(_ pid: String, blocks text: String) async throws {
+        let blocked = "strpos(query, \(text.sqlLiteral)) > 0 AND \(pid) = ANY (pg_blocking_pids(pid))"
+        try await eventually { try await !self.execute("SELECT 1 FROM pg_stat_activity WHERE \(blocked)").isEmpty }
+    }
+
     /// Creates a role that can log in and has no rights.
     package func addRole(_ name: String, in database: String = "shop") async throws {
         let create = "CREATE ROLE \(name) LOGIN PASSWORD '\(name)-secret'"

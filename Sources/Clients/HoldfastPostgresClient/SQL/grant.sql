@@ -2,8 +2,10 @@
 -- The rights of a role that uses locks and caches. A role that only calls the fence needs the first line alone.
 GRANT USAGE ON SCHEMA @SCHEMA@ TO @ROLE@;
 GRANT SELECT, INSERT, UPDATE, DELETE ON
-    holdfast.lock_resources, holdfast.lock_requests, holdfast.lock_ended, holdfast.lock_signals, holdfast.lock_state,
-    holdfast.job_records, holdfast.cache_entries, holdfast.cache_messages, holdfast.cache_state
+    @TABLES@
+TO @ROLE@;
+GRANT ALL ON SEQUENCE
+    @SEQUENCES@
 TO @ROLE@;
 -- Everybody has this right, except for the trigger of the change feed, or where default privileges say otherwise.
 GRANT EXECUTE ON FUNCTION

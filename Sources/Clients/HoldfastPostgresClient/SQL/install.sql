@@ -1,30 +1,87 @@
 -- SPDX-License-Identifier: Apache-2.0
--- One statement that installs a part of Holdfast, or repairs it if it is there. It does all of that or nothing.
+-- One statement that installs a part of Holdfast, or migrates it while programs use it. It does all of that or nothing.
 DO $install$
 DECLARE
+    -- A program goes on with the version that is there, so it does not insist on a migration.
+    is_optional CONSTANT boolean := @OPTIONAL@;
     callers_path text := pg_catalog.current_setting('search_path');
+    callers_timeout text := pg_catalog.current_setting('lock_timeout');
+    attempts_left integer;
+    part_schema oid;
+    part_owner regrole;
+    old_functions name[];
+    old_relations name[];
+    part_object record;
+    part_user text;
 BEGIN
     -- Other roles may be able to create functions and operators in a schema of the caller's path.
     PERFORM pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', true);
-    -- Sessions that create the same objects at once would fail. The number is "Holdfast" in ASCII.
-    PERFORM pg_advisory_xact_lock(5219509671615886196);
-    IF NOT EXISTS (
-        SELECT FROM pg_proc AS p JOIN pg_namespace AS n ON n.oid = p.pronamespace
-        WHERE n.nspname = 'holdfast' AND p.proname = '@FUNCTION@'
-    ) THEN
-        IF current_setting('server_version_num')::integer < 130000 THEN
-            RAISE feature_not_supported USING MESSAGE = 'Holdfast needs PostgreSQL 13 or later';
+    IF current_setting('server_version_num')::integer < 130000 THEN
+        RAISE feature_not_supported USING MESSAGE = 'Holdfast needs PostgreSQL 13 or later';
+    END IF;
+    IF current_setting('server_encoding') NOT IN ('UTF8', 'SQL_ASCII') THEN
+        RAISE feature_not_supported USING MESSAGE = 'the database must have the encoding UTF8 or SQL_ASCII';
+    END IF;
+    -- A transaction that has written may hold locks for which others wait.
+    attempts_left := CASE WHEN is_optional OR pg_current_xact_id_if_assigned() IS NOT NULL THEN 1 ELSE 20 END;
+    LOOP BEGIN
+        -- Sessions that create the same objects at once would fail. The numbers are "Holdfast" and "Hold" in ASCII.
+        IF is_optional THEN
+            PERFORM set_config('lock_timeout', '500ms', true);
+        ELSE
+            PERFORM pg_advisory_xact_lock(5219509671615886196);
         END IF;
-        IF current_setting('server_encoding') NOT IN ('UTF8', 'SQL_ASCII') THEN
-            RAISE feature_not_supported USING MESSAGE = 'Holdfast needs a database with the encoding UTF8';
-        END IF;
+        PERFORM pg_advisory_xact_lock(1215261796, hashtext('holdfast'));
         -- IF NOT EXISTS would need the right to create schemas even if this one exists.
         IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'holdfast') THEN
             EXECUTE format('CREATE SCHEMA %I', 'holdfast');
         END IF;
+        part_schema := (SELECT oid FROM pg_namespace WHERE nspname = 'holdfast');
+        old_functions := ARRAY(SELECT proname FROM pg_proc WHERE pronamespace = part_schema);
+        EXIT WHEN old_functions @> @MARKERS@ AND NOT @IS_UNSAFE@;
+        old_relations := ARRAY(SELECT relname FROM pg_class WHERE relnamespace = part_schema);
+        SELECT proowner INTO part_owner FROM pg_proc WHERE pronamespace = part_schema AND proname = (@MARKERS@)[1];
+        -- A function that is replaced keeps its owner, so that of another role must not be adopted.
+        FOR part_object IN
+            SELECT proname FROM pg_proc WHERE pronamespace = part_schema AND proname = ANY (@FUNCTIONS@)
+                AND pg_has_role(proowner, part_owner, 'MEMBER') IS NOT TRUE
+        LOOP
+            RAISE duplicate_function USING MESSAGE = format('function "%s" already exists', part_object.proname);
+        END LOOP;
+        -- While this waits for a table, all its users wait too.
+        IF part_owner IS NOT NULL THEN PERFORM set_config('lock_timeout', '100ms', true); END IF;
 
 @DEFINITIONS@
-    END IF;
+        -- What a migration adds gets the owner and the users of what was there.
+        EXIT WHEN part_owner IS NULL;
+        FOR part_object IN
+            SELECT 'FUNCTION ' || oid::regprocedure AS title, 'EXECUTE' AS rights FROM pg_proc
+            WHERE pronamespace = part_schema AND proname = ANY (@FUNCTIONS@) AND proname <> ALL (old_functions)
+            UNION ALL
+            SELECT CASE relkind WHEN 'c' THEN 'TYPE ' WHEN 'S' THEN 'SEQUENCE ' ELSE 'TABLE ' END || oid::regclass,
+                CASE relkind WHEN 'c' THEN 'USAGE' WHEN 'S' THEN 'ALL' ELSE 'SELECT, INSERT, UPDATE, DELETE' END
+            FROM pg_class WHERE relnamespace = part_schema AND relname = ANY (@RELATIONS@) AND relname <> ALL (old_relations)
+        LOOP
+            EXECUTE format('ALTER %s OWNER TO %s', part_object.title, part_owner);
+            FOR part_user IN
+                SELECT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END
+                FROM pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner)))
+                WHERE relnamespace = part_schema AND relname = '@MAIN_TABLE@' AND privilege_type = 'INSERT'
+            LOOP
+                EXECUTE format('GRANT %s ON %s TO %s', part_object.rights, part_object.title, part_user);
+            END LOOP;
+        END LOOP;
+        EXIT;
+    EXCEPTION WHEN lock_not_available THEN
+        EXIT WHEN is_optional;
+        attempts_left := attempts_left - 1;
+        IF attempts_left = 0 THEN
+            RAISE lock_not_available USING MESSAGE = 'a long transaction, such as a dump, uses the tables of Holdfast',
+                HINT = 'This statement has changed nothing. Run it again later.';
+        END IF;
+        PERFORM pg_sleep(0.4);
+    END; END LOOP;
+    PERFORM set_config('lock_timeout', callers_timeout, true);
     PERFORM set_config('search_path', callers_path, true);
 END
 $install$;

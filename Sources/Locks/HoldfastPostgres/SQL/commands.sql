@@ -1,42 +1,44 @@
 -- SPDX-License-Identifier: Apache-2.0
--- The commands that change locks. `f` has the fields of a command, which begin with its verb and the name.
+-- The general rules of the commands that change locks.
 -- `most` limits the holders that a reply lists.
 
 -- The reply to a request that waits: its position, and the time until the holders can change.
-CREATE FUNCTION holdfast.lock_waiting_v1(r holdfast.lock_resources, q holdfast.lock_requests, most integer) RETURNS text
-LANGUAGE plpgsql STABLE AS $$
+CREATE OR REPLACE FUNCTION holdfast.lock_waiting_v1(r holdfast.lock_resources, q holdfast.lock_requests, most integer)
+RETURNS text LANGUAGE plpgsql STABLE AS $$
 DECLARE
     first_end timestamptz := (
         SELECT min(expires) FROM holdfast.lock_requests WHERE name = r.name AND rank IS NULL AND id <> q.id
     );
+    ahead bigint := (SELECT count(*) FROM holdfast.lock_requests WHERE name = r.name AND rank < q.rank);
+    -- The end of a fence signals nothing. The first waiter polls for it, less often as the fence gets older.
+    pause interval := CASE WHEN r.fenced_at IS NULL THEN '0' WHEN ahead > 0 THEN interval '1 second' * ahead
+        ELSE least(interval '50 ms' + (r.now - r.fenced_at) / 8, '500 ms') END;
 BEGIN
-    RETURN concat_ws(E'\t', 'waiting',
-        (SELECT count(*) FROM holdfast.lock_requests WHERE name = r.name AND rank < q.rank),
-        holdfast.lock_microseconds_v1(greatest(first_end, r.delay_end, r.fenced_at + interval '50 ms', r.now) - r.now)
+    RETURN concat_ws(E'\t', 'waiting', ahead,
+        holdfast.lock_microseconds_v1(greatest(first_end, r.delay_end, r.now + pause) - r.now)
     ) || holdfast.lock_holders_v1(r, q.id, most);
 END $$;
 
--- acquire NAME ID MODE LEASE QUEUES WAIT-LIMIT CLAIM-TIMEOUT LOCK-DELAY PRIORITY BARGING HOLDING OWNER…
-CREATE FUNCTION holdfast.lock_acquire_v1(INOUT r holdfast.lock_resources, f text[], most integer, OUT reply text)
-LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION holdfast.lock_acquire_v2(
+    INOUT r holdfast.lock_resources, c holdfast.lock_command, most integer, OUT reply text
+) LANGUAGE plpgsql AS $$
 DECLARE
     q holdfast.lock_requests;
     was_queued boolean := false;
     is_granted boolean;
 BEGIN
     IF r.holders + r.waiters > 0 THEN
-        SELECT * INTO q FROM holdfast.lock_requests WHERE name = r.name AND id = f[3]::uuid;
+        SELECT * INTO q FROM holdfast.lock_requests WHERE name = r.name AND id = c.id;
         was_queued := FOUND;
     END IF;
     -- A grant that is over is still here only because of a fence.
-    IF q.expires <= r.now OR NOT was_queued AND EXISTS (SELECT FROM holdfast.lock_ended WHERE id = f[3]::uuid) THEN
+    IF q.expires <= r.now OR NOT was_queued AND EXISTS (SELECT FROM holdfast.lock_ended WHERE id = c.id) THEN
         reply := 'finished';
         RETURN;
     END IF;
     IF NOT was_queued THEN
-        q := ROW(r.name, f[3], f[4], NULL, r.now - f[10]::integer * interval '1 second', NULL, NULL, r.now, false, false,
-            holdfast.lock_interval_v1(f[8]), holdfast.lock_interval_v1(f[9]), f[10], f[11], f[12], r.client, f[13],
-            array_to_string(f[14:], E'\t'));
+        q := ROW(r.name, c.id, c.mode, NULL, r.now - c.priority * interval '1 second', NULL, NULL, r.now, false, false,
+            c.claim_timeout, c.lock_delay, c.priority, c.barging, c.holding, r.client, c.owner_id, c.owner);
     END IF;
     is_granted := q.token IS NOT NULL OR holdfast.lock_fits_v1(r, q.mode);
     IF is_granted AND q.token IS NULL AND r.waiters > 0 AND NOT q.barging THEN
@@ -58,7 +60,7 @@ BEGIN
         q.claimed := true;
         reply := E'granted\t' || q.token;
     ELSIF NOT was_queued THEN
-        IF NOT f[6]::boolean THEN
+        IF NOT c.queues THEN
             reply := 'busy' || holdfast.lock_holders_v1(r, NULL, most);
             RETURN;
         ELSIF r.waiters >= 10000 THEN
@@ -66,8 +68,15 @@ BEGIN
             RETURN;
         END IF;
         r.waiters := r.waiters + 1;
+    ELSIF r.fenced_at IS NOT NULL THEN
+        -- Waiters poll behind a fence, whose transaction keeps every dead row. So one write serves many polls.
+        IF q.client = r.client AND q.expires - r.now BETWEEN c.wait_limit AND 2 * c.wait_limit THEN
+            reply := holdfast.lock_waiting_v1(r, q, most);
+            RETURN;
+        END IF;
+        c.wait_limit := 1.5 * c.wait_limit;
     END IF;
-    q.expires := r.now + holdfast.lock_interval_v1(CASE WHEN is_granted THEN f[5] ELSE f[7] END);
+    q.expires := r.now + CASE WHEN is_granted THEN c.lease ELSE c.wait_limit END;
     r.due := least(r.due, q.expires);
 
     IF was_queued THEN
@@ -82,134 +91,147 @@ BEGIN
     IF NOT is_granted THEN reply := holdfast.lock_waiting_v1(r, q, most); END IF;
 END $$;
 
--- release NAME ID, and withdraw NAME ID, which also ends a request that is queued or has not arrived.
-CREATE FUNCTION holdfast.lock_end_v1(INOUT r holdfast.lock_resources, f text[], OUT reply text) LANGUAGE plpgsql AS $$
+-- release, and withdraw, which also ends a request that is queued or has not arrived.
+CREATE OR REPLACE FUNCTION holdfast.lock_end_v2(
+    INOUT r holdfast.lock_resources, c holdfast.lock_command, OUT reply text
+) LANGUAGE plpgsql AS $$
 DECLARE
     q holdfast.lock_requests;
 BEGIN
-    DELETE FROM holdfast.lock_requests WHERE ctid = (
-        SELECT ctid FROM holdfast.lock_requests
-        WHERE name = r.name AND id = f[3]::uuid AND expires > r.now AND (token IS NOT NULL OR f[1] = 'withdraw')
-        FOR UPDATE SKIP LOCKED
-    ) RETURNING * INTO q;
-    IF FOUND THEN
+    IF holdfast.lock_may_end_v2(r, c.id) THEN
+        DELETE FROM holdfast.lock_requests
+        WHERE name = r.name AND id = c.id AND expires > r.now AND (token IS NOT NULL OR c.verb = 'withdraw')
+        RETURNING * INTO q;
+    END IF;
+    IF q.id IS NOT NULL THEN
         IF q.token IS NULL THEN r.waiters := r.waiters - 1; ELSE r := holdfast.lock_count_v1(r, q.mode, -1); END IF;
         IF r.upgrading = q.id THEN r.upgrading := NULL; END IF;
         IF r.holders + r.waiters > 0 THEN r := holdfast.lock_promote_v1(r); END IF;
     ELSE
         -- A fence may keep the row.
         UPDATE holdfast.lock_requests SET expires = r.now, lock_delay = '0'
-        WHERE name = r.name AND id = f[3]::uuid AND expires > r.now AND token IS NOT NULL RETURNING * INTO q;
+        WHERE name = r.name AND id = c.id AND expires > r.now AND token IS NOT NULL RETURNING * INTO q;
         IF FOUND THEN r := holdfast.lock_settle_v1(r); END IF;
     END IF;
     reply := CASE WHEN q.id IS NULL THEN 'unknown' WHEN q.token IS NULL THEN 'withdrawn' ELSE 'released' END;
-    IF q.id IS NOT NULL OR f[1] = 'withdraw' THEN
-        INSERT INTO holdfast.lock_ended VALUES (f[3]::uuid, r.now + interval '1 minute') ON CONFLICT DO NOTHING;
+    IF q.id IS NOT NULL OR c.verb = 'withdraw' THEN
+        PERFORM holdfast.lock_remember_v2(ARRAY[c.id], r.now);
     END IF;
 END $$;
 
--- convert NAME ID MODE QUEUES HOLDING
-CREATE FUNCTION holdfast.lock_convert_v1(INOUT r holdfast.lock_resources, f text[], most integer, OUT reply text)
-LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION holdfast.lock_convert_v2(
+    INOUT r holdfast.lock_resources, c holdfast.lock_command, most integer, OUT reply text
+) LANGUAGE plpgsql AS $$
 DECLARE
     q holdfast.lock_requests;
 BEGIN
     SELECT * INTO q FROM holdfast.lock_requests
-    WHERE name = r.name AND id = f[3]::uuid AND token IS NOT NULL AND expires > r.now;
+    WHERE name = r.name AND id = c.id AND token IS NOT NULL AND expires > r.now;
     IF NOT FOUND THEN
         reply := 'lost';
         RETURN;
     END IF;
-    IF q.mode <> f[4] THEN
+    IF q.mode <> c.mode THEN
         -- A holder that vanished can still be active, so an upgrade waits for the lock delay like a new request.
-        IF f[4] = 'exclusive' AND r.delay_end IS NOT NULL
-            OR NOT holdfast.lock_admits_v1(holdfast.lock_count_v1(r, q.mode, -1), f[4]) THEN
-            IF f[5]::boolean AND f[4] = 'exclusive' AND q.mode = 'update' THEN
-                UPDATE holdfast.lock_requests SET waiting_since = coalesce(waiting_since, r.now), holding = f[6]
-                WHERE name = r.name AND id = q.id;
+        IF c.mode = 'exclusive' AND r.delay_end IS NOT NULL
+            OR NOT holdfast.lock_admits_v1(holdfast.lock_count_v1(r, q.mode, -1), c.mode) THEN
+            IF c.queues AND c.mode = 'exclusive' AND q.mode = 'update' THEN
+                UPDATE holdfast.lock_requests SET waiting_since = coalesce(waiting_since, r.now), holding = c.holding
+                WHERE name = r.name AND id = q.id AND (waiting_since IS NULL OR holding <> c.holding);
                 r.upgrading := q.id;
                 reply := holdfast.lock_waiting_v1(r, q, most);
             ELSE
                 reply := 'busy' || holdfast.lock_holders_v1(r, q.id, most);
             END IF;
             RETURN;
-        ELSIF f[4] = 'exclusive' THEN
+        ELSIF c.mode = 'exclusive' THEN
             r.token := holdfast.lock_next_token_v1(r);
             q.token := r.token;
-        ELSE
+        ELSIF NOT holdfast.lock_may_end_v2(r, q.id) THEN
             -- A downgrade lets others in, which a fence forbids.
-            PERFORM FROM holdfast.lock_requests WHERE name = r.name AND id = q.id FOR UPDATE SKIP LOCKED;
-            IF NOT FOUND THEN
-                reply := 'fenced';
-                RETURN;
-            END IF;
+            reply := concat_ws(E'\t', 'fenced', holdfast.lock_fences_v2(r, q.id));
+            RETURN;
         END IF;
-        r := holdfast.lock_count_v1(holdfast.lock_count_v1(r, q.mode, -1), f[4], 1);
+        r := holdfast.lock_count_v1(holdfast.lock_count_v1(r, q.mode, -1), c.mode, 1);
     END IF;
-    UPDATE holdfast.lock_requests SET mode = f[4], token = q.token, waiting_since = NULL
+    UPDATE holdfast.lock_requests SET mode = c.mode, token = q.token, waiting_since = NULL
     WHERE name = r.name AND id = q.id;
     IF r.upgrading = q.id THEN r.upgrading := NULL; END IF;
     r := holdfast.lock_promote_v1(r);
     reply := E'converted\t' || q.token;
 END $$;
 
--- revoke NAME, and force NAME, which ends the grants.
-CREATE FUNCTION holdfast.lock_revoke_v1(INOUT r holdfast.lock_resources, f text[], OUT reply text) LANGUAGE plpgsql AS $$
+-- revoke, and force, which ends the grants.
+CREATE OR REPLACE FUNCTION holdfast.lock_revoke_v2(
+    INOUT r holdfast.lock_resources, c holdfast.lock_command, OUT reply text
+) LANGUAGE plpgsql AS $$
 DECLARE
     q holdfast.lock_requests;
 BEGIN
     -- The reply shows the grants that a fence will keep as over.
-    UPDATE holdfast.lock_requests SET expires = r.now
-    WHERE f[1] = 'force' AND name = r.name AND rank IS NULL AND expires > r.now AND id NOT IN (
-        SELECT id FROM holdfast.lock_requests WHERE name = r.name AND rank IS NULL FOR UPDATE SKIP LOCKED
-    );
+    FOR q IN SELECT * FROM holdfast.lock_requests WHERE c.verb = 'force' AND name = r.name AND rank IS NULL AND expires > r.now LOOP
+        CONTINUE WHEN holdfast.lock_may_end_v2(r, q.id);
+        UPDATE holdfast.lock_requests SET expires = r.now WHERE name = r.name AND id = q.id;
+    END LOOP;
     reply := 'holders' || holdfast.lock_holders_v1(r, NULL, NULL);
     FOR q IN
-        UPDATE holdfast.lock_requests SET revoked = true, expires = CASE f[1] WHEN 'force' THEN r.now ELSE expires END
+        UPDATE holdfast.lock_requests SET revoked = true, expires = CASE c.verb WHEN 'force' THEN r.now ELSE expires END
         WHERE name = r.name AND rank IS NULL AND expires >= r.now RETURNING *
     LOOP
-        PERFORM holdfast.lock_signal_v1(r, q, f[1]);
-        INSERT INTO holdfast.lock_ended SELECT q.id, r.now + interval '1 minute' WHERE f[1] = 'force'
-        ON CONFLICT DO NOTHING;
+        PERFORM holdfast.lock_signal_v1(r, q, c.verb);
+        IF c.verb = 'force' THEN PERFORM holdfast.lock_remember_v2(ARRAY[q.id], r.now); END IF;
     END LOOP;
-    IF f[1] = 'force' THEN r := holdfast.lock_settle_v1(r); END IF;
+    IF c.verb = 'force' THEN r := holdfast.lock_settle_v1(r); END IF;
 END $$;
 
--- Applies any command to its locked row. `lowest` is a token that new ones must exceed.
-CREATE FUNCTION holdfast.lock_apply_v1(f text[], sender text, lowest bigint, most integer, OUT reply text)
+-- Locks the row of a name, reads the clock after that, and applies any command. `lowest` is a token that new ones must exceed.
+CREATE OR REPLACE FUNCTION holdfast.lock_apply_v2(command text, sender text, lowest bigint, most integer, OUT reply text)
 LANGUAGE plpgsql AS $$
 DECLARE
+    c holdfast.lock_command := holdfast.lock_parse_v2(command);
     r holdfast.lock_resources;
+    before holdfast.lock_resources;
     outcome record;
     used bigint;
 BEGIN
-    SELECT * INTO r FROM holdfast.lock_resources WHERE name = f[2];
+    SELECT * INTO r FROM holdfast.lock_resources WHERE name = c.name FOR NO KEY UPDATE;
+    IF NOT FOUND THEN
+        INSERT INTO holdfast.lock_resources AS known (name, sweep_at) VALUES (c.name, now() + interval '10 seconds')
+        ON CONFLICT (name) DO UPDATE SET token = known.token RETURNING * INTO r;
+        lowest := greatest(lowest, (SELECT token FROM holdfast.lock_state WHERE id));
+    END IF;
+    IF r.plain IS NOT NULL OR r.ended IS NOT NULL THEN r := holdfast.lock_expand_v2(r); END IF;
     r.now := clock_timestamp();
     r.client := sender;
     r.token := greatest(r.token, lowest);
-    IF r.due <= r.now THEN r := holdfast.lock_settle_v1(r); END IF;
-    CASE f[1]
-    WHEN 'renew' THEN -- renew NAME ID LEASE
+    IF r.due <= r.now THEN
+        before := r;
+        r := holdfast.lock_settle_v1(r);
+    END IF;
+    CASE c.verb
+    WHEN 'renew' THEN
         UPDATE holdfast.lock_requests
-        SET expires = r.now + holdfast.lock_interval_v1(f[4]), claimed = true, client = sender
-        WHERE name = r.name AND id = f[3]::uuid AND token IS NOT NULL AND expires > r.now
+        SET expires = r.now + c.lease, claimed = true, client = sender
+        WHERE name = r.name AND id = c.id AND token IS NOT NULL AND expires > r.now
         RETURNING CASE WHEN revoked THEN 'revoked' ELSE 'renewed' END INTO reply;
-        IF FOUND THEN r.due := least(r.due, r.now + holdfast.lock_interval_v1(f[4])); ELSE reply := 'lost'; END IF;
-    WHEN 'permits' THEN -- permits NAME WANTED ALL, as the nanoseconds in which they become free
-        used := least(greatest(0, r.arrival - (date_part('epoch', r.now) * 1e6)::bigint * 1000), f[4]::bigint);
-        reply := CASE WHEN used + f[3]::bigint <= f[4]::bigint THEN 'allowed' ELSE 'refused' END;
-        IF reply = 'allowed' THEN used := used + f[3]::bigint; END IF;
+        IF FOUND THEN r.due := least(r.due, r.now + c.lease); ELSE reply := 'lost'; END IF;
+    WHEN 'permits' THEN
+        used := least(greatest(0, r.arrival - (date_part('epoch', r.now) * 1e6)::bigint * 1000), c.capacity);
+        reply := CASE WHEN used + c.wanted <= c.capacity THEN 'allowed' ELSE 'refused' END;
+        IF reply = 'allowed' THEN used := used + c.wanted; END IF;
         r.arrival := (date_part('epoch', r.now) * 1e6)::bigint * 1000 + nullif(used, 0);
         reply := reply || E'\t' || used;
     ELSE
-        CASE f[1]
-        WHEN 'acquire' THEN outcome := holdfast.lock_acquire_v1(r, f, most);
-        WHEN 'release', 'withdraw' THEN outcome := holdfast.lock_end_v1(r, f);
-        WHEN 'convert' THEN outcome := holdfast.lock_convert_v1(r, f, most);
-        WHEN 'revoke', 'force' THEN outcome := holdfast.lock_revoke_v1(r, f);
+        CASE c.verb
+        WHEN 'acquire' THEN outcome := holdfast.lock_acquire_v2(r, c, most);
+        WHEN 'release', 'withdraw' THEN outcome := holdfast.lock_end_v2(r, c);
+        WHEN 'convert' THEN outcome := holdfast.lock_convert_v2(r, c, most);
+        WHEN 'revoke', 'force' THEN outcome := holdfast.lock_revoke_v2(r, c);
         END CASE;
         r := outcome.r;
         reply := outcome.reply;
     END CASE;
+    -- A poll behind a fence leaves no dead row.
+    IF before.fenced_at IS NOT NULL AND c.verb IN ('acquire', 'convert') AND r = before THEN RETURN; END IF;
     PERFORM holdfast.lock_save_v1(r);
 END $$;

@@ -3,6 +3,8 @@
 WITH facts AS (
     SELECT
         (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname = 'holdfast') AS schema,
+        '^(lock_(resources|requests|ended|signals|state)|job_records|cache_(entries|messages|state|topics|sweeps|size))$'
+            AS own_tables,
         current_setting('synchronous_standby_names') AS standbys,
         current_setting('max_connections')::integer AS most_connections,
         (SELECT count(*) FROM pg_catalog.pg_stat_activity WHERE datid IS NOT NULL) AS connections,
@@ -13,6 +15,12 @@ WITH facts AS (
     SELECT
         EXISTS (SELECT FROM pg_catalog.pg_proc WHERE pronamespace = schema AND proname = 'lock_run_v1') AS has_locks,
         EXISTS (SELECT FROM pg_catalog.pg_proc WHERE pronamespace = schema AND proname = 'cache_swap_v1') AS has_caches,
+        ARRAY(SELECT proname::text FROM pg_catalog.pg_proc WHERE pronamespace = schema) AS functions,
+        (SELECT string_agg(DISTINCT proowner::regrole::text, ' and ') FROM pg_catalog.pg_proc
+            WHERE pronamespace = schema AND proname IN ('lock_run_v1', 'job_run_v1', 'cache_swap_v1')) AS owners,
+        (SELECT string_agg(pubname, ', ' ORDER BY pubname) FROM (@PUBLICATIONS@) AS publications) AS publications,
+        ARRAY(SELECT relname FROM pg_catalog.pg_class AS c
+            WHERE relnamespace = schema AND relkind IN ('r', 'p', 'v', 'm', 'f') AND relname !~ own_tables ORDER BY 1) AS others,
         ARRAY(SELECT relname FROM pg_catalog.pg_class
             WHERE relnamespace = schema AND relname ~ '^lock_(resources|requests|ended|signals|state)$') AS tables,
         EXISTS (SELECT FROM pg_catalog.pg_proc WHERE pronamespace = schema AND proname = 'check') AS has_fence,
@@ -24,7 +32,7 @@ WITH facts AS (
         has_schema_privilege(schema, 'USAGE') AND NOT EXISTS (
             SELECT FROM pg_catalog.pg_class, unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) AS privilege
             WHERE relnamespace = schema AND relkind = 'r'
-                AND relname ~ '^(lock_(resources|requests|ended|signals|state)|cache_(entries|messages|state))$'
+                AND relname ~ own_tables
                 AND NOT has_table_privilege(oid, privilege)
         ) AS may_use
     FROM facts
@@ -33,7 +41,10 @@ SELECT concat_ws(E'\t', name, value, CASE WHEN is_well THEN 'ok' ELSE severity E
 FROM facts, rights, LATERAL (SELECT CASE
     WHEN NOT has_locks THEN 'has another table named ' || tables[1]
     WHEN cardinality(tables) < 5 OR NOT has_fence THEN 'has lost a table of locks, or the function check'
-END AS defect) AS defects, LATERAL (VALUES
+END AS defect, concat_ws(' and ',
+    CASE WHEN has_locks AND NOT functions @> '{lock_run_v2, job_run_v1}' THEN 'locks' END,
+    CASE WHEN has_caches AND NOT functions @> '{cache_receive_v2}' THEN 'caches' END
+) AS outdated, may_install AND @INSTALLS@ AND publications IS NULL AS installs) AS conclusions, LATERAL (VALUES
     ('server', 'PostgreSQL ' || current_setting('server_version'),
         current_setting('server_version_num')::integer >= 130000, 'problem', 'Use PostgreSQL 13 or later.'),
     ('accepts writes', CASE WHEN current_setting('transaction_read_only')::boolean THEN 'no' ELSE 'yes' END,
@@ -42,14 +53,28 @@ END AS defect) AS defects, LATERAL (VALUES
         current_setting('server_encoding') IN ('UTF8', 'SQL_ASCII'), 'problem', 'Use a database with the encoding UTF8.'),
     ('schema ' || 'holdfast', coalesce(defect, 'usable'),
         defect IS NULL, 'problem', 'Stop all programs, and give them a new schema with ?schema=NAME.'),
-    ('tables of locks', CASE WHEN has_locks THEN 'installed' WHEN may_install AND @INSTALLS@ THEN 'the first lock installs them'
+    ('other tables in the schema', coalesce(nullif(array_to_string(others[:3], ', '), ''), 'none')
+        || CASE WHEN cardinality(others) > 3 THEN format(' and %s more', cardinality(others) - 3) ELSE '' END,
+        others = '{}', 'warning',
+        'The migration tool of the application may drop the tables of Holdfast. Give Holdfast a schema of its own with '
+        || '?schema=NAME, in all programs at once; the schema=public of a Prisma URL is not meant for it.'),
+    ('publications', coalesce(publications, 'none has the tables of Holdfast'),
+        publications IS NULL, 'warning',
+        format('A subscriber stops at a table or column that it lacks, so no program installs or migrates them here. Run the '
+            || 'output of `holdfast sql --schema %s` on each subscriber and then here, or use another database.', 'holdfast')),
+    ('tables of locks', CASE WHEN has_locks THEN 'installed' WHEN installs THEN 'the first lock installs them'
         ELSE 'missing' END,
-        has_locks OR may_install AND @INSTALLS@, 'problem',
+        has_locks OR installs, 'problem',
         format('Run the output of `holdfast sql --schema %s --grant %s` as a role that may create them.', 'holdfast', current_user)),
     ('tables of caches', CASE WHEN exposed_role IS NOT NULL THEN 'their trigger function lets other roles run code as ' || exposed_role
         WHEN has_caches THEN 'installed' ELSE 'not installed' END,
         exposed_role IS NULL, 'problem',
         format('Run the output of `holdfast sql --schema %s` as %s.', 'holdfast', exposed_role)),
+    ('version of the SQL', CASE WHEN outdated <> '' THEN 'version 1 of ' || outdated WHEN has_locks OR has_caches THEN 'version 2'
+        ELSE 'none yet' END,
+        outdated = '', 'warning',
+        format('It works, but costs the server more. To migrate while programs run, run the output of '
+            || '`holdfast sql --schema %s` as %s.', 'holdfast', owners)),
     ('rights of the role ' || current_user, CASE WHEN NOT (has_locks OR has_caches) THEN 'none needed yet'
         WHEN may_use THEN 'sufficient' ELSE 'missing' END,
         NOT (has_locks OR has_caches) OR may_use, 'problem',

@@ -1,39 +1,37 @@
 -- SPDX-License-Identifier: Apache-2.0
--- The records of schedules. Each begins with a version of 32 digits.
-CREATE TABLE holdfast.job_records (name text COLLATE "C" PRIMARY KEY, record text NOT NULL, expires timestamptz NOT NULL)
-    WITH (vacuum_truncate = off);
-CREATE INDEX ON holdfast.job_records (expires);
-
 -- Runs commands, one on each line, and returns a row for each:
 --   list                               a line `NAME RECORD` for each schedule
 --   read NAME                          the same for one
 --   write NAME ID MICROSECONDS RECORD  `held` if the request holds the lock; a record with a higher version stays
-CREATE FUNCTION holdfast.job_run_v1(commands text) RETURNS SETOF text
+CREATE OR REPLACE FUNCTION holdfast.job_run_v1(commands text) RETURNS SETOF text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
 DECLARE
     command text;
-    f text[];
+    job text;
+    request uuid;
+    retention interval;
+    content text;
     has_written boolean := false;
 BEGIN
     FOREACH command IN ARRAY string_to_array(commands, E'\n') LOOP
-        f := string_to_array(command, E'\t');
-        CASE f[1]
+        job := split_part(command, E'\t', 2);
+        CASE split_part(command, E'\t', 1)
         WHEN 'list' THEN
             RETURN NEXT coalesce(
                 (SELECT string_agg(name || E'\t' || record, E'\n') FROM holdfast.job_records WHERE expires > now()), '');
         WHEN 'read' THEN
             RETURN NEXT coalesce(
-                (SELECT name || E'\t' || record FROM holdfast.job_records WHERE name = f[2] AND expires > now()), '');
+                (SELECT name || E'\t' || record FROM holdfast.job_records WHERE name = job AND expires > now()), '');
         WHEN 'write' THEN
+            SELECT f[3], holdfast.lock_interval_v1(f[4]), array_to_string(f[5:], E'\t') INTO request, retention, content
+            FROM string_to_array(command, E'\t') AS f;
             -- As with the fence, the lock cannot pass on before the commit.
-            PERFORM FROM holdfast.lock_requests
-            WHERE name = f[2] AND id = f[3]::uuid AND rank IS NULL AND expires > clock_timestamp() FOR KEY SHARE;
-            IF NOT FOUND THEN
+            IF holdfast.lock_keep_v2(job, NULL::bigint, request) IS NULL THEN
                 RETURN NEXT 'lost';
                 CONTINUE;
             END IF;
             INSERT INTO holdfast.job_records AS known
-            VALUES (f[2], array_to_string(f[5:], E'\t'), now() + holdfast.lock_interval_v1(f[4]))
+            VALUES (job, content, now() + retention)
             ON CONFLICT (name) DO UPDATE SET record = excluded.record, expires = excluded.expires
             WHERE known.expires <= now() OR known.record !~ '^[0-9]{32}'
                 OR left(known.record, 32) COLLATE "C" <= left(excluded.record, 32);
@@ -42,24 +40,8 @@ BEGIN
         END CASE;
     END LOOP;
     IF NOT has_written THEN RETURN; END IF;
-    IF current_setting('synchronous_commit') IN ('off', 'local') THEN
-        PERFORM set_config('synchronous_commit', 'on', true);
-    END IF;
+    PERFORM holdfast.lock_durable_v2();
     DELETE FROM holdfast.job_records WHERE name = ANY (ARRAY(
         SELECT name FROM holdfast.job_records WHERE expires <= now() LIMIT 100 FOR UPDATE SKIP LOCKED
     ));
 END $$;
-
--- Whoever may write locks may write these records too.
-DECLARE
-    grantee text;
-BEGIN
-    FOR grantee IN
-        SELECT CASE WHEN a.grantee = 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END
-        FROM pg_class AS c, aclexplode(coalesce(c.relacl, acldefault('r', c.relowner))) AS a
-        WHERE c.oid = 'holdfast.lock_requests'::regclass AND a.privilege_type = 'INSERT'
-    LOOP
-        EXECUTE format('GRANT SELECT, INSERT, UPDATE, DELETE ON holdfast.job_records TO %s', grantee);
-        EXECUTE format('GRANT EXECUTE ON FUNCTION holdfast.job_run_v1 TO %s', grantee);
-    END LOOP;
-END;

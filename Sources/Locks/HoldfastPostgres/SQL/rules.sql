@@ -1,18 +1,24 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- The rules that all commands share. `r` is the locked row of a name, which the caller saves.
 
-CREATE FUNCTION holdfast.lock_microseconds_v1(span interval) RETURNS bigint LANGUAGE sql IMMUTABLE
+CREATE OR REPLACE FUNCTION holdfast.lock_microseconds_v1(span interval) RETURNS bigint LANGUAGE sql IMMUTABLE
 AS $$ SELECT (date_part('epoch', span) * 1e6)::bigint $$;
 
-CREATE FUNCTION holdfast.lock_interval_v1(microseconds text) RETURNS interval LANGUAGE sql IMMUTABLE
+CREATE OR REPLACE FUNCTION holdfast.lock_interval_v1(microseconds text) RETURNS interval LANGUAGE sql IMMUTABLE
 AS $$ SELECT microseconds::bigint * interval '1 microsecond' $$;
 
+-- Makes the commit wait for the disk and for synchronous standbys, whatever the default of the role is.
+CREATE OR REPLACE FUNCTION holdfast.lock_durable_v2() RETURNS text LANGUAGE sql AS $$
+SELECT CASE WHEN current_setting('synchronous_commit') IN ('off', 'local') THEN set_config('synchronous_commit', 'on', true) END
+$$;
+
 -- The clock carries the order on when a standby that was behind takes over.
-CREATE FUNCTION holdfast.lock_next_token_v1(r holdfast.lock_resources) RETURNS bigint LANGUAGE sql STABLE
+CREATE OR REPLACE FUNCTION holdfast.lock_next_token_v1(r holdfast.lock_resources) RETURNS bigint LANGUAGE sql STABLE
 AS $$ SELECT greatest(r.token + 1, (date_part('epoch', r.now) * 1e6)::bigint) $$;
 
 -- Whether a mode is compatible with those of all holders.
-CREATE FUNCTION holdfast.lock_admits_v1(r holdfast.lock_resources, mode text) RETURNS boolean LANGUAGE sql IMMUTABLE
+CREATE OR REPLACE FUNCTION holdfast.lock_admits_v1(r holdfast.lock_resources, mode text)
+RETURNS boolean LANGUAGE sql IMMUTABLE
 AS $$
 SELECT CASE mode
     WHEN 'exclusive' THEN r.holders = 0
@@ -23,11 +29,13 @@ END
 $$;
 
 -- Whether a request could be granted if nobody waited before it.
-CREATE FUNCTION holdfast.lock_fits_v1(r holdfast.lock_resources, mode text) RETURNS boolean LANGUAGE sql IMMUTABLE
+CREATE OR REPLACE FUNCTION holdfast.lock_fits_v1(r holdfast.lock_resources, mode text) RETURNS boolean LANGUAGE sql IMMUTABLE
 AS $$ SELECT r.delay_end IS NULL AND r.upgrading IS NULL AND holdfast.lock_admits_v1(r, mode) $$;
 
 -- Adds a holder to the sums, or removes one with a step of -1.
-CREATE FUNCTION holdfast.lock_count_v1(INOUT r holdfast.lock_resources, mode text, step integer) LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION holdfast.lock_count_v1(
+    INOUT r holdfast.lock_resources, mode text, step integer
+) LANGUAGE plpgsql AS $$
 BEGIN
     r.holders := r.holders + step;
     IF mode = 'exclusive' THEN RETURN;
@@ -37,8 +45,14 @@ BEGIN
     END IF;
 END $$;
 
+-- Records requests that have ended, so that a late copy of one is not granted.
+CREATE OR REPLACE FUNCTION holdfast.lock_remember_v2(requests uuid[], moment timestamptz) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO holdfast.lock_ended SELECT unnest(requests), moment + interval '1 minute' ON CONFLICT DO NOTHING;
+END $$;
+
 -- The sender of a command gets its own signals with the reply. A NOTIFY takes a lock of the whole server at its commit.
-CREATE FUNCTION holdfast.lock_signal_v1(
+CREATE OR REPLACE FUNCTION holdfast.lock_signal_v1(
     r holdfast.lock_resources, q holdfast.lock_requests, kind text, pause interval DEFAULT '0'
 ) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
@@ -51,7 +65,7 @@ BEGIN
 END $$;
 
 -- Completes an upgrade if one waits; otherwise hands the lock to waiters from the front, until one does not fit.
-CREATE FUNCTION holdfast.lock_promote_v1(INOUT r holdfast.lock_resources) LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION holdfast.lock_promote_v1(INOUT r holdfast.lock_resources) LANGUAGE plpgsql AS $$
 DECLARE
     q holdfast.lock_requests;
     claim interval; -- the longest claim timeout of the requests that were told
@@ -95,12 +109,17 @@ END $$;
 
 -- Removes what is over, sums up the rest, and hands the lock over. A grant that holdfast.check has locked for an open
 -- transaction stays, and still counts as a holder.
-CREATE FUNCTION holdfast.lock_settle_v1(INOUT r holdfast.lock_resources) LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION holdfast.lock_settle_v1(INOUT r holdfast.lock_resources) LANGUAGE plpgsql AS $$
 DECLARE
     before holdfast.lock_resources := r;
+    kept uuid[];
     q holdfast.lock_requests;
 BEGIN
-    FOR q IN SELECT * FROM holdfast.lock_requests WHERE name = r.name AND expires <= r.now FOR UPDATE SKIP LOCKED LOOP
+    FOR q IN SELECT * FROM holdfast.lock_requests WHERE name = r.name AND expires <= r.now LOOP
+        IF q.token IS NOT NULL AND NOT holdfast.lock_may_end_v2(r, q.id) THEN
+            kept := kept || q.id;
+            CONTINUE;
+        END IF;
         DELETE FROM holdfast.lock_requests WHERE name = r.name AND id = q.id;
         -- A grant that was never claimed did no work, so it needs no lock delay.
         IF q.claimed AND q.lock_delay > '0' THEN r.delay_end := greatest(r.delay_end, q.expires + q.lock_delay); END IF;
@@ -111,7 +130,13 @@ BEGIN
         (array_agg(id) FILTER (WHERE token IS NOT NULL AND waiting_since IS NOT NULL AND expires > r.now))[1]
     INTO r.holders, r.readers, r.updaters, r.permits, r.waiters, r.due, r.upgrading
     FROM holdfast.lock_requests WHERE name = r.name;
-    r.fenced_at := CASE WHEN r.due <= r.now THEN r.now END;
+    r.fenced_at := CASE WHEN kept IS NOT NULL THEN least(r.fenced_at, r.now) END;
+    -- Reading pg_locks disturbs the whole server, so waiters get what the first command or the last sweep has found.
+    IF kept IS NULL THEN
+        r.fenced_by := NULL;
+    ELSIF r.fenced_by IS NULL OR r.holders <> before.holders THEN
+        r.fenced_by := (SELECT coalesce(string_agg(DISTINCT holdfast.lock_fences_v2(r, id), '; '), '') FROM unnest(kept[:4]) AS id);
+    END IF;
     IF (r.holders, r.waiters, r.delay_end, r.upgrading)
         IS DISTINCT FROM (before.holders, before.waiters, before.delay_end, before.upgrading) THEN
         r := holdfast.lock_promote_v1(r);
@@ -124,12 +149,13 @@ BEGIN
     END IF;
 END $$;
 
-CREATE FUNCTION holdfast.lock_save_v1(r holdfast.lock_resources) RETURNS void LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION holdfast.lock_save_v1(r holdfast.lock_resources) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     IF r.holders + r.waiters = 0 THEN r.due := r.delay_end; END IF;
     UPDATE holdfast.lock_resources SET token = r.token, holders = r.holders, readers = r.readers, updaters = r.updaters,
         permits = r.permits, waiters = r.waiters, upgrading = r.upgrading, delay_end = r.delay_end, due = r.due,
-        fenced_at = r.fenced_at, arrival = r.arrival, now = r.now, client = r.client,
+        fenced_at = r.fenced_at, fenced_by = r.fenced_by, arrival = r.arrival, now = r.now, client = r.client,
+        plain = r.plain, plain_command = r.plain_command, ended = r.ended, pinned = r.pinned,
         -- It seldom changes, so that most updates change no index.
         sweep_at = least(
             r.sweep_at, greatest(r.now, least(r.due, to_timestamp(r.arrival / 1e9::float8))) + interval '10 seconds'
@@ -138,29 +164,37 @@ BEGIN
 END $$;
 
 -- Removes some rows that nobody needs, unless another session does. It never waits for a row.
-CREATE FUNCTION holdfast.lock_sweep_v1(is_idle boolean, OUT has_more boolean) LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION holdfast.lock_sweep_v1(is_idle boolean, OUT has_more boolean) LANGUAGE plpgsql AS $$
 DECLARE
     started timestamptz := clock_timestamp();
     most CONSTANT integer := 256;
     r holdfast.lock_resources;
+    is_overdue boolean;
     idle text[] := '{}';
     highest bigint := 0;
     names integer := 0;
-    ended integer;
+    requests integer;
     signals integer;
 BEGIN
     has_more := false;
     IF NOT pg_try_advisory_xact_lock('holdfast.lock_state'::regclass::oid::integer, 0) THEN RETURN; END IF;
     FOR r IN SELECT * FROM holdfast.lock_resources WHERE sweep_at <= started ORDER BY sweep_at LIMIT most
-        FOR UPDATE SKIP LOCKED
+        FOR NO KEY UPDATE SKIP LOCKED
     LOOP
         names := names + 1;
+        is_overdue := r.due <= started - interval '10 seconds';
+        IF r.plain IS NULL OR is_overdue THEN r := holdfast.lock_expand_v2(r); END IF;
         r.now := clock_timestamp();
-        r.client := '';
         r.sweep_at := NULL;
-        IF r.due <= r.now - interval '10 seconds' THEN r := holdfast.lock_settle_v1(r); END IF;
+        IF is_overdue THEN
+            r.client := '';
+            r.fenced_by := NULL;
+            r := holdfast.lock_settle_v1(r);
+        END IF;
         IF r.arrival <= date_part('epoch', r.now) * 1e9 THEN r.arrival := NULL; END IF;
-        IF r.due IS NULL AND r.arrival IS NULL THEN
+        -- A check that has just missed its grant can still have the row.
+        PERFORM FROM holdfast.lock_resources WHERE name = r.name AND r.due IS NULL AND r.arrival IS NULL FOR UPDATE SKIP LOCKED;
+        IF FOUND THEN
             idle := idle || r.name;
             highest := greatest(highest, r.token);
         ELSE
@@ -171,14 +205,14 @@ BEGIN
     DELETE FROM holdfast.lock_ended WHERE ctid = ANY (ARRAY(
         SELECT ctid FROM holdfast.lock_ended WHERE sweep_at <= started ORDER BY sweep_at LIMIT 4 * most
     ));
-    GET DIAGNOSTICS ended = ROW_COUNT;
+    GET DIAGNOSTICS requests = ROW_COUNT;
     DELETE FROM holdfast.lock_signals WHERE ctid = ANY (ARRAY(
         SELECT ctid FROM holdfast.lock_signals WHERE sweep_at <= started LIMIT 4 * most FOR UPDATE SKIP LOCKED
     ));
     GET DIAGNOSTICS signals = ROW_COUNT;
-    has_more := names = most OR greatest(ended, signals) = 4 * most;
+    has_more := names = most OR greatest(requests, signals) = 4 * most;
     -- A database that nobody uses gets no writes.
-    IF is_idle AND names + ended + signals = 0 THEN RETURN; END IF;
+    IF is_idle AND names + requests + signals = 0 THEN RETURN; END IF;
     -- While much is left, sweeps take a third of the time.
     INSERT INTO holdfast.lock_state AS state VALUES (true, highest, clock_timestamp()
         + CASE WHEN has_more THEN 2 * (clock_timestamp() - started) ELSE '1 second' END)

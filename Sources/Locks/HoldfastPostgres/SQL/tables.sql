@@ -1,5 +1,5 @@
 -- SPDX-License-Identifier: Apache-2.0
--- The tables of locks. All times are those of the server's clock.
+-- The tables of locks, to which version2.sql adds. All times are those of the server's clock.
 
 -- One row for each name in use. A command locks this row first, and sums up the requests of the name in it.
 CREATE TABLE holdfast.lock_resources (
@@ -13,7 +13,7 @@ CREATE TABLE holdfast.lock_resources (
     upgrading uuid, -- the holder that waits for an upgrade
     delay_end timestamptz, -- the end of the lock delay
     due timestamptz, -- no request and no lock delay ends before this time
-    fenced_at timestamptz, -- when an open transaction was last found to keep a grant that is over
+    fenced_at timestamptz, -- since when an open transaction is known to keep a grant that is over
     arrival bigint, -- when all permits of the rate limit are free, in nanoseconds since 1970
     now timestamptz, -- the time of the last command
     client text, -- who sent it

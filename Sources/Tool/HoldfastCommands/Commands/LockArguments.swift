@@ -182,7 +182,9 @@ package struct LockArguments: ParsableArguments {
     private static func describe(_ holder: Holder) -> String {
         var text = TerminalText.escaped(holder.name)
         if let heldFor = holder.heldFor { text += " for \(DurationText.short(heldFor))" }
-        if let remaining = holder.remaining { text += ", lease ends in \(DurationText.short(remaining))" }
+        if let remaining = holder.remaining, holder.owner == nil || holder.note == nil {
+            text += ", lease ends in \(DurationText.short(remaining))"
+        }
         return text
     }
 }

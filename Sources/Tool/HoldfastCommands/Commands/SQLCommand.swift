@@ -12,14 +12,15 @@ package struct SQLCommand: ParsableCommand {
     /// The name and the help text.
     package static let configuration = CommandConfiguration(
         commandName: "sql",
-        abstract: "Print the SQL that installs locks and caches in PostgreSQL.",
+        abstract: "Print the SQL that installs or migrates locks and caches in PostgreSQL.",
         discussion: """
             Examples:
               holdfast sql > migrations/042_holdfast.sql
               holdfast sql --grant shop | psql -v ON_ERROR_STOP=1 postgres://owner@db.internal/shop
 
             You need it only if the role of your programs may not create tables, or if migrations own your schema. \
-            The SQL can run any number of times. This command connects to nothing.
+            The SQL can run any number of times, also while programs of an earlier version hold locks. \
+            This command connects to nothing.
             """
     )
 

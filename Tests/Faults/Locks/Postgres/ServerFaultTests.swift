@@ -16,6 +16,8 @@ import Testing
 struct ServerFaultTests {
     private final class Leaders: Sendable { let state = Mutex((now: 0, terms: 0)) }
 
+    private static let heldNames = "SELECT name FROM holdfast.lock_resources WHERE holders > 0"
+
     private let clock = ContinuousClock()
 
     /// Runs an election with a lease of 3 s, and counts its leaders.
@@ -47,6 +49,34 @@ struct ServerFaultTests {
         #expect(try await PostgresLockStore(url: server.url()).acquire(Make.request("x", contention: .fail)).isBusy)
         #expect(try await store.release(held.key) == .released)
         #expect(try await store.acquire(Make.request("x")).token ?? .zero > token)
+    }
+
+    @Test("a crash can undo a release without waiters until the lease ends, but none before a grant", .row("P1"))
+    func crashAfterRelease() async throws {
+        let server = try await PostgresServer(settings: ["autovacuum=off", "bgwriter_lru_maxpages=0"])
+        let store = try PostgresLockStore(url: server.url())
+        let (early, long) = (Make.request("early", lease: .seconds(60)), Make.request("long", lease: .seconds(600)))
+        let undone = Make.request("undone", lease: .seconds(20))
+        for request in [early, long] { _ = try await store.acquire(request) }
+        // Without this process, only a commit that waits for the disk writes the log.
+        let pids = try await server.execute("SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'")
+        let writer = try #require(pids.first.flatMap { Int32($0) })
+        kill(writer, SIGSTOP)
+        let token: FencingToken
+        do {
+            defer { kill(writer, SIGKILL) }
+            #expect(try await store.release(early.key) == .released)
+            token = try #require(try await store.acquire(undone).token)
+            for request in [long, undone] { #expect(try await store.release(request.key) == .released) }
+        }
+        server.process.kill()
+        try await server.process.start()
+        #expect(try await server.execute(Self.heldNames) == ["undone"])
+        try await withLockService(store: PostgresLockStore(url: server.url())) { locks in
+            try await locks.withLock("undone", waitingAtMost: undone.lease + .seconds(1)) {
+                #expect($0.fencingToken > token)
+            }
+        }
     }
 
     @Test("a restart under an election never gives two leaders (prometheus-postgresql-adapter 89)", .row("P1"))
@@ -82,13 +112,13 @@ struct ServerFaultTests {
             try await server.execute(
                 """
                 CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE serialization_failure; END';
-                CREATE CONSTRAINT TRIGGER fail AFTER UPDATE ON holdfast.lock_requests INITIALLY DEFERRED
+                CREATE CONSTRAINT TRIGGER fail AFTER UPDATE ON holdfast.lock_resources INITIALLY DEFERRED
                     FOR EACH ROW EXECUTE FUNCTION public.fail()
                 """
             )
             try await eventually { leaders.state.withLock { $0.now } == 0 }
             #expect(
-                try await server.execute("SELECT max(expires) > clock_timestamp() FROM holdfast.lock_requests") == ["t"]
+                try await server.execute("SELECT max(due) > clock_timestamp() FROM holdfast.lock_resources") == ["t"]
             )
             group.cancelAll()
         }
@@ -101,14 +131,14 @@ struct ServerFaultTests {
         let store = try PostgresLockStore(url: old.url(through: [old.port, new.port]))
         let held = Make.request("x")
         _ = try await store.acquire(held)
-        try await eventually { (try? await new.execute("TABLE holdfast.lock_requests")) == ["x"] }
+        try await eventually { (try? await new.execute(Self.heldNames)) == ["x"] }
         let error = await #expect(throws: LockError.self) { try await PostgresLockStore(url: new.url()).acquire(held) }
         #expect(error?.message.contains("read-only") == true)
 
         try await old.set("default_transaction_read_only", to: "on")
         try await new.promote()
         try await eventually { (try? await store.release(held.key)) == .released }
-        #expect(try await new.execute("TABLE holdfast.lock_requests") == [])
+        #expect(try await new.execute(Self.heldNames) == [])
     }
 
     @Test("tokens grow when a standby that was behind takes over, and the holder learns of its loss", .row("P3"))
@@ -164,7 +194,7 @@ struct ServerFaultTests {
         }
         #expect(await cancelled == nil)
         // The grant is visible now, and a repetition must still wait for the standby.
-        #expect(try await server.execute("TABLE holdfast.lock_requests") == ["x"])
+        #expect(try await server.execute(Self.heldNames) == ["x"])
         let impatient = try PostgresLockStore(url: server.url(timeout: "1s"))
         let error = await #expect(throws: LockError.self) { try await impatient.acquire(request) }
         #expect(error?.code == .storeUnavailable)
@@ -257,7 +287,7 @@ struct ServerFaultTests {
     func fullDisk() async throws {
         let server = try await PostgresServer()
         let disk = "\(server.process.directory)/disk"
-        try await Self.shell("mkdir \(disk) && mount -t tmpfs -o size=2m,uid=65534,mode=700 none \(disk)")
+        try await ChildProcess.shell("mkdir \(disk) && mount -t tmpfs -o size=2m,uid=65534,mode=700 none \(disk)")
         do {
             try await server.execute("CREATE TABLESPACE small OWNER app LOCATION '\(disk)'")
             try await server.execute(
@@ -267,7 +297,7 @@ struct ServerFaultTests {
             let store = try PostgresLockStore(url: server.url())
             let held = Make.request("x", lease: .seconds(600))
             _ = try await store.acquire(held)
-            try await Self.shell("cat /dev/zero >\(disk)/filling; true")
+            try await ChildProcess.shell("cat /dev/zero >\(disk)/filling; true")
             let error = await #expect(throws: LockError.self) {
                 for number in 0..<10_000 {
                     _ = try await store.acquire(Make.request("\(number)", lease: .seconds(600)))
@@ -275,12 +305,12 @@ struct ServerFaultTests {
             }
             #expect(error?.message.contains("No space left") == true)
             #expect((try? await store.acquire(Make.request("x", contention: .fail)))?.token == nil)
-            try await Self.shell("rm \(disk)/filling")
+            try await ChildProcess.shell("rm \(disk)/filling")
             #expect(try await store.release(held.key) == .released)
         } catch {
             Issue.record(error)
         }
-        try await Self.shell("umount -l \(disk)")
+        try await ChildProcess.shell("umount -l \(disk)")
     }
 
     @Test("TLS checks the certificate of the server as libpq does", .row("P5"))
@@ -288,7 +318,7 @@ struct ServerFaultTests {
         let certificates = try await TestCertificates()
         let server = try await PostgresServer()
         let (data, files) = ("\(server.process.directory)/data", ["server.crt", "server.key"].map(certificates.path))
-        try await Self.shell(
+        try await ChildProcess.shell(
             "cp \(files[0]) \(files[1]) \(data); chown --reference=\(data) \(data)/server.*; chmod 600 \(data)/server.key"
         )
         try await server.set("ssl", to: "on")
@@ -341,11 +371,5 @@ struct ServerFaultTests {
         )
         #expect(try await store.acquire(Make.request("x")).token != nil)
         withExtendedLifetime(silent) {}
-    }
-
-    private static func shell(_ script: String) async throws {
-        let child = try ChildProcess("/bin/sh", arguments: ["-c", script])
-        try await eventually { child.hasExited }
-        try #require(child.report.contains("exit code 0"), "\(script): \(child.report)")
     }
 }

@@ -53,8 +53,9 @@ final class FenceTests: Sendable {
         try await eventually { await self.check() == "HF001" }
     }
 
-    @Test(arguments: ["expiry", "release", "force"])
-    func `nobody takes over before the commit`(end: String) async throws {
+    @Test(arguments: ["expiry", "release", "force"], [false, true])
+    func `nobody takes over before the commit`(end: String, wasContended: Bool) async throws {
+        if wasContended { #expect(try await self.store.acquire(Make.request("x", contention: .fail)).isBusy) }
         _ = try await self.user.send("BEGIN")
         #expect(await self.check() == "00000")
         let renewal = Renewal(key: self.held.key, lease: end == "expiry" ? .milliseconds(1) : .seconds(600))
@@ -77,6 +78,60 @@ final class FenceTests: Sendable {
         #expect(try await self.store.forceRelease("x").map(\.note) == [nil])
     }
 
+    @Test(arguments: ["expiry", "release"])
+    func `the status and a refusal name the transaction, for as long as it is open`(end: String) async throws {
+        let bystander = try await self.server.session()
+        defer { bystander.close() }
+        let other = try await self.store.acquire(Make.request("y", lease: .seconds(600))).token
+        _ = try await bystander.send("BEGIN")
+        #expect(await self.check("y", token: other, on: bystander) == "00000")
+        let pid = try await self.user.send(
+            "SET application_name = billing; BEGIN; SAVEPOINT s; SELECT pg_backend_pid()"
+        )[0]
+        #expect(await self.check() == "00000")
+        _ = try await self.user.send("RELEASE s")
+        if end == "release" { _ = try await self.store.release(self.held.key) }
+        _ = try await self.store.renew([Renewal(key: self.held.key, lease: .milliseconds(1))])
+
+        let name = "an open transaction (PostgreSQL pid \(pid), role app, application billing)"
+        try await eventually { try await self.store.status(of: "x").holders.first?.note?.contains(name) == true }
+        #expect(try await self.store.survey(.all, after: nil).resources.map(\.resource) == ["x", "y"])
+        #expect(try await self.store.acquire(Make.request("x")).queued?.blockers.first?.name.contains(name) == true)
+        _ = try await self.user.send("COMMIT")
+        #expect(try await self.store.status(of: "x").holders == [])
+    }
+
+    @Test func `polls behind a fence write no rows`() async throws {
+        _ = try await self.user.send("BEGIN")
+        #expect(await self.check() == "00000")
+        _ = try await self.store.release(self.held.key)
+        let polls = ["t", "t", "f"].map { queues in
+            let fields = "\(Make.request("x").id.secret)\texclusive\t1000000\t\(queues)\t600000000\t1\t0\t0\tf\t\to\to"
+            return #"SELECT "\#(self.schema)".lock_apply_v2(\#("acquire\tx\t\(fields)".sqlLiteral), 'me', 0, 1);"#
+        }.joined()
+        let writes = "SELECT sum(n_tup_ins + n_tup_upd + n_tup_del) FROM pg_stat_xact_user_tables"
+        #expect(try await self.server.execute(polls + polls + writes) != ["0"])
+        #expect(try await self.server.execute(polls + polls + writes) == ["0"])
+    }
+
+    @Test func `a transaction with many checks takes few advisory locks, and is still named`() async throws {
+        let pid = try await self.user.send("BEGIN; SELECT pg_backend_pid()")[0]
+        for number in 0..<20 {
+            let token = try await self.store.acquire(Make.request("\(number)", lease: .seconds(600))).token
+            #expect(await self.check("\(number)", token: token) == "00000")
+        }
+        #expect(await self.check() == "00000")
+        let count = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid = \(pid)"
+        #expect(try await self.server.execute(count) == ["16"])
+        _ = try await self.store.release(self.held.key)
+        #expect(try await self.store.status(of: "x").holders.first?.note?.contains("pid \(pid),") == true)
+    }
+
+    @Test func `a token is a bigint`() async throws {
+        #expect(try await self.user.send("SELECT \(self.token.int64Value)::bigint") == [self.token.description])
+        #expect(FencingToken(rawValue: .max).int64Value == .max)
+    }
+
     @Test func `a downgrade lets no reader in before the commit`() async throws {
         _ = try await self.user.send("BEGIN")
         #expect(await self.check() == "00000")
@@ -86,14 +141,17 @@ final class FenceTests: Sendable {
         #expect(try await self.store.convert(downgrade) == .converted(self.token))
     }
 
-    @Test(arguments: ["REPEATABLE READ", "SERIALIZABLE"])
-    func `an old snapshot passes after a renewal, and not after a release`(level: String) async throws {
+    @Test(arguments: ["REPEATABLE READ", "SERIALIZABLE"], [0, 1, 2])
+    func `an old snapshot passes after a renewal, and not after a release`(level: String, contendedIn: Int) async throws
+    {
         let begin = "BEGIN ISOLATION LEVEL \(level); SELECT 1"
         _ = try await self.user.send(begin)
+        if contendedIn == 1 { _ = try await self.store.acquire(Make.request("x", contention: .fail)) }
         _ = try await self.store.renew([Renewal(key: self.held.key, lease: .seconds(600))])
         #expect(await self.check() == "00000")
         _ = try await self.user.send("COMMIT")
         _ = try await self.user.send(begin)
+        if contendedIn == 2 { _ = try await self.store.acquire(Make.request("x", contention: .fail)) }
         _ = try await self.store.release(self.held.key)
         #expect(await self.check() == "40001")
     }

@@ -113,6 +113,15 @@ struct InstallationTests {
         #expect(findings.filter { $0.severity == .problem }.map(\.value) == ["has another table named lock_signals"])
     }
 
+    @Test func `the diagnosis warns of a schema with tables of the application`() async throws {
+        let store = try PostgresLockStore(url: self.url())
+        _ = try await store.acquire(Make.request("x"))
+        #expect(await store.diagnose().first { $0.name == "other tables in the schema" }?.severity == .ok)
+        try await self.server.execute(#"CREATE TABLE "\#(self.schema)".orders ()"#)
+        let finding = await store.diagnose().first { $0.name == "other tables in the schema" }
+        #expect(finding?.severity == .warning && finding?.value == "orders")
+    }
+
     @Test func `a lost table is found, and the advice spares the other tables of the schema`() async throws {
         let migration = try PostgresLockStore.installationSQL(schema: self.schema)
         try await self.server.execute(migration + #"DROP TABLE "\#(self.schema)".lock_ended"#, as: PostgresServer.role)

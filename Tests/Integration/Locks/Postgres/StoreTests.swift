@@ -128,10 +128,7 @@ struct StoreTests {
         ]
         let late = Make.request("x", mode: .shared, lease: .seconds(600))
         async let reply = store.acquire(late)
-        try await eventually {
-            try await !self.server.execute("SELECT 1 FROM pg_stat_activity WHERE \(pid) = ANY (pg_blocking_pids(pid))")
-                .isEmpty
-        }
+        try await self.server.waitUntilSession(pid, blocks: "acquire")
         let end = try await other.send("SELECT clock_timestamp(); COMMIT")[0]
         #expect(try await reply.token != nil)
         let query =
@@ -162,7 +159,7 @@ struct StoreTests {
     @Test func `a notification of another role takes no lock away`() async throws {
         try await withLockService(store: PostgresLockStore(url: self.url)) { locks in
             try await locks.withLock("x", lease: .seconds(600)) { lease in
-                let client = try await self.server.execute("SELECT client FROM \(self.schema).lock_requests")[0]
+                let client = try await self.server.execute("SELECT client FROM \(self.schema).lock_resources")[0]
                 try await eventually {
                     try await !self.server.execute(
                         "SELECT 1 FROM pg_stat_activity WHERE query = 'LISTEN \"\(client)\"'"
@@ -207,13 +204,13 @@ struct StoreTests {
             UPDATE lock_requests SET expires = \(past) WHERE name = 'dead';
             UPDATE lock_resources SET due = \(past) WHERE name = 'dead';
             UPDATE lock_resources SET token = \(high) WHERE name = 'released';
-            UPDATE lock_resources SET sweep_at = \(past);
+            UPDATE lock_resources SET sweep_at = \(past), now = \(past);
             UPDATE lock_ended SET sweep_at = \(past);
             UPDATE lock_state SET sweep_at = \(past)
             """
         )
         try await withLockService(store: store) { _ in
-            try await eventually { try await self.rows(in: "resources", "requests", "ended", "signals") == 2 }
+            try await eventually { try await self.rows(in: "resources", "requests", "ended", "signals") == 1 }
         }
         #expect(try await store.release(kept.key) == .released)
         #expect(
@@ -221,14 +218,15 @@ struct StoreTests {
         )
     }
 
-    @Test func `a renewal changes no index`() async throws {
+    @Test(arguments: [(LockMode.exclusive, "lock_resources"), (.shared, "lock_requests")])
+    func `a renewal changes no index`(mode: LockMode, table: String) async throws {
         let store = try PostgresLockStore(url: self.url)
-        let held = Make.request("x", lease: .seconds(600))
+        let held = Make.request("x", mode: mode, lease: .seconds(600))
         _ = try await store.acquire(held)
-        let size = "SELECT pg_total_relation_size('\(self.schema).lock_requests')"
+        let size = "SELECT pg_total_relation_size('\(self.schema).\(table)')"
         let before = try await self.server.execute(size)
-        let hot = "SELECT pg_stat_get_xact_tuples_hot_updated('\(self.schema).lock_requests'::regclass)"
-        let renew = "SELECT \(self.schema).lock_run_v1('me', 0, '0', E'renew\\tx\\t\(held.id.secret)\\t600000000')"
+        let hot = "SELECT pg_stat_get_xact_tuples_hot_updated('\(self.schema).\(table)'::regclass)"
+        let renew = "SELECT \(self.schema).lock_run_v2('me', 0, '0', E'renew\\tx\\t\(held.id.secret)\\t600000000')"
         #expect(try await self.server.execute("\(renew); \(renew); \(hot)") == ["2"])
         #expect(try await self.server.execute(size) == before)
     }

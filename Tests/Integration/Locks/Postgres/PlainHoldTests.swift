@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+import HoldfastPostgres
+import HoldfastPostgresClient
+import HoldfastTestSupport
+import PostgresTestSupport
+import Testing
+
+@Suite("An exclusive lock that nobody else wants", .timeLimit(.minutes(15)))
+struct PlainHoldTests {
+    private let schema = "p\(UInt64.random(in: 0 ... .max))"
+    private let server: PostgresServer
+    private let store: PostgresLockStore
+    private let held = Make.request("x", lease: .seconds(600))
+
+    /// Leaves the row of the name `x`, which no sweep removes.
+    init() async throws {
+        self.server = try await SharedServers.postgres.value
+        self.store = try PostgresLockStore(url: await PostgresRoute.direct.url(schema: self.schema))
+        try await self.server.execute(
+            PostgresLockStore.installationSQL(schema: self.schema)
+                + "INSERT INTO \(self.schema).lock_resources (name, sweep_at) VALUES ('x', 'infinity')",
+            as: PostgresServer.role
+        )
+    }
+
+    private func call(_ commands: String, version: Int = 2) -> String {
+        "\(self.schema).lock_run_v\(version)('me', 0, '0', \(commands.sqlLiteral))"
+    }
+
+    @Test func `it stays in one row through renewals, reads and sweeps`() async throws {
+        let token = try await self.store.acquire(self.held).token
+        _ = try await self.store.renew([Renewal(key: self.held.key, lease: .seconds(900))])
+        try await self.sweep()
+        let holder = try #require(try await self.store.status(of: "x").holders.first)
+        #expect(holder.fencingToken == token && holder.owner == self.held.owner)
+        #expect(holder.remaining ?? .zero > .seconds(600))
+        #expect(try await self.server.execute("TABLE \(self.schema).lock_requests") == [])
+    }
+
+    @Test(arguments: [false, true])
+    func `a late copy is refused, however many holds have followed`(isSwept: Bool) async throws {
+        let requests = (0..<20).map { _ in Make.request("x", lease: .seconds(600)) }
+        for request in requests {
+            #expect(try await self.store.acquire(request).token != nil)
+            #expect(try await self.store.release(request.key) == .released)
+        }
+        if isSwept { try await self.sweep() }
+        for request in requests.reversed() { #expect(try await self.store.acquire(request) == .finished) }
+    }
+
+    @Test(arguments: ["x", "new"] as [Resource])
+    func `a late copy that waits for its own withdrawal is refused`(name: Resource) async throws {
+        let (request, other) = (Make.request(name), try await self.server.session())
+        defer { other.close() }
+        let withdrawal = self.call("withdraw\t\(name.name)\t\(request.id.secret)")
+        let pid = try await other.send("BEGIN; SELECT pg_backend_pid() FROM \(withdrawal)")[0]
+        async let reply = self.store.acquire(request)
+        try await self.server.waitUntilSession(pid, blocks: "acquire")
+        _ = try await other.send("COMMIT")
+        #expect(try await reply == .finished)
+    }
+
+    @Test func `its lease counts from the end of a wait for the row`() async throws {
+        let other = try await self.server.session()
+        defer { other.close() }
+        let table = "\(self.schema).lock_resources"
+        let pid = try await other.send("BEGIN; SELECT pg_backend_pid() FROM \(table) FOR UPDATE")[0]
+        async let reply = self.store.acquire(self.held)
+        try await self.server.waitUntilSession(pid, blocks: "acquire")
+        let end = try await other.send("SELECT clock_timestamp() FROM pg_sleep(0.002); COMMIT")[0]
+        #expect(try await reply.token != nil)
+        #expect(try await self.server.execute("SELECT due > '\(end)'::timestamptz + '600 s' FROM \(table)") == ["t"])
+    }
+
+    @Test(arguments: ["alone", "long lease", "waiter", "beside another command", "version 1"])
+    func `only a release alone, with a short lease, goes without the disk`(situation: String) async throws {
+        let request = Make.request("x", lease: .seconds(situation == "long lease" ? 600 : 60))
+        _ = try await self.store.acquire(request)
+        if situation == "waiter" { _ = try await self.store.acquire(self.held) }
+        let commands = "release\tx\t\(request.id.secret)" + (situation.hasPrefix("beside") ? "\nforce\ta" : "")
+        let call = self.call(commands, version: situation == "version 1" ? 1 : 2)
+        let level = try await self.server.execute(
+            "SET synchronous_commit = local; SELECT \(call); SHOW synchronous_commit"
+        )
+        #expect(level == [situation == "alone" ? "off" : "on"])
+    }
+
+    private func sweep() async throws {
+        try await self.server.execute(
+            "UPDATE \(self.schema).lock_resources SET sweep_at = now(); SELECT \(self.schema).lock_sweep_v1(false)"
+        )
+    }
+}
