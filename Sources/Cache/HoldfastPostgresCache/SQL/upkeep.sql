@@ -10,7 +10,7 @@ SELECT CASE WHEN octet_length(value) > 68 AND key LIKE '%.e.%' AND key NOT LIKE 
 $$;
 
 -- Whether an item has a value that nobody can load again, such as a session: an envelope without a writer.
--- It is never evicted either. This reads the value, so a measurement asks only for two items of each namespace.
+-- It stays until it expires. This reads the value, so a measurement asks only for two items of each namespace.
 CREATE OR REPLACE FUNCTION holdfast.cache_is_kept_v2(value bytea) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
 -- The length of the writer follows the entity tag, whose length is in the bytes 115 and 116.
 SELECT CASE WHEN octet_length(value) > 116 AND substr(value, 69, 3) = 'HFE'::bytea
@@ -139,7 +139,7 @@ BEGIN
         ) AS e
     )
     SELECT unnest(coalesce(max(key), '') || array_agg(concat_ws(E'\t', name, revision, encode(substr(value, 1, bytes), 'hex')))
-        FILTER (WHERE octet_length(value) > 68)) FROM rows WHERE earlier < 32 << 20;
+        FILTER (WHERE octet_length(value) > 68 AND NOT holdfast.cache_is_kept_v2(value))) FROM rows WHERE earlier < 32 << 20;
 END $$;
 
 -- Records that a page is done, unless the claim has passed to another program that was faster.

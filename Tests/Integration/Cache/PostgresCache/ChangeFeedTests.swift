@@ -113,7 +113,7 @@ struct ChangeFeedTests {
         try await self.execute("SELECT setval('cache_change_limit', 8192)")
         try await self.execute(Self.updates(count: 500))
         #expect(try await self.server.execute("SELECT pg_relation_size('\(self.schema).cache_messages')") == ["16384"])
-        try await eventually { try await changes.next() == .unknown }
+        while try await changes.next() != .unknown { try Task.checkCancellation() }
         try await self.execute("DELETE FROM product WHERE id = 2")
         #expect(try await changes.next() == TableChanges(table: "product", rows: ["2"]))
         try await self.execute("SELECT unwatch_table('product'); TRUNCATE cache_messages; DELETE FROM product")
