@@ -37,7 +37,7 @@ BEGIN
         IF NOT FOUND THEN RETURN false; END IF;
         DELETE FROM holdfast.cache_messages WHERE xid >= future AND topic = wanted;
         IF wanted = 'changes' THEN
-            UPDATE holdfast.cache_topics SET dropped = last_value FROM holdfast.cache_change_dropped WHERE topic = wanted;
+            UPDATE holdfast.cache_topics SET dropped = (SELECT last_value FROM holdfast.cache_change_dropped) WHERE topic = wanted;
             PERFORM holdfast.cache_mark_writers_v2('holdfast.cache_messages'::regclass);
         END IF;
         RETURN false;

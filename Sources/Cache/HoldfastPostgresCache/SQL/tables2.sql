@@ -17,7 +17,7 @@ CREATE UNLOGGED TABLE holdfast.cache_topics (
 -- Two numbers that triggers and readers share. Unlike rows, sequences make nobody wait, and ignore snapshots.
 -- The size of cache_messages in bytes above which triggers drop changes, and when one last did, in microseconds.
 CREATE SEQUENCE holdfast.cache_change_limit START 8388608;
-CREATE SEQUENCE holdfast.cache_change_dropped;
+CREATE SEQUENCE holdfast.cache_change_dropped START 1;
 
 -- Triggers of version 1 can have deleted changes. If there are any, the feed begins without a row, as after a crash.
 INSERT INTO holdfast.cache_topics (topic) SELECT 'changes'

@@ -25,6 +25,8 @@ struct ContractTests {
     @Test(arguments: PostgresRoute.allCases, TierContract.busCases)
     func bus(_ route: PostgresRoute, _ promise: TierContract.BusCase) async throws {
         let url = try await route.url()
+        // The installations of all tests wait for each other, which must not count as the time of a message.
+        try await PostgresCacheBus(PostgresPool(url: url)).publish([])
         try await promise.check { PostgresCacheBus(try PostgresPool(url: url)) }
     }
 }
