@@ -56,7 +56,7 @@ public final class CacheService: Sendable {
 
     let configuration: CacheServiceConfiguration
     private let guardedLocks: GuardedLocks?
-    /// The locks of writes. The source compares their tokens for ever, so they cannot come from a tier.
+    /// The locks of writes, whose tokens the source compares for ever, so they cannot come from a tier.
     let writeLocks: GuardedLocks?
     /// The service behind ``locks`` if they are kept in the tier; this service runs it.
     let tierLocks: LockService?

@@ -36,9 +36,9 @@ final class EntrySweeper: Sendable {
         if self.written.add(bytes, ordering: .relaxed).newValue >= many { self.wakeup.wake(.signal) }
     }
 
-    /// Sweeps until the task is cancelled. Of several calls, one does that.
+    /// Sweeps until the task is cancelled; of several calls, one does that.
     ///
-    /// - Throws: `CacheError` if the role may write entries and lacks another right.
+    /// - Throws: `CacheError` if the server accepts swaps and refuses a step, as for a missing right.
     func run() async throws {
         while self.isRunning.exchange(true, ordering: .acquiring) {
             guard (try? await Task.sleep(for: Self.idlePause)) != nil else { return }
@@ -55,7 +55,7 @@ final class EntrySweeper: Sendable {
                 if plans { nextPlan = .now + Self.idlePause }
                 pause = min(try await self.step(planning: plans), hasExpired ? Self.busyPause : pause)
             } catch {
-                if ((error as? CacheError)?.underlying as? PostgresFailure)?.state == "42501" { throw error }
+                if (error as? CacheError)?.code == .tierRefused { throw error }
             }
         }
     }
