@@ -6,7 +6,7 @@ import Synchronization
 package struct PostgresInstallation: Sendable {
     /// Whether no migration or repair is left.
     package let isCurrent: Bool
-    /// Why the last migration has failed. The server has logged that too.
+    /// Why the last migration has failed.
     fileprivate var obstacle: PostgresFailure?
     private let rows: [String]
 
@@ -116,7 +116,7 @@ final class PostgresInstaller: Sendable {
 }
 
 extension PostgresPool {
-    /// Returns what the database has of a part. An outdated one can become current at any time.
+    /// Returns what the database has of a part; an outdated one can become current at any time.
     ///
     /// With `installs`, a missing part is installed and an outdated one is migrated, if the settings allow that.
     package func installation(of script: PostgresScript, installs: Bool = true) async throws(PostgresFailure)

@@ -72,7 +72,7 @@ package struct PostgresScript: Sendable {
         return self.statement(in: schema, isOptional: false)
     }
 
-    /// Returns the statement for a valid schema. An optional one does nothing while a table is in long use.
+    /// Returns the statement for a valid schema; an optional one does nothing while a table is in long use.
     func statement(in schema: String, isOptional: Bool) -> String {
         let steps = self.steps.map { step in
             let lines = step.files.flatMap { Self.text($0, for: schema).parts(between: "\n") }.map { line in
@@ -118,7 +118,7 @@ package struct PostgresScript: Sendable {
         file.split(separator: UInt8(ascii: "\n")).filter { $0.starts(with: "CREATE ".utf8) }.compactMap { line in
             let halves = String(decoding: line, as: UTF8.self).parts(between: ".", most: 2)
             guard halves.count == 2, !kinds.isDisjoint(with: halves[0].parts(between: " ")) else { return nil }
-            return String(halves[1].prefix { $0 != "(" && $0 != " " })
+            return String(halves[1].prefix { !"( ;".contains($0) })
         }
     }
 

@@ -133,7 +133,7 @@ package struct LockHistory: Sendable {
             // A lease is renewed long before its end, so one that had to end before the next read was not renewed.
             let leaseEnd = holder.remaining.map { seen + $0.nanoseconds }
             return Span(
-                owner: holder.name,
+                owner: holder.owner?.description ?? holder.name,
                 mode: holder.mode,
                 start: Double(last.time - seen + (holder.heldFor ?? .zero).nanoseconds) / 1e9,
                 end: end.map { Double(last.time - $0) / 1e9 },

@@ -170,7 +170,8 @@ package struct WhyView: Sendable {
 
     private static func shown(_ holder: Holder) -> String {
         let since = holder.heldFor.map { " for \(DurationText.short($0))" } ?? ""
-        return "\(TerminalText.escaped(holder.name))\(since) (\(holder.mode))"
+        // The advice has the note of an owner.
+        return "\(TerminalText.escaped(holder.owner?.description ?? holder.name))\(since) (\(holder.mode))"
     }
 
     private static func process(of holder: Holder) -> String {

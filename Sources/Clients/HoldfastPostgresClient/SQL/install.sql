@@ -40,11 +40,12 @@ BEGIN
         old_functions := ARRAY(SELECT proname FROM pg_proc WHERE pronamespace = part_schema);
         EXIT WHEN old_functions @> @MARKERS@ AND NOT @IS_UNSAFE@;
         old_relations := ARRAY(SELECT relname FROM pg_class WHERE relnamespace = part_schema);
-        SELECT proowner INTO part_owner FROM pg_proc WHERE pronamespace = part_schema AND proname = (@MARKERS@)[1];
+        SELECT proowner INTO part_owner FROM pg_proc WHERE pronamespace = part_schema AND proname = (@MARKERS@)[1]
+        ORDER BY oid;
         -- A function that is replaced keeps its owner, so that of another role must not be adopted.
         FOR part_object IN
             SELECT proname FROM pg_proc WHERE pronamespace = part_schema AND proname = ANY (@FUNCTIONS@)
-                AND pg_has_role(proowner, part_owner, 'MEMBER') IS NOT TRUE
+            GROUP BY proname HAVING bool_or(pg_has_role(proowner, part_owner, 'MEMBER')) IS NOT TRUE
         LOOP
             RAISE duplicate_function USING MESSAGE = format('function "%s" already exists', part_object.proname);
         END LOOP;

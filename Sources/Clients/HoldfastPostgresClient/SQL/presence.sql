@@ -6,5 +6,5 @@ WITH functions AS (
 )
 SELECT proname::text FROM functions WHERE proname = ANY (@MARKERS@)
 UNION SELECT 'unsafe' WHERE @IS_UNSAFE@
-UNION SELECT 'foreign' FROM functions
-WHERE NOT (pg_catalog.pg_has_role(proowner, 'USAGE') AND pg_catalog.has_schema_privilege(pronamespace, 'CREATE'))
+UNION SELECT 'foreign' FROM functions GROUP BY proname
+HAVING NOT pg_catalog.bool_or(pg_catalog.pg_has_role(proowner, 'USAGE') AND pg_catalog.has_schema_privilege(pronamespace, 'CREATE'))

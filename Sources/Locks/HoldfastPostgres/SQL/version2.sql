@@ -19,5 +19,7 @@ ALTER TABLE holdfast.lock_resources
     ADD fenced_by text; -- the sessions that were found to keep a grant that is over
 
 IF 'lock_run_v1' = ANY (old_functions) THEN
-    DROP FUNCTION holdfast.lock_acquire_v1, holdfast.lock_end_v1, holdfast.lock_convert_v1, holdfast.lock_revoke_v1;
+    DROP FUNCTION holdfast.lock_acquire_v1(holdfast.lock_resources, text[], integer),
+        holdfast.lock_convert_v1(holdfast.lock_resources, text[], integer),
+        holdfast.lock_end_v1(holdfast.lock_resources, text[]), holdfast.lock_revoke_v1(holdfast.lock_resources, text[]);
 END IF;

@@ -223,7 +223,8 @@ package struct RevokeCommand: AsyncParsableCommand {
             ["holders": holders.map(\.name).joined(separator: ", ")]
         }
         for holder in holders {
-            try Output.line("\(force ? "took" : "asked") \(TerminalText.escaped(holder.name))")
+            let name = holder.owner?.description ?? holder.name
+            try Output.line("\(force ? "took" : "asked") \(TerminalText.escaped(name))")
             if force, holder.owner != nil, let note = holder.note { Output.note(TerminalText.escaped(note)) }
             guard !force, let owner = holder.owner, LocalProcess.hasEnded(owner.process) else { continue }
             let end = holder.remaining.map { " in \(DurationText.short($0))" } ?? " with its lease"

@@ -297,7 +297,7 @@ struct ServerFaultTests {
             let store = try PostgresLockStore(url: server.url())
             let held = Make.request("x", lease: .seconds(600))
             _ = try await store.acquire(held)
-            try await ChildProcess.shell("cat /dev/zero >\(disk)/filling; true")
+            try await ChildProcess.shell("cat /dev/zero >\(disk)/filling || true")
             let error = await #expect(throws: LockError.self) {
                 for number in 0..<10_000 {
                     _ = try await store.acquire(Make.request("\(number)", lease: .seconds(600)))
