@@ -122,7 +122,7 @@ public final class CacheService: Sendable {
         self.jobs = (stream, input)
         let host = GuardedService.Host(clock: time, timers: self.timers) { input.yield(Self.inContext($0)) }
         let limit = tier?.timeout ?? CacheLimits.longestWait
-        let locksInTier = locks == nil || locks?.capabilities.name == tier?.traits.replacedLockStore
+        let locksInTier = locks == nil || locks?.capabilities.name == tier?.traits.replacedLockStore?.name
         self.tierLocks = locksInTier ? try TierLockStore.service(on: tier, clock: clock) : nil
         let writeLocks = locks.map { GuardedLocks($0, host: host, limit: limit) }
         self.writeLocks = writeLocks
@@ -278,7 +278,8 @@ public final class CacheService: Sendable {
 
     /// The locks of loads; `nil` if there are none.
     var locks: GuardedLocks? {
-        self.tierLocks == nil || self.tier?.tier.keepsLoadLocks == true ? self.guardedLocks : nil
+        if let locks = self.writeLocks, self.tier?.traits.replacedLockStore?.isStillUsed() == true { return locks }
+        return self.tierLocks == nil || self.tier?.tier.keepsLoadLocks == true ? self.guardedLocks : nil
     }
 
     /// All caches.

@@ -20,17 +20,26 @@ enum CacheSchema {
         hasLoggedTables: false,
         repairsUnsafeFunctions: true
     )
+    /// Keeps a commit from waiting for the log, to which any statement writes when it prunes a page of the catalog.
+    fileprivate static let withoutFlush = " WHERE pg_catalog.set_config('synchronous_commit', 'off', true) IS NOT NULL"
     static let unreadable = CacheError(.tierUnavailable, "a reply of the cache functions in PostgreSQL cannot be read")
 }
 
 extension PostgresPool {
     /// Calls a function of the caches, after installing them if they are missing.
-    ///
-    /// Even a change of unlogged tables can write to the log, as when it prunes a page of the catalog. Unless the call is
-    /// durable, its commit does not wait for that.
     func call(_ function: String, isDurable: Bool = false) async throws(PostgresFailure) -> [String] {
-        let setting = isDurable ? "" : " WHERE pg_catalog.set_config('synchronous_commit', 'off', true) IS NOT NULL"
-        return try await self.call(function + setting, of: CacheSchema.script, priority: .cache)
+        try await self.call(
+            function + (isDurable ? "" : CacheSchema.withoutFlush),
+            of: CacheSchema.script,
+            priority: .cache
+        )
+    }
+
+    /// Calls the newest installed version of a function.
+    func call(newest function: String, arguments: String) async throws(PostgresFailure) -> [String] {
+        try await self.call(of: CacheSchema.script, priority: .cache) {
+            "\(function)_v\($0.has(CacheSchema.version2) ? 2 : 1)(\(arguments))\(CacheSchema.withoutFlush)"
+        }
     }
 
     /// Returns whether the caches are migrated, which can happen at any time.

@@ -19,13 +19,16 @@ struct EntryTable: KeyValueStore {
     private let reads: PostgresBatcher
     private let swaps: PostgresBatcher
     let deadlines: SwapDeadlines
+    let olderPrograms = OlderPrograms()
 
     var timeResolution: Duration { .milliseconds(1) }
 
     init(in pool: PostgresPool) {
         self.pool = pool
-        self.reads = PostgresBatcher { lines, _ throws(PostgresFailure) in
-            try await pool.call("cache_read_v1(\(lines))")
+        self.reads = PostgresBatcher { [programs = self.olderPrograms] lines, count throws(PostgresFailure) in
+            let rows = try await pool.call(newest: "cache_read", arguments: lines)
+            programs.mayRun = rows.dropFirst(count) != ["false"]
+            return Array(rows.prefix(count))
         }
         let deadlines = SwapDeadlines(timeout: pool.settings.timeout)
         self.deadlines = deadlines
@@ -93,6 +96,17 @@ struct EntryTable: KeyValueStore {
         let fields = line.parts(between: "\t")
         guard fields.count == 3, let value = Hex.bytes(of: fields[2]) else { throw CacheSchema.unreadable }
         return KeyValueItem(name: fields[0], value: value[...], revision: Array(fields[1].utf8))
+    }
+}
+
+/// What the last read has told of programs that know only version 1.
+final class OlderPrograms: Sendable {
+    private let state = Atomic(true)
+
+    /// Whether one was seen lately, or the schema is not migrated.
+    var mayRun: Bool {
+        get { self.state.load(ordering: .relaxed) }
+        set { self.state.store(newValue, ordering: .relaxed) }
     }
 }
 

@@ -15,10 +15,8 @@ struct MessagePage: Sendable {
 
     /// Reads a page.
     init(of topic: String, after cursor: String?, in pool: PostgresPool) async throws {
-        let function = try await pool.hasCacheVersion2() ? "cache_receive_v2" : "cache_receive_v1"
-        let rows = try await pool.reporting {
-            try await pool.call("\(function)('\(topic)', \((cursor ?? "").sqlLiteral))")
-        }
+        let arguments = "'\(topic)', \((cursor ?? "").sqlLiteral)"
+        let rows = try await pool.reporting { try await pool.call(newest: "cache_receive", arguments: arguments) }
         let messages = rows.dropFirst(2).compactMap { Hex.bytes(of: $0) }
         guard rows.count == messages.count + 2 else { throw CacheSchema.unreadable }
         (self.cursor, self.messages) = (rows[0], rows[1].hasPrefix("t") ? messages : nil)

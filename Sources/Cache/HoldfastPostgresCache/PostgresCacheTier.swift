@@ -19,6 +19,7 @@ public final class PostgresCacheTier: CacheTier, CountingTier {
     /// The connections.
     public let pool: PostgresPool
     let sweeper: EntrySweeper
+    private let olderPrograms: OlderPrograms
     private let tier: KeyValueTier
 
     /// `postgres`.
@@ -26,7 +27,7 @@ public final class PostgresCacheTier: CacheTier, CountingTier {
     /// Counts its keys for operators, and keeps the locks of loads in place of a lock store in PostgreSQL.
     public var traits: TierTraits {
         var traits = TierTraits(counting: self)
-        traits.replacedLockStore = "postgres"
+        traits.replacedLockStore = ("postgres", { [programs = self.olderPrograms] in programs.mayRun })
         return traits
     }
     /// The schema.
@@ -44,6 +45,7 @@ public final class PostgresCacheTier: CacheTier, CountingTier {
     package init(_ pool: PostgresPool, clock: ServerClock) {
         let table = EntryTable(in: pool)
         (self.pool, self.tier) = (pool, KeyValueTier(table, clock: clock))
+        self.olderPrograms = table.olderPrograms
         self.sweeper = EntrySweeper(of: self.tier, table: table, in: pool)
     }
 

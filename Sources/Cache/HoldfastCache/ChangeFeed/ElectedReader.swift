@@ -49,13 +49,21 @@ struct ElectedReader {
         do {
             try await self.takePart()
         } catch {
-            // In a task that is not cancelled.
-            await Task { [self] in
-                var reader = self
-                await reader.resign()
-            }.value
+            await self.handOver()
             throw error
         }
+    }
+
+    /// Resigns in a task of the cache service, because this one is cancelled.
+    private func handOver() async {
+        let (service, ended) = (self.inbox.cache.cacheService, Wakeup())
+        let job: CacheService.Job = {
+            var reader = self
+            await reader.resign()
+            ended.wake(.finished)
+        }
+        guard service.isRunning, case .enqueued = service.jobs.input.yield(job) else { return }
+        _ = await ended.waitUncancelled()
     }
 
     private mutating func takePart() async throws {

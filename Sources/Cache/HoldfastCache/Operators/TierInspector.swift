@@ -132,7 +132,8 @@ package struct TierInspector: Sendable {
     package func lockInTier(of key: String) async throws -> ResourceStatus? {
         guard self.tier.keepsLoadLocks || self.tier.traits.decidesOnLoadLocksLate else { return nil }
         let status = try await TierLockStore(self.tier).status(of: Resource(loadOf: key, in: self.namespace))
-        return self.tier.keepsLoadLocks || !status.holders.isEmpty ? status : nil
+        let isOnlyPlace = self.tier.keepsLoadLocks && self.tier.traits.replacedLockStore?.isStillUsed() != true
+        return isOnlyPlace || !status.holders.isEmpty ? status : nil
     }
 
     private func inspectOnce(_ keys: [String]) async throws -> [Inspection] {

@@ -29,7 +29,9 @@ public struct TierTraits: Sendable {
     /// Whether ``CacheTier/keepsLoadLocks`` can become true with the first read of a load.
     package var decidesOnLoadLocksLate = false
     /// The name of a lock store whose locks cost a durable commit, so that loads use those of the tier instead.
-    package var replacedLockStore: String?
+    ///
+    /// They do not while older programs may lock their loads in that store, which the tier learns with each read.
+    package var replacedLockStore: (name: String, isStillUsed: @Sendable () -> Bool)?
 
     /// Whether the lowest bit of versions and generations tells which of two stores they are from.
     package var hasFallback: Bool { !self.fallbacks.isEmpty }

@@ -43,6 +43,14 @@ BEGIN
     END LOOP;
 END $$;
 
+-- The same, and then whether the bus of a program of version 1 was seen lately. Its loads take locks of the lock store.
+CREATE OR REPLACE FUNCTION holdfast.cache_read_v2(commands text) RETURNS SETOF text LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    RETURN QUERY SELECT holdfast.cache_read_v1(commands);
+    RETURN NEXT EXISTS (SELECT FROM holdfast.cache_topics WHERE topic = 'bus' AND listened_at > now() - interval '1 minute');
+END $$;
+
 -- Replaces items that have not changed: NAME REVISION SECONDS HEXADECIMAL-VALUE on each line, without a revision for a
 -- new item. Returns t or f for each, and then whether expired items are left, some of which each call removes.
 CREATE OR REPLACE FUNCTION holdfast.cache_swap_v1(commands text) RETURNS SETOF text LANGUAGE plpgsql

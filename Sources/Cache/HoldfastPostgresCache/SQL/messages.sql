@@ -147,7 +147,7 @@ BEGIN
     IF wanted = 'changes' THEN PERFORM holdfast.cache_admit_changes_v2(); END IF;
     SELECT holdfast.cache_messages_v2(wanted, after) INTO reply;
     -- Feeds of version 1 wait for the notification that triggers no longer send, or else for 5 s.
-    IF is_sweeping OR cardinality(reply) > 2 THEN
+    IF wanted = 'changes' AND (is_sweeping OR cardinality(reply) > 2) THEN
         PERFORM pg_notify('holdfast' || ' ' || wanted, '') FROM holdfast.cache_topics
         WHERE topic = wanted AND listened_at > now() - interval '1 minute';
     END IF;
@@ -160,5 +160,5 @@ SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
 BEGIN
     RETURN QUERY SELECT holdfast.cache_receive_v2(wanted, after);
     UPDATE holdfast.cache_topics SET listened_at = now()
-    WHERE topic = wanted AND wanted = 'changes' AND listened_at < now() - interval '20 seconds';
+    WHERE topic = wanted AND listened_at < now() - interval '20 seconds';
 END $$;

@@ -11,7 +11,7 @@ CREATE UNLOGGED TABLE holdfast.cache_topics (
     swept_at timestamptz NOT NULL DEFAULT now(),
     freed pg_snapshot, -- the messages that are being deleted
     dropped bigint NOT NULL DEFAULT 1, -- the last value of cache_change_dropped that readers were told of
-    listened_at timestamptz NOT NULL DEFAULT '-infinity' -- when a feed of version 1 has read
+    listened_at timestamptz NOT NULL DEFAULT '-infinity' -- when a program of version 1 has read
 ) WITH (vacuum_truncate = off);
 
 -- Two numbers that triggers and readers share. Unlike rows, sequences make nobody wait, and ignore snapshots.
@@ -19,6 +19,9 @@ CREATE UNLOGGED TABLE holdfast.cache_topics (
 CREATE SEQUENCE holdfast.cache_change_limit START 8388608;
 CREATE SEQUENCE holdfast.cache_change_dropped START 1;
 
+-- Programs of version 1 may be running if it was installed.
+INSERT INTO holdfast.cache_topics (topic, listened_at) SELECT 'bus', clock_timestamp()
+WHERE to_regprocedure('holdfast.cache_swap_v1(text)') IS NOT NULL;
 -- Triggers of version 1 can have deleted changes. If there are any, the feed begins without a row, as after a crash.
 INSERT INTO holdfast.cache_topics (topic) SELECT 'changes'
 WHERE NOT EXISTS (SELECT FROM pg_trigger WHERE tgfoid = to_regprocedure('holdfast.cache_changed_v1()'));

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import HoldfastCache
+import HoldfastPostgres
 import HoldfastPostgresClient
 import HoldfastTestSupport
 import PostgresTestSupport
@@ -63,6 +65,33 @@ struct PostgresCacheMigrationTests {
         #expect(try await self.receive(after: &cursor) == ["true", "740033"])
         _ = try await open.send("INSERT INTO t VALUES (4); COMMIT")
         #expect(try await self.receive(after: &cursor) == ["false"])
+    }
+
+    @Test func `loads lock in the lock store while an older program may run`() async throws {
+        /// Returns whether the first load of a new service holds the lock that an older program asks for.
+        func locksInStore(_ key: String) async throws -> Bool {
+            let pool = try self.pool()
+            return try await withLockService(store: PostgresLockStore(pool)) { locks in
+                let service = try CacheService(tier: PostgresCacheTier(pool), locks: locks)
+                let cache = try service.sharedCache("c", of: Bool.self, keyedBy: String.self)
+                return try await withCacheService(service) { _ in
+                    try await cache.value(for: key) {
+                        try await !locks.status(of: Resource(loadOf: key, in: "c")).holders.isEmpty
+                    }
+                }
+            }
+        }
+        let seen = "listened_at > now() - interval '15 minutes'"
+        // A sighting lasts a minute, which a busy machine can need for one step.
+        let prolong = "UPDATE cache_topics SET listened_at = 'infinity' WHERE \(seen)"
+        #expect(try await locksInStore("version 1"))
+        try await self.migrate()
+        try await self.execute(prolong)
+        #expect(try await locksInStore("migrated"))
+        try await self.execute("UPDATE cache_topics SET listened_at = now() - interval '1 hour'")
+        #expect(try await !locksInStore("alone"))
+        try await self.execute("SELECT cache_receive_v1('bus', ''); \(prolong)")
+        #expect(try await locksInStore("rolled back"))
     }
 
     @Test func `a new feed notifies old ones`() async throws {
