@@ -28,8 +28,8 @@ struct Scheduler: Sendable {
 
     /// What the loop remembers.
     private struct State {
-        /// When the loop began.
-        let start: Int64
+        /// The time after which passed times are reported: when the loop began, or the last that the record knows.
+        var start: Int64
         /// The last time that this process has dealt with.
         var last: Int64
         /// Whether the record has to be read before the next time is dealt with.
@@ -84,7 +84,7 @@ struct Scheduler: Sendable {
         return self.job.schedule.last(after: max(state.last, now - self.job.missed.reach), through: now)
     }
 
-    /// Reports the first of the times that have passed while this process was busy or suspended.
+    /// Reports the first of the times that have passed while this process was busy, suspended or not there.
     private func reportPassedTimes(before due: Int64?, _ state: inout State) {
         let end = due ?? Int64(self.job.clock()) - self.job.missed.reach
         guard let time = self.job.schedule.next(after: max(state.last, state.start)), time < end else { return }
@@ -99,6 +99,11 @@ struct Scheduler: Sendable {
             return try await self.background.attempt {
                 let reading = try await self.recorder.read()
                 let run = try await self.unfinishedRun(in: reading.record, isFirst: !state.hasLooked)
+                if !state.hasLooked, let due = reading.record.due {
+                    // The processes that were there at a later time may have ended without reporting it.
+                    state.start = min(state.start, max(due - 1, reading.record.latest ?? .min))
+                    state.last = min(state.last, state.start)
+                }
                 state.hasLooked = true
                 if run == nil, self.dueTime(&state) == nil { try await self.register(reading, in: &state) }
                 return run

@@ -181,6 +181,19 @@ struct ScheduleRecordTests {
         }
     }
 
+    @Test("A process reports the times that have passed while none was there", arguments: [6, 8])
+    func nobodyThere(days: Int) throws {
+        try Bench.run(for: .seconds(3600)) { bench in
+            try await self.host(beside: bench) { _ in try await bench.sleep(.seconds(10)) }
+            let job = Host(bench: bench, ahead: .init(days * 86_400)).job(try .cron("0 8 * * fri"))
+            let task = bench.start { try await job.run { _ in } }
+            try await bench.sleep(.seconds(100))
+            #expect(bench.events.outcomes == (days < 7 ? [] : [.missed]))
+            task.cancel()
+            try await task.value
+        }
+    }
+
     @Test("Times that pass during a run are reported as missed")
     func passedTimes() throws {
         try Bench.run { bench in
