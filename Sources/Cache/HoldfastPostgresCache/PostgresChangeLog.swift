@@ -59,11 +59,23 @@ final class PostgresChangeLog: ChangeLog {
                 } catch {
                     guard skippingFailures, !error.endsSession else { throw error }
                     // No earlier position has this layout, because nothing is known of a table without triggers.
-                    layouts.insert("\(UInt64.random(in: 0 ... .max))")
+                    let name = await self.tagName(of: table)
+                    layouts.insert("\(UInt64.random(in: 0 ... .max))" + (name.map { "\t" + $0 } ?? ""))
                 }
             }
         }
         self.layouts.withLock { $0 = (layouts, .now) }
+    }
+
+    /// Returns the name that tags have for a table, which may be missing; `nil` if the server cannot tell.
+    private func tagName(of table: String) async -> String? {
+        let query = """
+            SELECT coalesce((
+                SELECT relname::text FROM pg_catalog.pg_class
+                WHERE oid = pg_catalog.pg_partition_root(pg_catalog.to_regclass(\(table.sqlLiteral)))
+            ), parts[pg_catalog.cardinality(parts)]) FROM pg_catalog.parse_ident(\(table.sqlLiteral)) AS parts
+            """
+        return try? await self.pool.query(query, priority: .cache).first
     }
 }
 

@@ -33,7 +33,9 @@ struct VaporURL {
         guard isSocket || !url.contains("#") else { throw PostgresURL.invalid("a # must be written as %23") }
 
         let (usesTLS, isOptional): (Bool, Bool)
-        switch tls.last?.value ?? "prefer" {
+        // The environment can require TLS, and cannot turn it off.
+        let usual = isSocket ? nil : Self.variable("PGSSLMODE").flatMap { $0 == "disable" ? nil : $0[...] }
+        switch tls.last?.value ?? usual ?? "prefer" {
         case "disable", "false": (usesTLS, isOptional) = (false, false)
         case "prefer", "allow", "true": (usesTLS, isOptional) = (!isSocket, true)
         case "require", "verify-ca", "verify-full":
@@ -65,11 +67,15 @@ struct VaporURL {
         return "\(directory.replacing("/", with: "%2F").replacing(":", with: "%3A")):\(port)/\(database)"
     }
 
+    private static func variable(_ name: String) -> String? {
+        let value = unsafe getenv(name).map { unsafe String(cString: $0) }
+        return value == "" ? nil : value
+    }
+
     private static var roots: String {
-        let chosen = ["PGSSLROOTCERT", "SSL_CERT_FILE"].compactMap { (name: String) in
-            unsafe getenv(name).map { unsafe String(cString: $0) }
-        }
-        let file = chosen.first { !$0.isEmpty } ?? Self.rootFiles.first { unsafe access($0, R_OK) == 0 }
+        let file =
+            Self.variable("PGSSLROOTCERT") ?? Self.variable("SSL_CERT_FILE")
+            ?? Self.rootFiles.first { unsafe access($0, R_OK) == 0 }
         return PercentEncoding.encode(file ?? Self.rootFiles[0]) { _ in false }
     }
 }

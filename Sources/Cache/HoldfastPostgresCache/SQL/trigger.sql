@@ -40,9 +40,11 @@ BEGIN
         message := coalesce((SELECT convert_to(relname, encoding) FROM pg_class WHERE oid = root), message);
     END IF;
     -- Looked up each time, so that no change of the table can make its writers fail. Other types have several spellings.
-    SELECT indkey[0] INTO key_number FROM pg_index WHERE indrelid = TG_RELID AND indisprimary AND indnkeyatts = 1;
-    SELECT attname, atttypid INTO key_name, key_type FROM pg_attribute WHERE attrelid = TG_RELID AND attnum = key_number;
-    IF key_type = ANY ('{smallint,integer,bigint,text,varchar,uuid}'::regtype[]) AND TG_NARGS > 0
+    -- Unlike attname, pg_get_indexdef ignores the snapshot, and so has the present name of the column.
+    SELECT indkey[0], (parse_ident(pg_get_indexdef(indexrelid, 1, false)))[1] INTO key_number, key_name FROM pg_index
+    WHERE indrelid = TG_RELID AND indisprimary AND indnkeyatts = 1;
+    SELECT atttypid INTO key_type FROM pg_attribute WHERE attrelid = TG_RELID AND attnum = key_number;
+    IF key_name IS NOT NULL AND key_type = ANY ('{smallint,integer,bigint,text,varchar,uuid}'::regtype[]) AND TG_NARGS > 0
         AND to_regclass('old_rows') IS NULL AND to_regclass('new_rows') IS NULL
     THEN
         -- The first column is read without its name, so that the plans are kept. It has no rights if it was just dropped.

@@ -13,6 +13,7 @@ DECLARE
     old_relations name[];
     part_object record;
     part_user text;
+    part_rights text;
 BEGIN
     -- Other roles may be able to create functions and operators in a schema of the caller's path.
     PERFORM pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', true);
@@ -53,23 +54,26 @@ BEGIN
         IF part_owner IS NOT NULL THEN PERFORM set_config('lock_timeout', '100ms', true); END IF;
 
 @DEFINITIONS@
-        -- What a migration adds gets the owner and the users of what was there.
+        -- What a migration adds gets the owner, the writers and the readers of what was there; a dump needs all tables.
         EXIT WHEN part_owner IS NULL;
         FOR part_object IN
-            SELECT 'FUNCTION ' || oid::regprocedure AS title, 'EXECUTE' AS rights FROM pg_proc
+            SELECT 'FUNCTION ' || oid::regprocedure AS title, 'EXECUTE' AS rights, NULL AS reading FROM pg_proc
             WHERE pronamespace = part_schema AND proname = ANY (@FUNCTIONS@) AND proname <> ALL (old_functions)
             UNION ALL
             SELECT CASE relkind WHEN 'c' THEN 'TYPE ' WHEN 'S' THEN 'SEQUENCE ' ELSE 'TABLE ' END || oid::regclass,
-                CASE relkind WHEN 'c' THEN 'USAGE' WHEN 'S' THEN 'ALL' ELSE 'SELECT, INSERT, UPDATE, DELETE' END
+                CASE relkind WHEN 'c' THEN 'USAGE' WHEN 'S' THEN 'ALL' ELSE 'SELECT, INSERT, UPDATE, DELETE' END,
+                CASE WHEN relkind <> 'c' THEN 'SELECT' END
             FROM pg_class WHERE relnamespace = part_schema AND relname = ANY (@RELATIONS@) AND relname <> ALL (old_relations)
         LOOP
             EXECUTE format('ALTER %s OWNER TO %s', part_object.title, part_owner);
-            FOR part_user IN
-                SELECT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END
+            FOR part_user, part_rights IN
+                SELECT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
+                    CASE privilege_type WHEN 'INSERT' THEN part_object.rights WHEN 'SELECT' THEN part_object.reading END
                 FROM pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner)))
-                WHERE relnamespace = part_schema AND relname = '@MAIN_TABLE@' AND privilege_type = 'INSERT'
+                WHERE relnamespace = part_schema AND relname = '@MAIN_TABLE@'
             LOOP
-                EXECUTE format('GRANT %s ON %s TO %s', part_object.rights, part_object.title, part_user);
+                CONTINUE WHEN part_rights IS NULL;
+                EXECUTE format('GRANT %s ON %s TO %s', part_rights, part_object.title, part_user);
             END LOOP;
         END LOOP;
         EXIT;

@@ -34,6 +34,9 @@ WITH facts AS (
             WHERE relnamespace = schema AND relkind = 'r'
                 AND relname ~ own_tables
                 AND NOT has_table_privilege(oid, privilege)
+        ) AND NOT EXISTS (
+            SELECT FROM pg_catalog.pg_class, unnest('{SELECT,UPDATE}'::text[]) AS privilege
+            WHERE relnamespace = schema AND relname ~ '^cache_change_(limit|dropped)$' AND NOT has_table_privilege(oid, privilege)
         ) AS may_use
     FROM facts
 )

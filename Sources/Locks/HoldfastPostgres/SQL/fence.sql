@@ -58,9 +58,10 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (
         SELECT regexp_replace(string_agg(concat_ws(', ', coalesce('pid ' || pid, 'prepared'), 'role ' || usename,
-            'application ' || nullif(application_name, '')), '; ' ORDER BY pid), '[[:cntrl:]]', '?', 'g')
+            'application ' || nullif(application_name, ''), CASE WHEN has_key IS NOT TRUE THEN 'possibly for another lock' END
+        ), '; ' ORDER BY pid), '[[:cntrl:]]', '?', 'g')
         FROM (
-            SELECT pid FROM pg_locks
+            SELECT pid, bool_or(objid = holdfast.lock_fence_key_v2(r.name, request)::oid) AS has_key FROM pg_locks
             WHERE database = (SELECT oid FROM pg_database WHERE datname = current_database())
                 AND (relation IN ('holdfast.lock_resources'::regclass, 'holdfast.lock_requests'::regclass)
                     OR locktype = 'advisory' AND classid = 'holdfast.lock_requests'::regclass)

@@ -71,6 +71,22 @@ struct ChangeFeedTests {
         }
     }
 
+    @Test(arguments: [("RENAME id TO \"New id\"", true), ("DROP id", false)])
+    func `a writer whose snapshot is older than a change of the key does not fail`(change: String, hasKey: Bool)
+        async throws
+    {
+        var changes = try await self.feed().changes().makeAsyncIterator()
+        let writer = try await self.server.session(as: PostgresServer.role)
+        defer { writer.close() }
+        _ = try await writer.send("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+        try await self.execute("ALTER TABLE product \(change)")
+        _ = try await writer.send("INSERT INTO \(self.schema).product VALUES (200); COMMIT")
+        #expect(
+            try await changes.next()
+                == (hasKey ? TableChanges(table: "product", rows: ["200"]) : TableChanges(table: "product"))
+        )
+    }
+
     @Test func `a commit after a later transaction is reported, and a rollback is not`() async throws {
         var changes = try await self.feed().changes().makeAsyncIterator()
         let slow = try await self.server.session()
@@ -270,6 +286,15 @@ struct ChangeFeedTests {
         }
         let error = await #expect(throws: CacheError.self) { for try await _ in try await feed.changes() {} }
         #expect(error?.message.contains(name) == true)
+    }
+
+    @Test func `a table that cannot be watched invalidates no other one at the next subscription`() async throws {
+        let feed = try await self.feed(watching: ["absent", "product"])
+        // A busy machine can need the whole time of a subscription for a read.
+        try await eventually {
+            guard let position = try? await feed.openLog().read(after: nil).position else { return false }
+            return (try? await feed.openLog().read(after: position).changes) == TableChanges(table: "absent")
+        }
     }
 
     @Test func `a dropped partition is reported, also while another one is locked`() async throws {

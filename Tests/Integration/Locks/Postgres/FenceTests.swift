@@ -125,6 +125,7 @@ final class FenceTests: Sendable {
         #expect(try await self.server.execute(count) == ["16"])
         _ = try await self.store.release(self.held.key)
         #expect(try await self.store.status(of: "x").holders.first?.note?.contains("pid \(pid),") == true)
+        #expect(try await self.store.status(of: "x").holders.first?.note?.contains("possibly for another") == true)
     }
 
     @Test func `a token is a bigint`() async throws {

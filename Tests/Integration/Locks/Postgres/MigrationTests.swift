@@ -129,6 +129,16 @@ struct MigrationTests {
         #expect(try await store.jobs() == ["x": job, "y": job])
     }
 
+    @Test func `a role that could read all tables, as for a dump, can still do that and no more`() async throws {
+        let name = self.schema
+        try await self.server.installVersion1(schema: name)
+        try await self.server.addRole(name)
+        try await self.server.execute("GRANT SELECT ON ALL TABLES IN SCHEMA \(name) TO \(name)")
+        _ = try await PostgresLockStore(url: self.url).acquire(self.held)
+        let query = "SELECT has_table_privilege('\(name)', '\(name).job_records', unnest('{SELECT,INSERT}'::text[]))"
+        #expect(try await self.server.execute(query) == ["t", "f"])
+    }
+
     @Test func `the function of another role is not adopted`() async throws {
         try await self.server.installVersion1(schema: self.schema)
         try await self.server.addRole(self.schema)
