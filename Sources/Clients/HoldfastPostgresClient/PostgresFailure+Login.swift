@@ -33,7 +33,9 @@ extension PostgresFailure {
             case let state?: PostgresFailure("", state: state).isRefusal
             }
         if isRefused {
-            self.init(message, state: Self.loginRefused)
+            // Without a state, it is libpq that has refused. 3D000 is a missing database.
+            let isOfSetup = states.allSatisfy { $0 == nil } || states.last == "3D000"
+            self.init(message, state: isOfSetup ? Self.misconfigured : Self.loginRefused)
         } else if states.contains(Self.serverFull) {
             self.init(message, state: Self.serverFull)
         } else {

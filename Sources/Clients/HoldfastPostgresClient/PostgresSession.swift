@@ -50,6 +50,12 @@ public struct PostgresFailure: Error, Sendable, CustomStringConvertible {
     /// The state of a login that the server or the client has refused.
     static let loginRefused = "28000"
 
+    /// The state of a setting of the client, or a property of the database, with which Holdfast cannot work.
+    static let misconfigured = "F0000"
+
+    /// Whether the URL, a file or the database is wrong, as opposed to a password or a right.
+    package var isMisconfiguration: Bool { self.state == Self.misconfigured }
+
     /// The state of a login for which the server, the database or the role has no connection left.
     static let serverFull = "53300"
 
@@ -59,7 +65,9 @@ public struct PostgresFailure: Error, Sendable, CustomStringConvertible {
     package var isNotInstalled: Bool { ["3F000", "42883"].contains(self.state) }
 
     /// Whether the same call fails again until somebody changes a password, a right or an object.
-    package var isRefusal: Bool { ["0A", "22", "23", "28", "2B", "3D", "3F", "42"].contains(self.state.prefix(2)) }
+    package var isRefusal: Bool {
+        ["0A", "22", "23", "28", "2B", "3D", "3F", "42", "F0"].contains(self.state.prefix(2))
+    }
 
     /// Whether the session is of no more use.
     ///

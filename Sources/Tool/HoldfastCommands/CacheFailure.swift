@@ -2,8 +2,11 @@
 
 package import HoldfastCache
 package import HoldfastConsole
+import HoldfastPostgresClient
 import HoldfastRedisCache
 import HoldfastSupport
+
+extension PostgresFailure: StoreFailureCause {}
 
 extension CommandFailure {
     /// Creates a failure from an error of a cache.
@@ -13,7 +16,7 @@ extension CommandFailure {
         switch error.code {
         case .invalidArgument: self.init(ExitStatus.configuration, message: message)
         case .tierUnavailable, .tierRefused:
-            self.init(ExitStatus.unavailable, message: "\(message) (see `holdfast doctor`)")
+            self.init(Self.status(ofStoreBecause: error.underlying), message: "\(message) (see `holdfast doctor`)")
         case .conflict: self.init(ExitStatus.failure, message: "\(message); try again")
         default: self.init(ExitStatus.software, message: message)
         }

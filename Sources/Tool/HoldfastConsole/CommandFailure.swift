@@ -39,10 +39,22 @@ package struct CommandFailure: Error, Sendable {
     }
 }
 
+/// The cause of a store's error, which can tell a mistake in the setup from other refusals.
+package protocol StoreFailureCause: Error {
+    /// Whether the user has to correct a setting.
+    var isMisconfiguration: Bool { get }
+}
+
 extension CommandFailure {
+    /// Returns the exit code for a store that cannot be used.
+    package static func status(ofStoreBecause cause: (any Error)?) -> Int32 {
+        (cause as? any StoreFailureCause)?.isMisconfiguration == true
+            ? ExitStatus.configuration : ExitStatus.unavailable
+    }
+
     /// Creates a failure from an error of the lock engine.
     package init(_ error: LockError) {
-        self.init(Self.status(for: error.code), message: Self.message(for: error))
+        self.init(Self.status(for: error), message: Self.message(for: error))
     }
 
     /// Creates the failure `cannot ACTION NAME: REASON` for a file that the user has named.
@@ -50,13 +62,14 @@ extension CommandFailure {
         self.init(ExitStatus.configuration, message: "cannot \(action) \(name): \(error.reason)")
     }
 
-    private static func status(for code: LockError.Code) -> Int32 {
-        switch code {
+    private static func status(for error: LockError) -> Int32 {
+        switch error.code {
         case .timeout: ExitStatus.notAcquired
         case .lost, .fenced: ExitStatus.lost
         case .deadlock, .upgradeConflict: ExitStatus.deadlock
         case .invalidResource, .invalidArgument, .unsupported: ExitStatus.configuration
-        case .storeUnavailable, .storeRefused, .storeCorrupted, .limitReached: ExitStatus.unavailable
+        case .storeUnavailable, .storeRefused, .storeCorrupted, .limitReached:
+            Self.status(ofStoreBecause: error.underlying)
         default: ExitStatus.software
         }
     }

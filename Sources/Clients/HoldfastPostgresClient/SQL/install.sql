@@ -18,10 +18,10 @@ BEGIN
     -- Other roles may be able to create functions and operators in a schema of the caller's path.
     PERFORM pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', true);
     IF current_setting('server_version_num')::integer < 130000 THEN
-        RAISE feature_not_supported USING MESSAGE = 'Holdfast needs PostgreSQL 13 or later';
+        RAISE config_file_error USING MESSAGE = 'Holdfast needs PostgreSQL 13 or later';
     END IF;
     IF current_setting('server_encoding') NOT IN ('UTF8', 'SQL_ASCII') THEN
-        RAISE feature_not_supported USING MESSAGE = 'the database must have the encoding UTF8 or SQL_ASCII';
+        RAISE config_file_error USING MESSAGE = 'the database must have the encoding UTF8 or SQL_ASCII';
     END IF;
     -- A transaction that has written may hold locks for which others wait.
     attempts_left := CASE WHEN is_optional OR pg_current_xact_id_if_assigned() IS NOT NULL THEN 1 ELSE 20 END;

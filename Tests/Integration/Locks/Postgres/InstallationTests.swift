@@ -159,7 +159,7 @@ struct InstallationTests {
         let name = "latin\(UInt32.random(in: 0 ... .max))"
         #expect(try await self.refusal(at: self.server.url(in: name)).contains("does not exist"))
         try await self.server.execute("CREATE DATABASE \(name) OWNER app TEMPLATE template0 ENCODING 'LATIN1'")
-        #expect(try await self.refusal(at: self.server.url(in: name)).contains("UTF8"))
+        #expect(try await self.refusal(at: self.server.url(in: name)).contains("UTF8 or SQL_ASCII"))
     }
 
     @Test func `the password can come from a password file`() async throws {

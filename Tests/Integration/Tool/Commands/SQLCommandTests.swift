@@ -34,6 +34,24 @@ struct SQLCommandTests {
         #expect(result.output.contains("tables of locks: missing") && result.output.contains("holdfast sql"))
     }
 
+    @Test(arguments: [["run", "x", "--", "true"], ["cache", "set", "c", "k", "1", "--ttl", "1m"]])
+    func `a database that cannot take the SQL is a wrong setting, and no outage`(arguments: [String]) async throws {
+        let (server, name) = (try await SharedServers.postgres.value, "latin\(UInt32.random(in: 0 ... .max))")
+        try await server.execute("CREATE DATABASE \(name) OWNER app TEMPLATE template0 ENCODING 'LATIN1'")
+        let causes = [
+            server.url(in: name): "UTF8 or SQL_ASCII", server.url(in: "absent"): "does not exist",
+            server.url() + "&sslmode=require": "does not support SSL",
+        ]
+        for (url, cause) in causes {
+            let result = try await HoldfastProcess.run(
+                arguments,
+                in: TestDirectory(),
+                variables: ["HOLDFAST_STORE": url]
+            )
+            #expect(result.status == 78 && result.errors.contains(cause), "\(result.errors)")
+        }
+    }
+
     @Test(arguments: [["--schema", "a\"b"], ["--schema", ""], ["--grant", "a\nb"]])
     func `a name that cannot be used prints no SQL`(arguments: [String]) async throws {
         let result = try await HoldfastProcess.run(["sql"] + arguments, in: TestDirectory())
