@@ -4,7 +4,7 @@
 --   waits OWNER MOST          what an owner waits for, directly or through others
 --   survey AFTER PREFIX LIKE MOST  a page; its first line is the name after which the next one begins
 CREATE OR REPLACE FUNCTION holdfast.lock_read_v2(commands text) RETURNS SETOF text LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off
 SET lock_timeout = '5s' AS $$
 DECLARE
     moment timestamptz := clock_timestamp();
@@ -15,7 +15,7 @@ DECLARE
     most integer;
     r record;
     names text[];
-    seen integer;
+    most_seen CONSTANT integer := 20000; -- the rows that one page looks at
     next_page text;
 BEGIN
     FOREACH command IN ARRAY string_to_array(commands, E'\n') LOOP
@@ -42,21 +42,21 @@ BEGIN
             );
         WHEN 'survey' THEN
             SELECT f[3], f[4], f[5] INTO prefix, pattern, most FROM string_to_array(command, E'\t') AS f;
-            seen := 0;
             FOR r IN
-                SELECT name, due, waiters, plain_command FROM holdfast.lock_resources
-                WHERE name > subject AND name >= prefix ORDER BY name
+                SELECT * FROM (
+                    SELECT name, row_number() OVER (ORDER BY name ROWS UNBOUNDED PRECEDING) AS seen,
+                        -- The completion records of `once` can be many, and are no locks.
+                        due IS NOT NULL AND name LIKE pattern AND NOT (name LIKE '%/done' AND waiters = 0 AND coalesce(
+                            plain_command LIKE E'%\tdone',
+                            (SELECT true FROM holdfast.lock_requests AS q WHERE q.name = l.name AND owner LIKE E'%\tdone' LIMIT 1),
+                            false
+                        )) AS is_listed
+                    FROM holdfast.lock_resources AS l WHERE name > subject AND name >= prefix ORDER BY name LIMIT most_seen
+                ) AS page WHERE is_listed OR seen = most_seen OR NOT starts_with(name, prefix)
             LOOP
                 EXIT WHEN NOT starts_with(r.name, prefix);
-                -- The completion records of `once` can be many, and are no locks.
-                IF r.due IS NOT NULL AND r.name LIKE pattern AND NOT (r.name LIKE '%/done' AND r.waiters = 0 AND coalesce(
-                    r.plain_command LIKE E'%\tdone',
-                    EXISTS (SELECT FROM holdfast.lock_requests WHERE name = r.name AND owner LIKE E'%\tdone')
-                )) THEN
-                    names := names || r.name;
-                END IF;
-                seen := seen + 1;
-                IF cardinality(names) = most OR seen = 50000 THEN
+                IF r.is_listed THEN names := names || r.name; END IF;
+                IF cardinality(names) = most OR r.seen = most_seen THEN
                     next_page := r.name;
                     EXIT;
                 END IF;
