@@ -15,7 +15,10 @@ struct PostgresStoreContractTests {
         let url = try await route.url(schema: "holdfast")
         let prefix = SharedServers.uniqueName("contract") + "/"
         try await promise.check(
-            StoreContract.Subject(namePrefix: prefix, shortLease: promise.calmLease) { try PostgresLockStore(url: url) }
+            StoreContract.Subject(namePrefix: prefix, shortLease: promise.calmLease) {
+                // Clients with one URL would share their connections with all other cases.
+                try PostgresLockStore(url: url + "&application_name=\(UInt32.random(in: 0 ... .max))")
+            }
         )
     }
 
