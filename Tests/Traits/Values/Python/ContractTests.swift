@@ -40,17 +40,17 @@ struct PythonTierContractTests {
         let tier = EnvelopingTier(
             tier: try PythonCacheTier(RedisCacheConnection(url: detour.url + "?timeout=60s"), partner: partner)
         )
-        @Sendable func change() async throws {
+        @Sendable func change(_ key: String) async throws {
             guard isRemoval else {
-                _ = try await tier.put(CacheEntry.write("k", "late"))
+                _ = try await tier.put(CacheEntry.write(key, "late"))
                 return
             }
-            _ = try await tier.remove(["k"], in: "n", keepFor: .seconds(600))
+            _ = try await tier.remove([key], in: "n", keepFor: .seconds(600))
         }
-        // The server knows the script.
-        try await change()
+        // The server knows the script. A write of the same key just before would make the outcome of the next unknown.
+        try await change("other")
         detour.keepRequest(containing: "EVALSHA")
-        let call = Task { try await change() }
+        let call = Task { try await change("k") }
         try await eventually { detour.hasRequest }
         detour.cut()
         try await call.value
