@@ -20,59 +20,84 @@
 --
 -- Returns the token; 0 if the request has ended; -1 if the queue is full; { 1 waiting or 2 busy, position, when to ask
 -- again, holder… }; or an error if the key contains data of another program.
-local string = string
+
+-- The time in 16 digits.
+local now
 
 return for_each_lock(function(key, record_key, third_key, ...)
   local id, lease, description, options, minimum_token, minimum_accepted, attempt = ...
+  local string = string
   local record_name = record_key or 'hf:{' .. key .. '}:h'
-  minimum_token, minimum_accepted = (minimum_token or 0) + 0, (minimum_accepted or 0) + 0
-  if attempt and attempt + 0 > 1 then
+  minimum_token = minimum_token and minimum_token + 0 or 0
+  if attempt and attempt ~= '1' then
     call('SET', string.sub(record_name, 1, -2) .. 't:' .. id .. ':y', attempt, 'PX', 60000)
   end
 
   -- Fast path: a plain request for a free lock without a queue.
   local record = call('GET', record_name)
-  local form, last_token, start = record and string.sub(record, 1, 1), nil, nil
-  if record then
-    last_token, start = string.match(record, FREE_RECORD)
-  elseif call('EXISTS', string.sub(record_name, 1, -2) .. 'q') == 0 then
-    last_token = 0
-  end
+  local fields = record and string.find(record, FREE_FIELDS, 3, true)
+  local is_free = fields and fields <= AFTER_TOKEN or not record and call('EXISTS', 'hf:{' .. key .. '}:q') == 0
   local FIRST_LOWERCASE = 97
-  if last_token and string.byte(options) >= FIRST_LOWERCASE then
-    if start and string.find(record, string.sub(id, SECOND_HALF), start, true) then return 0 end
+  if is_free and string.byte(options) >= FIRST_LOWERCASE then
+    local last, ended = nil, ''
+    if record then
+      local start = fields + #FREE_FIELDS
+      if string.find(record, string.sub(id, SECOND_HALF), start, true) then return 0 end
+      local bar, limit = string.find(record, '|', start, true) or start, start + PLAIN_ENDED_LENGTH
+      last, ended = string.sub(record, 2, fields - 1), string.sub(record, start, (bar < limit and bar or limit) - 1)
+    end
     if call('SET', key, id, 'NX', 'PX', lease) then
-      local token = next_token(last_token + 0, read_clock(), minimum_token)
-      local bar = start and string.find(record, '|', start, true)
-      local ended = bar and string.sub(record, start, math.min(start + PLAIN_ENDED_LENGTH, bar) - 1) or ''
-      record = 'H' .. digits(token) .. id .. '.' .. ended .. '|' .. clock[1] .. '|' .. clock[2] .. description
-      call('SET', record_name, record, 'PX', record_ttl(token, lease))
+      if not now then
+        clock = clock or call('TIME')
+        now = clock[1] .. (#clock[2] == 6 and clock[2] or string.sub('00000' .. clock[2], -6))
+      end
+      -- Usually the clock is ahead of all tokens. It is then the token and the new mark, and can stay text.
+      local token, digits, ttl
+      if record_key and not third_key and #now == 16 and (not last or #last == 16 and last < now) then
+        mark = mark or redis.pcall('GET', SERVER_MARK_KEY) or ''
+        token = (last and mark == now or #mark == 16 and mark < now) and now + 0
+      end
+      if token and token >= minimum_token and token <= LARGEST_TOKEN and
+        (mark == now or not redis.pcall('SET', SERVER_MARK_KEY, now).err) then
+        mark, digits, ttl = now, now, string.format('%d', lease + 60000)
+      else
+        local server = open_server()
+        token = server.next_token(last and tonumber(last) or 0, minimum_token)
+        digits = #now == 16 and token == server.read_clock() and now or string.format('%016d', token)
+        ttl = server.record_ttl(token, lease, digits)
+      end
+      record = 'H' .. digits .. id .. '.' .. ended .. '|' .. clock[1] .. '|' .. clock[2] .. description
+      call('SET', record_name, record, 'PX', ttl)
       return token
     end
+  end
+
+  local server = open_server()
+  minimum_accepted = (minimum_accepted or 0) + 0
+  local value = record and not is_free and string.sub(record, 1, 1) == 'G' and call('GET', key)
 
   -- Fast path: the lock was handed over to this request, which claims it now.
-  elseif form == 'G' and call('GET', key) == id then
+  if value == id then
     local token, holder, since, delay, accepted, rest = string.match(record, HELD_RECORD)
     if holder == id then
       call('PEXPIRE', key, lease)
-      local ms = math.floor(read_clock() / 1000)
+      local ms = math.floor(server.read_clock() / 1000)
       token = token + 0
       -- The client that handed over the lock may have seen fewer tokens than the one that claims it.
       if accepted == '0' and minimum_accepted > token then token = minimum_token end
       record = string.format(CLAIMED_FORMAT, token, id, since, ms + lease, lease, delay, rest)
-      call('SET', record_name, record, 'PX', record_ttl(token, lease))
+      call('SET', record_name, record, 'PX', server.record_ttl(token, lease))
       return token
     end
   end
 
   -- Fast path: a plain request joins the end of a queue behind an exclusive holder. The record stays as it is, so the
   -- wait limit of the request must not be the earliest. Not on a cluster.
-  if form == 'G' and record_key and not third_key and string.sub(options, 1, 1) == 'q' then
-    local value = call('GET', key)
+  if value and record_key and not third_key and string.sub(options, 1, 1) == 'q' then
     local token, holder, since, accepted, tombstones_until, next_limit, recent, owner =
       string.match(record, QUEUED_RECORD)
-    if value and holder == value and holder ~= id and not string.find(recent, string.sub(id, SECOND_HALF), 1, true) then
-      local us = read_clock()
+    if holder == value and holder ~= id and not string.find(recent, string.sub(id, SECOND_HALF), 1, true) then
+      local us = server.read_clock()
       local ms = math.floor(us / 1000)
       local wait_limit, claim_timeout, fairness, holding = string.match(options, '^q(%d+)|(%d+)|0|(%a)x:(%x*)$')
       local limit = wait_limit == '0' and 0 or ms + (wait_limit or 0)
@@ -82,11 +107,11 @@ return for_each_lock(function(key, record_key, third_key, ...)
         (tombstones_until + 0 <= ms or call('EXISTS', base .. 't:' .. id) == 0) then
         local count = call('ZCARD', base .. 'q')
         if count > 0 and count < MAXIMUM_WAITERS and
-          call('ZADD', base .. 'q', 'NX', digits(us), id) == 1 then
+          call('ZADD', base .. 'q', 'NX', string.format('%d', us), id) == 1 then
           local delay, channel, own = string.match(description, '^|%d+|(%d+)|([^|]*)|(.*)$')
           call('HSET', base .. 'w', id, string.format(WAITER_FORMAT, us, limit, lease, claim_timeout, delay, 0, 'x',
             fairness, holding, channel, own))
-          keep_queue(base .. 'q', base .. 'w')
+          server.keep_queue(base .. 'q', base .. 'w')
           local position, remaining = call('ZRANK', base .. 'q', id), call('PTTL', key)
           local wait = remaining < 0 and 1000 or remaining
           if channel == '' then wait = math.min(wait, 100) end
@@ -105,7 +130,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
   local request = lock.read_request(id, lease, description, options)
   local mode = request.mode
   lock.caller = id
-  local value = lock.settle()
+  value = lock.settle()
 
   -- The request holds the lock already: it was sent again, or it claims a lock that was handed over.
   local holder = lock.family ~= '' and call('HGET', lock.holders_key, id)
@@ -175,7 +200,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
     lock.enqueue(request)
     position = call('ZRANK', lock.queue_key, id)
   end
-  if verdict == 1 and lock.has_queue == 1 then keep_queue(lock.queue_key, lock.waiters_key) end
+  if verdict == 1 and lock.has_queue == 1 then server.keep_queue(lock.queue_key, lock.waiters_key) end
   lock.save()
   local wait = 0
   if lock.family ~= '' then

@@ -22,20 +22,21 @@ if both[1] == id and both[2] then
     local waiters = call('HMGET', base .. 'w', head, following or head)
     local limit, lease, claim_timeout, delay, priority, channel, owner =
       string.match(waiters[1] or '', DIRECT_WAITER)
-    local us = read_clock()
+    local server = open_server()
+    local us = server.read_clock()
     local ms = math.floor(us / 1000)
     if channel == local_channel and (limit == '0' or limit + 0 > ms) and (next_limit == '0' or next_limit + 0 > ms) then
       -- Start with commands that free memory. A server without free memory then permits the others too.
       call('ZREM', base .. 'q', head)
       call('HDEL', base .. 'w', head)
       call('SET', KEYS[1], head, 'PX', lease)
-      token = next_token(token + 0, us, 0)
+      token = server.next_token(token + 0, 0)
       if not string.find(ended, string.sub(id, SECOND_HALF), 1, true) then
         ended = string.sub(string.sub(id, SECOND_HALF) .. '.' .. ended, 1, ENDED_LENGTH)
       end
       local record = string.format(HANDED_OVER_FORMAT, token, head, us, ms + lease, lease, delay, priority,
         tombstones_until, following and 1 or 0, following and next_limit or 0, channel, ended, owner)
-      call('SET', KEYS[2], record, 'PX', record_ttl(token, lease))
+      call('SET', KEYS[2], record, 'PX', server.record_ttl(token, lease))
       if following then
         local its = string.match(waiters[2] or '', WAITER_CHANNEL)
         if its == local_channel then return { 1, head, token, following, -claim_timeout } end

@@ -21,68 +21,76 @@
 -- Ranks are in microseconds of the server's clock.
 
 local call = redis.call
--- The reply to TIME, which a command reads at most once, and the same in microseconds.
-local clock, clock_us
+-- What a command reads at most once: the reply to TIME, and the high-water mark as it is stored, which is 16 digits,
+-- '' without one, or a table if it cannot be read.
+local clock, mark
+local opened_server
 
-local function read_clock()
-  if not clock then
-    clock = call('TIME')
-    clock_us = clock[1] * 1000000 + clock[2]
+-- Returns the functions that all locks of a command share. Each call of a script creates its functions and the
+-- variables that they capture anew, so these exist only on demand. A plain hold usually needs none.
+local function open_server()
+  if opened_server then return opened_server end
+  local us, mark_key, parsed_mark, high_water
+
+  -- Returns the highest token that the server or slot has issued. Returns false if that cannot be read: while the slot
+  -- migrates, without the permission, or behind a proxy that permits only the slot of the lock.
+  local function read_high_water()
+    if not mark_key then
+      local record_key, third = KEYS[2], KEYS[3]
+      local tag = third and string.match(third, '}:n(%d+)$')
+      mark_key = tag and 'hf:o:{' .. tag .. '}:token' or SERVER_MARK_KEY
+      if not mark and (record_key ~= 'hf:{' .. KEYS[1] .. '}:h' or third == record_key) then mark = {} end
+      mark = mark or redis.pcall('GET', mark_key) or ''
+    end
+    if mark ~= parsed_mark then
+      parsed_mark, high_water = mark, type(mark) ~= 'table' and (string.match(mark, '^%d+$') or 0) + 0
+      if high_water and high_water > LARGEST_TOKEN then high_water = 0 end
+    end
+    return high_water
   end
-  return clock_us
-end
 
--- Returns a token or a time in 16 digits. The locks of one command mostly get the same token, so the last one is kept.
-local last_number, last_digits
-local function digits(number)
-  if number ~= last_number then last_number, last_digits = number, string.format('%016d', number) end
-  return last_digits
-end
-
--- The high-water mark and its key, which a command reads at most once.
-local high_water, high_water_key
-
--- Returns the highest token that the server or slot has issued. Returns false if that cannot be read: while the slot
--- migrates, without the permission, or behind a proxy that permits only the slot of the lock.
-local function read_high_water()
-  if high_water ~= nil then return high_water end
-  local record_key, third = KEYS[2], KEYS[3]
-  high_water = false
-  if record_key == 'hf:{' .. KEYS[1] .. '}:h' and third ~= record_key then
-    high_water_key = 'hf:o:{' .. (third and string.match(third, '}:n(%d+)$') or '') .. '}:token'
-    local value = redis.pcall('GET', high_water_key)
-    if type(value) ~= 'table' then high_water = (string.match(value or '', '^%d+$') or 0) + 0 end
-    if high_water and high_water > LARGEST_TOKEN then high_water = 0 end
+  -- Returns the time in microseconds.
+  local function read_clock()
+    if not us then
+      clock = clock or call('TIME')
+      us = clock[1] * 1000000 + clock[2]
+    end
+    return us
   end
-  return high_water
-end
 
--- Returns the token that follows the last one of a lock, which is 0 without a record. The high-water mark counts in
--- that case, and after the clock was set back, because earlier versions then write tokens below it. Otherwise it would
--- only make the servers of a majority disagree more often.
-local function next_token(last, us, minimum_token)
-  if read_high_water() and (last == 0 or high_water > us + 1000000) then last = math.max(last, high_water) end
-  return math.max(last + 1, us, minimum_token)
-end
-
--- Raises the high-water mark to the token of a record, and returns the time to live of the record: a minute beyond the
--- remaining lease, for a lock delay and for late copies of requests. If the mark does not cover the token, the record
--- has to keep it, and lives for two days. A token that no clock gives stays with its lock in this way.
-local function record_ttl(token, remaining)
-  -- Large numbers are sent as text, because some versions of the server write them with an exponent.
-  if read_high_water() and token > high_water and token <= LARGEST_TOKEN and
-    not redis.pcall('SET', high_water_key, digits(token)).err then
-    high_water = token
+  -- Returns the token that follows the last one of a lock, which is 0 without a record. The high-water mark counts in
+  -- that case, and after the clock was set back, because earlier versions then write tokens below it. Otherwise it
+  -- would only make the servers of a majority disagree more often.
+  local function next_token(last, minimum_token)
+    local now = us or read_clock()
+    if read_high_water() and high_water > last and (last == 0 or high_water > now + 1000000) then last = high_water end
+    local token = last < now and now or last + 1
+    return token < minimum_token and minimum_token or token
   end
-  if token <= (high_water or 0) then return remaining == 0 and '60000' or string.format('%d', remaining + 60000) end
-  read_clock()
-  return string.format('%.0f', 172800000 + math.max(0, math.ceil(token / 1000) - clock[1] * 1000))
-end
 
--- Keeps the queue of a lock for five minutes after a request has asked. Waiting requests ask much more often.
-local function keep_queue(queue_key, waiters_key)
-  call('PEXPIRE', queue_key, '300000')
-  call('PEXPIRE', waiters_key, '300000')
+  -- Raises the high-water mark to the token of a record, and returns the time to live of the record: a minute beyond
+  -- the remaining lease, for a lock delay and for late copies of requests. If the mark does not cover the token, the
+  -- record has to keep it, and lives for two days. A token that no clock gives stays with its lock in this way.
+  --   digits  the token in 16 digits, if the caller has them
+  local function record_ttl(token, remaining, digits)
+    if read_high_water() and token > high_water and token <= LARGEST_TOKEN then
+      -- Large numbers are sent as text, because some versions of the server write them with an exponent.
+      digits = digits or string.format('%016d', token)
+      if not redis.pcall('SET', mark_key, digits).err then mark, parsed_mark, high_water = digits, digits, token end
+    end
+    if token <= (high_water or 0) then return remaining == 0 and '60000' or string.format('%d', remaining + 60000) end
+    read_clock()
+    return string.format('%.0f', 172800000 + math.max(0, math.ceil(token / 1000) - clock[1] * 1000))
+  end
+
+  -- Keeps the queue of a lock for five minutes after a request has asked. Waiting requests ask much more often.
+  local function keep_queue(queue_key, waiters_key)
+    call('PEXPIRE', queue_key, '300000')
+    call('PEXPIRE', waiters_key, '300000')
+  end
+
+  opened_server = { read_clock = read_clock, next_token = next_token, record_ttl = record_ttl, keep_queue = keep_queue }
+  return opened_server
 end
 
 -- Opens the first lock of a command.
@@ -93,7 +101,7 @@ local function open_lock(keys, minimum_token)
   -- functions is a large part of the cost of a call.
   local lock = {
     SHARED = 'hf:shared',
-    us = read_clock(),
+    us = open_server().read_clock(),
     minimum_token = minimum_token,
     -- Two keys for each lock; on a cluster three, or one on the node that imports the slot.
     step = keys[2] ~= 'hf:{' .. keys[1] .. '}:h' and 1 or
@@ -176,7 +184,7 @@ local function open_lock(keys, minimum_token)
     end
     if lock.tombstones_until <= lock.ms then lock.tombstones_until = 0 end
     if lock.tombstones_until > 0 then remaining = math.max(remaining, 60000) end
-    local ttl = record_ttl(lock.token, math.max(remaining, 0))
+    local ttl = open_server().record_ttl(lock.token, math.max(remaining, 0))
     if lock.has_new_ends then
       call('PEXPIRE', lock.holders_key, ttl)
       call('PEXPIRE', lock.ends_key, ttl)
@@ -186,7 +194,7 @@ local function open_lock(keys, minimum_token)
   end
 
   -- Computes the next token.
-  function lock.raise_token() lock.token = next_token(lock.token, lock.us, lock.minimum_token) end
+  function lock.raise_token() lock.token = open_server().next_token(lock.token, lock.minimum_token) end
 
   -- Keeps the lock free for a time after the lease of a holder expired.
   function lock.delay_after(ends, delay)

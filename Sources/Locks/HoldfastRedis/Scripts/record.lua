@@ -106,12 +106,13 @@ end
 -- readers above. They are not functions, because every call of a script creates its functions anew. Lua hashes
 -- each byte of a new string, and matches patterns byte by byte, so long fields are found with a plain search and cut once.
 
--- A free lock without a queue: token, and where its ended requests start. They reach to the next '|'.
-local FREE_RECORD = '^G(%d+)||0|0|0|0|0|0|0|0|0|0|0|||0|||()'
+-- A free lock without a queue: all between its token and its ended requests, which reach to the next '|'.
 local FREE_FIELDS = '||0|0|0|0|0|0|0|0|0|0|0|||0|||'
+-- The first byte after a token of 16 digits. Such tokens are compared as text, which costs less than converting them.
+local AFTER_TOKEN = 18
+-- The key of the high-water mark, except on a cluster.
+local SERVER_MARK_KEY = 'hf:o:{}:token'
 
--- A plain hold: token. Its ended requests reach to the first '|'.
-local PLAIN_RECORD = '^H(%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d)'
 -- A plain hold without a lock delay: token.
 local UNDELAYED_RECORD = '^H(%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d)[^|]*|%d+|%d+|%d+|0|'
 

@@ -6,16 +6,20 @@
 --
 -- Returns 1 if the lock was released, 0 if it was not held, 2 if it had been released before.
 return for_each_lock(function(key, record_key, third_key, id, minimum_token)
-  local both = record_key and call('MGET', key, record_key) or {}
-  local record = both[1] == id and both[2] or ''
-  local token, bar = string.match(record, PLAIN_RECORD), string.find(record, '|', 1, true)
-  if token and bar then
-    -- Fast path: a plain hold. Start with a command that frees memory. A server without free memory then permits the
-    -- others too.
-    call('DEL', key)
-    record = 'G' .. token .. FREE_FIELDS .. string.sub(record, ID_SECOND_HALF, bar)
-    call('SET', record_key, record, 'PX', record_ttl(token + 0, 0))
-    return 1
-  end
-  return open_lock({ key, record_key, third_key }, (minimum_token or 0) + 0).release(id, both[1] or call('GET', key))
+  local value = call('GET', key)
+  local record = value == id and record_key and call('GET', record_key)
+  local string, FORM_H = string, 72
+  local bar = record and string.byte(record) == FORM_H and string.find(record, '|', ID_SECOND_HALF, true)
+  if not bar then return open_lock({ key, record_key, third_key }, (minimum_token or 0) + 0).release(id, value) end
+
+  -- Fast path: a plain hold. Start with a command that frees memory. A server without free memory then permits the
+  -- others too.
+  call('DEL', key)
+  local token = string.sub(record, 2, AFTER_TOKEN - 1)
+  -- Usually the mark covers the token since the grant. LockScripts puts the limit's digits between the quotes.
+  if not third_key then mark = mark or redis.pcall('GET', SERVER_MARK_KEY) or '' end
+  local is_covered = mark and #mark == 16 and token <= mark and mark <= 'LARGEST_TOKEN'
+  local ttl = is_covered and '60000' or open_server().record_ttl(tonumber(token) or 0, 0)
+  call('SET', record_key, 'G' .. token .. FREE_FIELDS .. string.sub(record, ID_SECOND_HALF, bar), 'PX', ttl)
+  return 1
 end)

@@ -5,7 +5,7 @@
 --
 -- Returns for each lock 1 renewed, 2 renewed and asked to release, 0 lost, -1 unknown.
 local lock = open_lock(KEYS, #ARGV % 2 == 1 and ARGV[#ARGV] + 0 or 0)
-local answers = {}
+local answers, record_ttl = {}, open_server().record_ttl
 for i = 1, #KEYS / lock.step do
   lock.select(i)
   local id, lease = ARGV[2 * i - 1], ARGV[2 * i]

@@ -29,7 +29,7 @@ if not call('ZRANK', lock.queue_key, id) and
   (lock.has_queue == 0 or call('ZCARD', lock.queue_key) < MAXIMUM_WAITERS) then
   lock.enqueue(lock.read_request(id, ARGV[2], ARGV[3], ARGV[4]))
 end
-if lock.has_queue == 1 then keep_queue(lock.queue_key, lock.waiters_key) end
+if lock.has_queue == 1 then open_server().keep_queue(lock.queue_key, lock.waiters_key) end
 if was_held == 1 then lock.settle(true) end
 lock.save()
 return was_held

@@ -85,6 +85,31 @@ struct ExpiryTests {
         }
     }
 
+    @Test
+    func `a plain grant and its release each raise a high-water mark that is too low or no token`() async throws {
+        let server = try await RedisServer()
+        let store = try RedisLockStore(url: "redis://127.0.0.1:\(server.port)?timeout=20s")
+        let past: UInt64 = 1_000_000_000_000_000
+        let future: UInt64 = 4_000_000_000_000_000
+        let cases: [(mark: String, last: UInt64, above: UInt64)] = [
+            ("\(past)", past, past), ("\(past)", 0, past), ("\(past)", future, future), ("\(future)", past, future),
+            ("9999999999999999", past, past), ("junk", past, past),
+        ]
+        for (mark, last, above) in cases {
+            try server.execute("SET", "hf:{x}:h", "G\(last)||0|0|0|0|0|0|0|0|0|0|0|||0||||")
+            try server.execute("SET", "hf:o:{}:token", mark)
+            let request = Make.request("x", lease: Self.hour)
+            let token = try #require(try await store.acquire(request).token)
+            #expect(token.rawValue > above)
+            #expect(try server.execute("GET", "hf:o:{}:token") == String(token.rawValue))
+
+            try server.execute("SET", "hf:o:{}:token", mark)
+            #expect(try await store.release(request.key) == .released)
+            #expect(try server.execute("GET", "hf:o:{}:token") == String(token.rawValue))
+            #expect(try (1...60).contains(#require(Int(try server.execute("TTL", "hf:{x}:h")))))
+        }
+    }
+
     @Test(arguments: [LockMode.exclusive, .shared, .permit(of: 2)])
     func `the lock delay of a holder that vanished is shown before anybody asks`(mode: LockMode) async throws {
         let redis = try await RedisSandbox()
