@@ -112,6 +112,7 @@ public struct OwnerID: Sendable, Hashable {
     }
 
     private static func cleaned(_ label: String) -> String {
+        if label.utf8.count <= maximumLabelLength, label.unicodeScalars.allSatisfy(Self.isKept) { return label }
         var result = ""
         for scalar in label.unicodeScalars where Self.isKept(scalar) {
             guard result.utf8.count + UTF8.width(scalar) <= maximumLabelLength else { break }

@@ -71,7 +71,7 @@ public struct Resource: Sendable, Hashable, Comparable {
         bytes.reserveCapacity(text.utf8.count)
         for scalar in text.unicodeScalars {
             let mustEscape = Self.isControl(scalar) || scalar == "%" || scalar == "{" || scalar == "}"
-            for byte in String(scalar).utf8 {
+            for byte in scalar.utf8 {
                 if mustEscape {
                     bytes.append(UInt8(ascii: "%"))
                     bytes.append(Hex.digit(byte >> 4))

@@ -36,7 +36,7 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let generations = Generations()
     /// The caches whose loaders read this one.
     let dependents = DependentCaches()
-    let counts = Mutex(Counts())
+    let counts = CacheCounts()
     /// Scheduled invalidations.
     let plans = InvalidationPlans<Key>()
     @usableFromInline
@@ -52,9 +52,11 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let access = AccessObservation<Key>()
     /// Statistics by groups of keys; `nil` unless ``CacheConfiguration/group`` is set.
     @usableFromInline
-    let groups: GroupTable<Key>?
+    let groups: GroupTable?
+    /// The string of a key; `nil` unless keys are ``CacheKey``s.
+    let keyName = (Key.self as? any CacheKey.Type)?.naming(Key.self)
     /// The shared tier; `nil` for a cache of this process only.
-    let tierClient: TierClient<Key, Value>?
+    let tierClient: TierClient?
     /// The other processes of a broadcast cache; `nil` for all other caches.
     @usableFromInline
     let peers: BusPeers<Key>?
@@ -80,7 +82,7 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         name: String,
         configuration: CacheConfiguration<Key, Value>,
         service: CacheService,
-        tierClient: TierClient<Key, Value>? = nil,
+        tierClient: TierClient? = nil,
         peers: BusPeers<Key>? = nil
     ) {
         self.name = name
@@ -105,7 +107,7 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         self.capacity = configuration.capacity.limit
         self.onRemoval = configuration.onRemoval
         self.eviction = configuration.eviction
-        self.groups = configuration.group.map { GroupTable($0) }
+        self.groups = configuration.group.map { group in GroupTable { group($0.unboxed()) } }
         let count = configuration.shardCount
         self.mask = UInt64(count - 1)
         // The first shards get the remainder.
@@ -143,16 +145,17 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Reads a key without exclusive access, beside other readers.
     @inlinable
     @inline(__always)
-    func fastRead(_ key: Key, hash: UInt64, revalidateBelow: UInt64, countsMisses: Bool) -> Shard.FastRead {
+    func fastRead(_ key: Key, hash: UInt64, revalidateBelow: UInt64, by reader: FastReader) -> Shard.FastRead {
         self.observe(key, hash: hash)
         return self.unretainedShards[Int(truncatingIfNeeded: hash & self.mask)]._withUnsafeGuaranteedRef {
-            $0.fastRead(key, hash: hash, revalidateBelow: revalidateBelow, countsMisses: countsMisses) { self.now }
+            $0.fastRead(key, hash: hash, revalidateBelow: revalidateBelow, by: reader) { self.now }
         }
     }
 
     /// Returns whether a loader of this process is running for a key.
     package func isCallingLoader(for key: Key) -> Bool {
-        self.locked(Self.hash(key)) { $0.loadsInFlight[key]?.isCallingLoader.load(ordering: .relaxed) ?? false }
+        let key = self.box(key)
+        return self.locked(key.hash) { $0.table.loads.open(key)?.isCallingLoader.load(ordering: .relaxed) ?? false }
     }
 
     /// Whether the reads of the cache are being observed.
@@ -190,7 +193,7 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     ) -> Result {
         var removed = Removals<Key, Value>()
         let result = self.locked(hash) { body(&$0, &removed) }
-        withExtendedLifetime(removed) { if let onRemoval = self.onRemoval { removed.announce(to: onRemoval) } }
+        if let onRemoval = self.onRemoval { removed.announce(to: onRemoval) }
         return result
     }
 
@@ -199,7 +202,7 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         for shard in self.shards {
             var removed = Removals<Key, Value>()
             shard.withLock { body(&$0, &removed) }
-            withExtendedLifetime(removed) { if let onRemoval = self.onRemoval { removed.announce(to: onRemoval) } }
+            if let onRemoval = self.onRemoval { removed.announce(to: onRemoval) }
         }
     }
 }
@@ -218,15 +221,9 @@ extension Cache: ServedCache {
     }
 
     func stop() {
-        var loads: [InFlightLoad<Value>] = []
-        self.changeAll { shard, _ in
-            loads += shard.allLoads
-            shard.loadsInFlight = [:]
-        }
-        for load in loads {
-            load.complete(.failure(CacheError(.notRunning, "the cache service has stopped")))
-            load.stop.wake(.stopped)
-        }
+        var loads: [InFlightLoad] = []
+        self.changeAll { shard, _ in loads += shard.table.loads.closeAll() }
+        for load in loads { load.complete(.failure(CacheError(.notRunning, "the cache service has stopped"))) }
     }
 }
 
@@ -246,7 +243,8 @@ extension Cache {
     ///
     /// Callers that ask for the same key during the load get the same value or the same error. The load runs in a task
     /// of the service. When a caller's task is cancelled, the caller leaves; the load is cancelled when its last caller
-    /// has left (``CacheOptions/Abandonment``).
+    /// has left (``CacheOptions/Abandonment``). The task may begin on the thread of the caller, who then cannot leave
+    /// before the loader first suspends.
     ///
     /// A caller does not get the value of a load that began before an invalidation that concerns it, but that of a new
     /// load. If the loader sets the tag only later, the caller waits for both loads.
@@ -275,12 +273,19 @@ extension Cache {
 
     /// Reads a key from memory if a consistency level, by default that of the cache, allows it.
     @inlinable
-    func fastRead(_ key: Key, hash: UInt64, at level: CacheOptions.Consistency?) -> Shard.FastRead {
+    @inline(__always)
+    func fastRead(
+        _ key: Key,
+        hash: UInt64,
+        at level: CacheOptions.Consistency?,
+        of function: FunctionFingerprint? = nil
+    ) -> Shard.FastRead {
         guard level ?? self.options.consistency == .memory else {
             self.observe(key, hash: hash)
             return .slowPath
         }
-        return self.fastRead(key, hash: hash, revalidateBelow: self.generations.revalidateBelow, countsMisses: false)
+        let reader = FastReader(countsMisses: false, function: function)
+        return self.fastRead(key, hash: hash, revalidateBelow: self.generations.revalidateBelow, by: reader)
     }
 
     @usableFromInline
@@ -290,12 +295,16 @@ extension Cache {
         options: CacheOptions?,
         loader: @escaping Loader
     ) async throws -> Value {
-        let options = options ?? self.options
-        try options.validate()
-        let read = KeyRead(cache: self, key: key, hash: hash, options: options) { _, context in
-            [.value(try await loader(context))]
+        try options?.validate()
+        let read = self.read(key, hash: hash, options: options ?? self.options, loader: loader)
+        return try await read.content().get(as: Value.self)
+    }
+
+    /// Prepares the read of a key, from where on nothing is generic.
+    func read(_ key: Key, hash: UInt64, options: CacheOptions, loader: @escaping Loader) -> KeyRead {
+        KeyRead(cache: self, key: self.box(key, hash: hash), options: options) { running in
+            [self.box(value: try await loader(LoadContext(running)))]
         }
-        return try await read.value()
     }
 
     /// Returns the value of a key, and loads it if it is missing.
@@ -339,58 +348,19 @@ extension Cache {
     ) async throws -> [Key: Value] {
         let options = options ?? self.options
         try options.validate()
-        let load: LoadOperation<Key, Value>.Loader = { keys, context in
-            let values = try await loader(keys, context)
-            return keys.map { values[$0].map { .value($0) } ?? .notFound }
+        let keys = Set(keys).map { key in
+            let boxed = self.box(key)
+            if !AccessContext.isPrefetch { self.observe(key, hash: boxed.hash) }
+            return boxed
         }
-        let keys = Set(keys)
-        let requirement = self.requirement(AccessContext.isPrefetch ? .memory : options.consistency)
-        let first = ConsistentRead(cache: self, requirement: requirement, options: options)
-        let known = requirement.isStrict ? try await first.begin(Array(keys)) : [:]
-        // All keys share one load id: a caller that waits for one of them waits for the loader, and so for all.
-        let id = self.service.nextLoad()
-        var values: [Key: Value] = known.compactMapValues { try? $0.get() }
-        var waits: [(read: KeyRead<Key, Value>, step: KeyRead<Key, Value>.Step)] = []
-        var requests: [LoadRequest<Key, Value>] = []
-        func start() {
-            guard !requests.isEmpty else { return }
-            LoadOperation(for: self, id: id, requests: requests, options: options, loader: load).start()
+        var read = BatchRead(cache: self, options: options) { running in
+            let keys = running.loads.map { $0.key.unboxed(as: Key.self) }
+            let values = try await loader(keys, LoadContext(running))
+            return keys.map { values[$0].map(self.box(value:)) ?? .notFound }
         }
-        do {
-            for key in keys {
-                var read = KeyRead(cache: self, key: key, hash: Self.hash(key), options: options, loader: load)
-                read.isPrefetch = AccessContext.isPrefetch
-                if !read.isPrefetch { self.observe(key, hash: read.hash) }
-                guard known[key] == nil else { continue }
-                read.requirement = requirement
-                // One task loads all keys; the first key reserves a load slot of the service.
-                let (step, request) = try await read.lookUp(isFirst: true, as: id, hasLoadSlot: !requests.isEmpty)
-                if let request { requests.append(request) }
-                switch step {
-                case .serve(.value(let value)): values[key] = value
-                case .serve(.notFound): break
-                case .wait: waits.append((read, step))
-                }
-            }
-        } catch {
-            // Other callers may have joined the loads that were begun, so they run; this caller leaves them.
-            start()
-            self.leave(waits[...])
-            throw error
-        }
-        start()
-        let deadlines = waits.map { $0.read.deadline(of: $0.step, as: id) }
-        // One soft timeout for all keys together.
-        let soft = options.softTimeout.map { self.now.after($0) }
-        for (index, wait) in waits.enumerated() {
-            do {
-                values[wait.read.key] = try await wait.read.finish(wait.step, by: deadlines[index], soft: soft)
-            } catch is NotFound {
-                continue
-            } catch {
-                self.leave(waits[(index + 1)...])
-                throw error
-            }
+        var values: [Key: Value] = [:]
+        for (key, content) in try await read.contents(of: keys) where content.hasValue {
+            values.updateValue(try content.get(as: Value.self), forKey: key.unboxed())
         }
         return values
     }
@@ -410,12 +380,6 @@ extension Cache {
     ) async throws -> [Key: Value] {
         try await self.values(for: keys, options: options) { keys, _ in try await loader(keys) }
     }
-
-    private func leave(_ waits: ArraySlice<(read: KeyRead<Key, Value>, step: KeyRead<Key, Value>.Step)>) {
-        for (read, step) in waits {
-            if case .wait(let load, let caller, _, _) = step { read.leave(load, as: caller) }
-        }
-    }
 }
 
 // Reading and changing entries without a loader.
@@ -432,33 +396,37 @@ extension Cache {
         guard self.answersFromMemory else { return nil }
         let hash = Self.hash(key)
         let revalidateBelow = self.generations.revalidateBelow
-        switch self.fastRead(key, hash: hash, revalidateBelow: revalidateBelow, countsMisses: true) {
+        switch self.fastRead(key, hash: hash, revalidateBelow: revalidateBelow, by: FastReader(countsMisses: true)) {
         case .hit(let value): return value
         case .miss:
-            if let groups = self.groups { groups.countMiss(key) }
+            if self.groups != nil { self.countMissInGroup(of: key, hash: hash) }
             return nil
         case .slowPath: return self.cachedOnSlowPath(key, hash: hash, revalidateBelow: revalidateBelow)
         }
     }
 
     @usableFromInline
+    func countMissInGroup(of key: Key, hash: UInt64) {
+        self.groups?.count(BoxedKey(key, hash: hash)) { $0.misses &+= 1 }
+    }
+
+    @usableFromInline
     func cachedOnSlowPath(_ key: Key, hash: UInt64, revalidateBelow: UInt64) -> Value? {
-        let now = self.service.clock.now
+        let (key, now) = (BoxedKey(key, hash: hash), self.now)
         let outer = RunningLoader.reading(self.dependents)
-        let value: Value? = self.change(hash) { shard, removed in
-            let found = shard.read(key, hash: hash, now: now, revalidateBelow: revalidateBelow, removed: &removed)
-            guard let found, found.freshness == .fresh || found.freshness == .refreshing,
-                case .value(let value) = found.content
+        let content: BoxedContent? = self.access(key) { entry, table in
+            guard let freshness = entry.read(at: now, in: &table), freshness == .fresh || freshness == .refreshing,
+                let found = entry.present, found.generation >= revalidateBelow, found.content.hasValue
             else {
-                shard.counts.misses &+= 1
+                table.counts.misses &+= 1
                 return nil
             }
-            shard.counts.countHit(isNegative: shard.isOptional && found.content.isNegative)
+            table.counts.countHit(isNegative: found.content.isNegative)
             outer?.inherit(found.record.tags?.names, from: self)
-            return value
+            return found.content
         }
-        self.groups?.count(key) { if value == nil { $0.misses &+= 1 } else { $0.hits &+= 1 } }
-        return value
+        self.groups?.count(key) { if content == nil { $0.misses &+= 1 } else { $0.hits &+= 1 } }
+        return try? content?.get(as: Value.self)
     }
 
     /// Returns whether memory has a fresh value of a key.
@@ -518,7 +486,7 @@ extension Cache {
         let isNegative = self.isOptional && Content.value(value).isNegative
         if isNegative, rule.skipsNegativeEntries { return self.remove(key) }
         self.change(hash) { shard, removed in
-            shard.supersede(key, removed: &removed)
+            shard.supersede(key, hash: hash, removed: &removed)
             let attributes = EntryTable.Attributes(
                 weight: weight,
                 version: shard.nextVersion(),
@@ -546,7 +514,7 @@ extension Cache {
         let hash = Self.hash(key)
         let now = self.service.clock.now
         self.change(hash) { shard, removed in
-            shard.supersede(key, removed: &removed)
+            shard.supersede(key, hash: hash, removed: &removed)
             shard.remove(key, hash: hash, event: .init(.removed, at: now), removed: &removed)
         }
     }
@@ -559,13 +527,8 @@ extension Cache {
     ///
     /// - Parameter key: The key.
     public func expire(_ key: Key) {
-        defer { self.peers?.expired(key) }
-        let hash = Self.hash(key)
-        let now = self.service.clock.now
-        self.change(hash) { shard, removed in
-            shard.supersede(key, removed: &removed)
-            shard.extend(key, hash: hash) { $0.lifetime.expire(at: now, from: $0.storedAt) }
-        }
+        self.expire(self.box(key), olderThan: .max)
+        self.peers?.expired(key)
     }
 
     /// Invalidates all entries that carry a tag.
@@ -640,7 +603,7 @@ extension Cache {
                 guard (present?.1.version ?? 0) == version else { return false }
                 // Expiry and the invalidation of a tag change no version.
                 if old != nil, !(present.map { Self.isFresh($0, at: now) } ?? false) { return false }
-                shard.supersede(key, removed: &removed)
+                shard.supersede(key, hash: hash, removed: &removed)
                 guard let new, !(isNegative && rule.skipsNegativeEntries) else {
                     shard.remove(key, hash: hash, event: .init(.removed, at: now), removed: &removed)
                     return true
@@ -690,7 +653,7 @@ extension Cache where Key: CacheKey {
     ///
     /// - Parameter prefix: The prefix, compared by bytes after Unicode normalization.
     public func invalidate(prefix: String) {
-        self.invalidate(prefix: prefix) { $0.name }
+        self.invalidateMemory(prefix: prefix)
         self.peers?.invalidated(.prefix(prefix))
     }
 }
@@ -699,7 +662,8 @@ extension Cache {
     /// Removes all keys whose text starts with a prefix.
     ///
     /// Converts the keys to strings without holding a lock.
-    func invalidate(prefix: String, text: (Key) -> String) {
+    func invalidateMemory(prefix: String) {
+        guard let text = self.keyName else { return }
         for prefix in UnicodeNormalization.forms(prefix) { self.invalidate(exactPrefix: prefix, text: text) }
     }
 
@@ -708,13 +672,13 @@ extension Cache {
         let now = self.service.clock.now
         for shard in self.shards {
             for key in shard.withLock({ $0.keys }) where text(key).utf8.starts(with: prefix.utf8) {
-                let hash = Self.hash(key)
-                self.change(hash) { shard, removed in
-                    if shard.loadsInFlight[key].map({ $0.generation < generation }) ?? true {
-                        shard.supersede(key, removed: &removed)
+                let key = BoxedKey(key, hash: Self.hash(key))
+                self.access(key) { entry, table in
+                    if table.loads.open(key)?.generation ?? 0 < generation {
+                        entry.forgotten = table.loads.supersede(key)
                     }
-                    let event = KeyHistory.Event(.prefix, at: now, detail: prefix)
-                    shard.remove(key, hash: hash, olderThan: generation, event: event, removed: &removed)
+                    guard entry.present?.generation ?? .max < generation else { return }
+                    entry.edit = .remove(.init(.prefix, at: now, detail: prefix))
                 }
             }
         }

@@ -52,7 +52,7 @@ public final class CacheService: Sendable {
 
     struct EndedCache: Sendable { weak var cache: (any ServedCache)? }
 
-    typealias Job = @Sendable () async -> Void
+    typealias Job = ServiceTasks.Job
 
     let configuration: CacheServiceConfiguration
     private let guardedLocks: GuardedLocks?
@@ -82,7 +82,7 @@ public final class CacheService: Sendable {
     /// Woken when the service has cancelled its loads and writes, which `run()` then waits for.
     let stopped = Wakeup()
     let state = Mutex(State())
-    let jobs: (stream: AsyncStream<Job>, input: AsyncStream<Job>.Continuation)
+    let tasks = ServiceTasks()
     /// Counted for all services together, because a loader may read the caches of another one.
     private static let lastLoad = Atomic<UInt64>(0)
     private let generator: Mutex<any RandomNumberGenerator & Sendable>
@@ -117,10 +117,9 @@ public final class CacheService: Sendable {
         self.observer = observer
         self.clock = time
         self.timers = CacheTimers(time)
-        // The limit for loads and the number of caches bound it.
-        let (stream, input) = AsyncStream<Job>.makeStream(bufferingPolicy: .unbounded)
-        self.jobs = (stream, input)
-        let host = GuardedService.Host(clock: time, timers: self.timers) { input.yield(Self.inContext($0)) }
+        let host = GuardedService.Host(clock: time, timers: self.timers) { [tasks] in
+            tasks.addImmediately(Self.inContext($0))
+        }
         let limit = tier?.timeout ?? CacheLimits.longestWait
         let locksInTier = locks == nil || locks?.capabilities.name == tier?.traits.replacedLockStore?.name
         self.tierLocks = locksInTier ? try TierLockStore.service(on: tier, clock: clock) : nil
@@ -207,11 +206,11 @@ public final class CacheService: Sendable {
         }
         guard !isTaken else { throw CacheError(.invalidArgument, "the service already has a cache named \(name)") }
         if let tierClient = cache.tierClient {
-            self.perform { await tierClient.recovery.run() }
-            self.perform { await cache.searchMissedInvalidations(in: tierClient) }
+            self.tasks.add { await tierClient.recovery.run() }
+            self.tasks.add { await cache.searchMissedInvalidations(in: tierClient) }
         }
         if let behind = cache.source?.behind {
-            self.jobs.input.yield {
+            self.tasks.add {
                 do {
                     try await behind.run { keys in
                         do {
@@ -289,17 +288,6 @@ public final class CacheService: Sendable {
 
     /// Whether loads can begin.
     var isRunning: Bool { self.state.withLock { $0.phase == .running } }
-
-    /// Runs a load in a task of the service.
-    ///
-    /// ``admitLoad()`` must have reserved a slot for it.
-    func launch(_ load: @escaping Job) {
-        let job = Self.inContext(load)
-        self.jobs.input.yield {
-            await job()
-            self.loadEnded()
-        }
-    }
 
     func random() -> UInt64 { self.generator.withLock { $0.next() } }
 
@@ -455,7 +443,7 @@ extension CacheService {
         defer { self.releaseCaches() }
         do {
             try await withThrowingTaskGroup(of: Void.self) { group in
-                group.addTask { await self.runJobs() }
+                group.addTask { await self.tasks.run() }
                 group.addTask { await self.timers.run() }
                 group.addTask { try await self.sweep(from: start) }
                 group.addTask { await self.awaitStop() }
@@ -476,13 +464,6 @@ extension CacheService {
             }
         } catch is CancellationError {
             return
-        }
-    }
-
-    private func runJobs() async {
-        await withDiscardingTaskGroup { group in
-            for await job in self.jobs.stream { group.addTask { await job() } }
-            group.cancelAll()
         }
     }
 
@@ -580,7 +561,7 @@ extension CacheService {
             return Array(state.caches.values)
         }
         for cache in caches { cache.stop() }
-        self.jobs.input.finish()
+        self.tasks.finish()
         self.reportUndelivered()
         if let observer = self.observer { observer.report(self.report()) }
         self.stopped.wake(.stopped)

@@ -31,9 +31,9 @@ public final class SharedCache<Key: CacheKey, Value: Sendable>: Sendable {
     /// The memory of this process, which also runs the loads.
     @usableFromInline
     package let memory: Cache<Key, Value>
-    let tierClient: TierClient<Key, Value>
+    let tierClient: TierClient
 
-    init(_ memory: Cache<Key, Value>, tierClient: TierClient<Key, Value>) {
+    init(_ memory: Cache<Key, Value>, tierClient: TierClient) {
         self.memory = memory
         self.tierClient = tierClient
     }
@@ -54,7 +54,7 @@ public final class SharedCache<Key: CacheKey, Value: Sendable>: Sendable {
     /// Returns the value of a key from memory or the tier, and loads it if it is missing.
     ///
     /// A value in memory needs no round trip. A value in the tier needs one, and one more if it has tags. A load adds
-    /// those of the lock, a second read and a write.
+    /// two on one Redis server and on PostgreSQL: for the lock, and for the write.
     ///
     /// - Parameters:
     ///   - key: The key.
@@ -171,22 +171,7 @@ extension CacheService {
         configure(&configuration)
         try configuration.validate()
         try Self.check(name)
-        let tierClient = TierClient<Key, Value>(
-            namespace: name,
-            tier: tier,
-            bus: self.bus,
-            recovery: InvalidationRecovery(name, tier: tier, service: self),
-            codec: codec,
-            packing: ValuePacking(configuration),
-            validation: configuration.validation,
-            maximumValue: configuration.maximumSharedValue,
-            writer: self.name,
-            loadLease: configuration.loadLease,
-            keyName: { $0.name },
-            keyNamed: { Key(cacheKey: $0) },
-            group: configuration.group,
-            meter: LayerMeter(cache: name, clock: self.clock, observer: self.observer)
-        )
+        let tierClient = TierClient(name, configuration: configuration, codec: codec, tier: tier, service: self)
         let memory = Cache(name: name, configuration: configuration, service: self, tierClient: tierClient)
         let shared = SharedCache(memory, tierClient: tierClient)
         _ = try self.add(memory) { try await shared.remove($0) }
@@ -235,25 +220,32 @@ extension SharedCache {
     /// - Throws: ``CacheError`` with a code of the tier when it has to be asked and does not answer, or with code
     ///   ``CacheError/Code/invalidArgument`` at the level ``CacheOptions/Consistency/source``, which needs a loader.
     public func get(_ key: Key, consistency: CacheOptions.Consistency) async throws -> Value? {
+        if consistency == .memory, let value = self.memory.cachedAtAnyLevel(key) { return value }
+        let boxed = self.memory.box(key)
+        if consistency == .confirmed { self.memory.observe(key, hash: boxed.hash) }
+        let content = try await self.content(of: boxed, consistency: consistency)
+        return try? content?.get(as: Value.self)
+    }
+
+    /// Returns the fresh content of a key that memory cannot answer for.
+    private func content(of key: BoxedKey, consistency: CacheOptions.Consistency) async throws -> BoxedContent? {
         switch consistency {
-        case .memory: if let value = self.memory.cachedAtAnyLevel(key) { return value }
+        case .memory: break
         case .confirmed:
             let requirement = self.memory.requirement(.confirmed)
             let read = ConsistentRead(cache: self.memory, requirement: requirement, options: self.options)
-            self.memory.observe(key, hash: Cache<Key, Value>.hash(key))
-            if let content = try await read.confirm([key])[key] { return try? content.get() }
+            if let content = try await read.confirm([key])[key] { return content }
             self.memory.countMiss(of: key)
             return nil
         case .source:
             throw CacheError(.invalidArgument, "a read from the source needs a loader; use value(for:options:loader:)")
         }
-        if let queued = self.memory.queuedWrite(of: key) { return try? queued.get() }
+        if let queued = self.memory.queuedWrite(of: key) { return queued }
         let lookups = try await self.memory.fetch([key], from: self.tierClient, options: self.options, level: .memory)
         switch lookups.first {
-        case .found(let found)? where found.freshness == .fresh: return try? found.content.get()
-        case .unreadable?: return try? self.memory.reclaim(key, hash: Cache<Key, Value>.hash(key))?.get()
+        case .found(let found)? where found.freshness == .fresh: return found.content
+        case .unreadable?: return self.memory.reclaim(key)
         default: return nil
         }
     }
-
 }

@@ -26,6 +26,8 @@ struct EntryRecord: Sendable {
 
     private static let magic: UInt64 = 0x4846_4B31
     private static let headLength = 4 + 7 * 8
+    /// Where the envelope begins; the bytes before it decide on a replacement.
+    static let payloadOffset = headLength + 8
 
     private(set) var version: UInt64 = 0
     private var origin = EntryOrigin(token: 0, baseVersion: nil)
@@ -63,7 +65,7 @@ struct EntryRecord: Sendable {
             self.tombstoneEnd,
         ]
         var bytes: [UInt8] = []
-        bytes.reserveCapacity(Self.headLength + 8 + self.payload.count)
+        bytes.reserveCapacity(Self.payloadOffset + self.payload.count)
         bytes.append(Self.magic, width: 4)
         for number in numbers { bytes.append(number, width: 8) }
         bytes.append(FNV1a.hash(bytes), width: 8)

@@ -15,8 +15,11 @@ package struct KeyValueTier: Sendable {
     private let generations: StoredGenerations
     private let invalidations = InvalidationBatcher()
     private let misses = Misses()
+    private let recentReads: RecentReads?
 
-    package init(_ store: any KeyValueStore, clock: ServerClock) {
+    /// Creates a tier; on a server that evicts no tombstones, the write of a load takes one round trip.
+    package init(_ store: any KeyValueStore, clock: ServerClock, keepsTombstones: Bool = false) {
+        self.recentReads = keepsTombstones ? RecentReads() : nil
         self.store = store
         self.clock = clock
         self.generations = StoredGenerations(in: store, pauses: clock.pauses)
@@ -34,6 +37,7 @@ package struct KeyValueTier: Sendable {
         let names = keys.map { ItemName(.entry(key: $0), in: namespace).text }
         let start = try await self.now()
         let reading = try await self.generations.read(namespace, with: names, at: start)
+        self.recentReads?.note(reading, in: namespace)
         // The items of one call are read in any order, so they can be older than generations that have just changed.
         let items = reading.wasKnown ? reading.items : try await self.store.get(names)
         let now = try await self.now()
@@ -51,7 +55,8 @@ package struct KeyValueTier: Sendable {
         guard !writes.isEmpty else { return [] }
         let names = writes.map { ItemName(.entry(key: $0.key), in: namespace).text }
         let now = try await self.now()
-        let reading = try await self.generations.read(namespace, with: names, at: now)
+        let recent = self.recentReads?.take(names, for: writes, in: namespace)
+        let reading = if let recent { recent } else { try await self.generations.read(namespace, with: names, at: now) }
         try await self.generations.refresh(reading, at: now)
         // A server that evicts in the order of the writes still has all tombstones that are newer than the table.
         let missedAt = names.map(self.misses.take).map { $0?.tableRevision == reading.tableRevision ? nil : $0?.time }
@@ -59,7 +64,7 @@ package struct KeyValueTier: Sendable {
         // Versions are times, so a lower one is not that of a record which the writer has read.
         let oldestVersion = max(1, (.microseconds(now.earliest) - CacheLimits.markLife * 2).microseconds)
         let id = EntryRecord.WriteID()
-        return try await self.change(reading.items, id: id) { index, record, now in
+        return try await self.change(reading.items, id: id, mayBeOutdated: recent != nil) { index, record, now in
             // Without a record, a tombstone may have been evicted since the writer's read.
             if record.version == 0, case .version(let seen) = writes[index].condition,
                 seen >= oldestVersion || missedAt[index] ?? keptSince < keptSince
@@ -88,20 +93,23 @@ package struct KeyValueTier: Sendable {
     private func change(
         _ items: [KeyValueItem],
         id: EntryRecord.WriteID,
+        mayBeOutdated: Bool = false,
         decide: (_ index: Int, EntryRecord, ServerTime) -> EntryRecord.Decision
     ) async throws -> [TierWriteReply] {
         var replies = items.map { _ in TierWriteReply.refused(version: 0) }
         var (indices, known) = (Array(items.indices), Optional(items))
         return try await untilSwapped(on: self.clock.pauses) { () -> [TierWriteReply]? in
+            let isDoubtful = mayBeOutdated && known != nil
             let current =
                 if let first = known.take() { first } else { try await self.store.get(indices.map { items[$0].name }) }
             let now = try await self.now()
-            var swaps: [IndexedSwap] = []
+            var (swaps, undecided): ([IndexedSwap], [Int]) = ([], [])
             for (index, item) in zip(indices, current) {
                 let present = EntryRecord(item.value) ?? EntryRecord()
                 // A cluster can repeat a swap after the loss of a member, and then reports that the item has changed.
                 if present.isResult(of: id) { continue }
                 switch decide(index, present, now) {
+                case .reply where isDoubtful: undecided.append(index)
                 case .reply(let reply): replies[index] = reply
                 case .store(let record):
                     replies[index] = .written(version: record.version)
@@ -109,7 +117,7 @@ package struct KeyValueTier: Sendable {
                     swaps.append((index, KeyValueSwap(item: item, value: record.encoded, timeToLive: timeToLive)))
                 }
             }
-            indices = try await self.perform(swaps, id: id)
+            indices = try await self.perform(swaps, id: id) + undecided
             return indices.isEmpty ? replies : nil
         }
     }

@@ -53,7 +53,7 @@ final class StoredGenerations: Sendable {
         fileprivate let record: Record
         fileprivate let item: KeyValueItem
         /// The other items.
-        let items: [KeyValueItem]
+        var items: [KeyValueItem]
         /// Whether the table was the same before the call, so that it is not newer than the items.
         let wasKnown: Bool
 

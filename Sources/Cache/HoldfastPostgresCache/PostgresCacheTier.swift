@@ -44,7 +44,7 @@ public final class PostgresCacheTier: CacheTier, CountingTier {
 
     package init(_ pool: PostgresPool, clock: ServerClock) {
         let table = EntryTable(in: pool)
-        (self.pool, self.tier) = (pool, KeyValueTier(table, clock: clock))
+        (self.pool, self.tier) = (pool, KeyValueTier(table, clock: clock, keepsTombstones: true))
         self.olderPrograms = table.olderPrograms
         self.sweeper = EntrySweeper(of: self.tier, table: table, in: pool)
     }
@@ -74,7 +74,7 @@ public final class PostgresCacheTier: CacheTier, CountingTier {
         try await self.tier.read(keys, in: namespace)
     }
 
-    /// Writes entries after reading them.
+    /// Writes entries, after reading them unless a load has just done so.
     public func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
         defer { self.sweeper.count(writes, in: namespace) }
         return try await self.tier.write(writes, in: namespace)

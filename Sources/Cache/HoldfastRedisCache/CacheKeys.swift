@@ -12,14 +12,23 @@ import HoldfastRedisClient
 /// Generations are stored at `<prefix>{<namespace>}:…`. They are all in one slot and never collide with entries.
 struct CacheKeys: Sendable {
     /// The prefix of the keys of all entries.
-    let start: String
+    var start: String { self.prefix + self.namespace + ":" }
     /// The key of the generations of the namespace.
-    let generations: String
+    var generations: String { self.shared("m") }
     /// The key of the index of the tags.
-    let index: String
-    private let tagStart: String
+    var index: String { self.shared("g") }
+    private let prefix: String
+    /// The namespace with its escapes.
+    private let namespace: String
 
     init(prefix: String, namespace: String) {
+        self.prefix = prefix
+        self.namespace = namespace.utf8.contains { ":%{}".utf8.contains($0) } ? Self.escaping(namespace) : namespace
+    }
+
+    private func shared(_ name: String) -> String { "\(self.prefix){\(self.namespace)}:\(name)" }
+
+    private static func escaping(_ namespace: String) -> String {
         var escaped = ""
         for scalar in namespace.unicodeScalars {
             switch scalar {
@@ -30,10 +39,7 @@ struct CacheKeys: Sendable {
             default: escaped.unicodeScalars.append(scalar)
             }
         }
-        self.start = "\(prefix)\(escaped):"
-        self.generations = "\(prefix){\(escaped)}:m"
-        self.index = "\(prefix){\(escaped)}:g"
-        self.tagStart = "\(prefix){\(escaped)}:t:"
+        return escaped
     }
 
     /// Returns the key of an entry on the server.
@@ -41,7 +47,7 @@ struct CacheKeys: Sendable {
 
     /// Returns the keys of the generation of a tag and of its group in the index.
     func tag(_ tag: String) -> [String] {
-        [self.tagStart + tag, "\(self.index):\(Hex.text(of: FNV1a.hash(tag.utf8)).suffix(2))"]
+        [self.shared("t:" + tag), "\(self.index):\(Hex.text(of: FNV1a.hash(tag.utf8)).suffix(2))"]
     }
 
     /// The slot of all generations, on a cluster.

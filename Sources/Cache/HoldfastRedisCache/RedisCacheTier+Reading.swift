@@ -21,7 +21,8 @@ extension RedisCacheTier {
     /// compares the current generation with the one of the last read. If it is the same, it did not change between the
     /// reads. If it differs, or at the first read, the tier reads the entries again, which takes another round trip.
     ///
-    /// A load takes another round trip to reserve a key that is missing or about to expire. The first read of a
+    /// A load takes another round trip to reserve a key that is about to expire, or that is missing unless its lock is
+    /// on the same server. The first read of a
     /// namespace takes two more to write its generations, as does one read a day and the first one after their loss.
     ///
     /// - Parameters:
@@ -225,22 +226,26 @@ extension RedisCacheTier {
             if let record, record.mayHaveEnded(at: time) || record.version < replacesBelow {
                 again.append(index)
             } else if let timeout = purpose.loadTimeout,
-                record?.mayExpire(duringLoadAt: time, timeout: timeout) ?? bytes.isEmpty
+                record?.mayExpire(duringLoadAt: time, timeout: timeout)
+                    ?? (bytes.isEmpty && purpose.reservesMissingKeys)
             {
                 again.append(index)
             }
         }
         guard !again.isEmpty else { return entries }
-        let arguments = [
-            String(Self.maximumPayload + CacheRecord.longestHead), String(reservation?.millisecondsRoundedUp ?? 0),
-            String(replacesBelow),
-        ]
+        let arguments = Self.peekArguments(for: purpose, minimum: replacesBelow)
         let now = try await self.client.atOnce(again) { index throws(LockError) in
             let reply = try await self.client.run(CacheScripts.peek, keys: [keys[index]], arguments: arguments)
             return CacheRecord(try Self.bytes(reply))?.entry(at: time, isForLoad: reservation != nil) ?? .absent
         }
         for (index, entry) in zip(again, now) { entries[index] = entry }
         return entries
+    }
+
+    /// The arguments of `peek.lua`.
+    static func peekArguments(for purpose: TierReadPurpose, minimum: UInt64) -> [String] {
+        let reservation = purpose.reservation?.millisecondsRoundedUp ?? 0
+        return [String(Self.maximumPayload + CacheRecord.longestHead), String(reservation), String(minimum)]
     }
 
     /// Lists keys; see ``CacheTier/keys(in:prefix:after:)``.

@@ -58,6 +58,7 @@ public final class RedisCacheTier: CacheTier {
     public var traits: TierTraits {
         var traits = TierTraits(server: self) { ($0.counter, $0.gauge) = (self, self) }
         traits.replicas = self.connection.configuration.readsFromReplicas ? self : nil
+        traits.rechecks = self.connection.configuration.cluster == nil ? self : nil
         traits.decidesOnLoadLocksLate = true
         return traits
     }
@@ -353,7 +354,13 @@ public final class RedisCacheTier: CacheTier {
         // A call that fails may have taken effect too.
         defer { self.changes.note(step.key) }
         let slot = RedisSlot(of: step.key)
-        return try await self.client.sendExpiring(to: .slot(slot), awaitsReplicas: !step.isExpendable, encode)
+        let follower = step.namespace == TierLockStore.namespace ? FollowingCommand.afterLock : nil
+        return try await self.client.sendExpiring(
+            to: .slot(slot),
+            awaitsReplicas: !step.isExpendable,
+            followedBy: follower,
+            encode
+        )
     }
 
     /// Remembers a change that a failover must not undo.

@@ -10,7 +10,8 @@ public struct CachedFunction: Sendable {
     /// The functions that have loaded values in this process.
     private static let known = Mutex<Set<FunctionFingerprint>>([])
 
-    private let fingerprint: FunctionFingerprint
+    @usableFromInline
+    let fingerprint: FunctionFingerprint
     private let tags: @Sendable () -> Set<String>
 
     /// Identifies a function.
@@ -24,7 +25,7 @@ public struct CachedFunction: Sendable {
         of type: Any.Type = Never.self,
         tags: @autoclosure @escaping @Sendable () -> Set<String> = []
     ) {
-        self.fingerprint = FunctionFingerprint(of: "\(declaration) \(_typeName(type, qualified: false))")
+        self.fingerprint = FunctionFingerprint(of: declaration, on: _typeName(type, qualified: false))
         self.tags = tags
     }
 
@@ -37,13 +38,15 @@ public struct CachedFunction: Sendable {
     ///   - configure: Sets the options of a new entry.
     /// - Returns: The result.
     /// - Throws: The errors of `value(for:options:loader:)`.
+    @inlinable
     public func value<Key, Value>(
         for key: Key,
         in cache: Cache<Key, Value>,
         body: @escaping @Sendable () async throws -> Value,
         configure: @escaping @Sendable (LoadContext<Value>) -> Void = { _ in }
     ) async throws -> Value {
-        try await self.read(key, in: cache, body: body, configure: configure) { cache.remove(key) }
+        if let value = cache.hit(key, of: self.fingerprint) { return value }
+        return try await self.read(key, in: cache, body: body, configure: configure) { cache.remove(key) }
     }
 
     /// Returns the result of the function from a shared cache.
@@ -55,17 +58,22 @@ public struct CachedFunction: Sendable {
     ///   - configure: Sets the options of a new entry.
     /// - Returns: The result.
     /// - Throws: The errors of `value(for:options:loader:)`.
+    @inlinable
     public func value<Key, Value>(
         for key: Key,
         in cache: SharedCache<Key, Value>,
         body: @escaping @Sendable () async throws -> Value,
         configure: @escaping @Sendable (LoadContext<Value>) -> Void = { _ in }
     ) async throws -> Value {
+        if let value = cache.memory.hit(key, of: self.fingerprint) { return value }
         // The service repeats a removal that fails.
-        try await self.read(key, in: cache.memory, body: body, configure: configure) { try? await cache.remove(key) }
+        return try await self.read(key, in: cache.memory, body: body, configure: configure) {
+            try? await cache.remove(key)
+        }
     }
 
-    private func read<Key, Value>(
+    @usableFromInline
+    func read<Key, Value>(
         _ key: Key,
         in cache: Cache<Key, Value>,
         body: @escaping @Sendable () async throws -> Value,

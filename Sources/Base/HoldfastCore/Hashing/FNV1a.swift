@@ -3,6 +3,7 @@
 /// The 64-bit FNV-1a hash (Fowler, Noll, Vo; draft-eastlake-fnv).
 ///
 /// Unlike `Hasher`, it is the same in every process.
+@usableFromInline
 package struct FNV1a: Sendable {
     /// The hash of the bytes that were added.
     @usableFromInline package var value: UInt64 = 0xCBF2_9CE4_8422_2325

@@ -89,7 +89,9 @@ final class CacheTimers: Sendable {
                     state.alarms.removeMin()
                     if let action = state.actions.removeValue(forKey: first.number) { due.append(action) }
                 }
-                state.armed = state.alarms.min?.time ?? .max
+                // The time of a cancelled timer stays, or each short load would wake this task for its timeout.
+                let promised = state.armed.flatMap { $0 > now ? $0 : nil }
+                state.armed = min(state.alarms.min?.time ?? .max, promised ?? .max)
                 return (due, state.armed ?? .max)
             }
             for action in due { action() }

@@ -28,6 +28,9 @@ package enum UnicodeNormalization {
 }
 
 extension CacheKey {
+    /// Returns ``name`` as a function, for code that knows this very type only as a parameter.
+    static func naming<Key>(_ type: Key.Type) -> @Sendable (Key) -> String { { unsafeBitCast($0, to: Self.self).name } }
+
     /// The name of the key in caches.
     ///
     /// Equal keys have one name, whatever the Unicode form of their strings.

@@ -62,7 +62,7 @@ struct ElectedReader {
             await reader.resign()
             ended.wake(.finished)
         }
-        guard service.isRunning, case .enqueued = service.jobs.input.yield(job) else { return }
+        guard service.isRunning, service.tasks.add(job) else { return }
         _ = await ended.waitUncancelled()
     }
 

@@ -13,17 +13,19 @@ extension Cache {
     /// - Parameter key: The key.
     /// - Returns: The explanation, without the tier and the lock service.
     public func explain(_ key: Key) -> CacheExplanation {
-        let hash = Self.hash(key)
+        let boxed = self.box(key)
         let revalidateBelow = self.generations.revalidateBelow
         let now = self.service.clock.now
-        let shard = self.locked(hash) { $0.examine(key, hash: hash, now: now, revalidateBelow: revalidateBelow) }
+        let shard = self.access(boxed) {
+            $1.examine(boxed, entry: $0.present, now: now, revalidateBelow: revalidateBelow)
+        }
         // Without the lock, because the weigher is code of the user.
         let entry = shard.found.map {
-            CacheExplanation.Entry($0, weight: self.weight(key, content: $0.content), now: now)
+            CacheExplanation.Entry($0, weight: self.weight(of: boxed, content: $0.content), now: now)
         }
         return CacheExplanation(
             cache: self.name,
-            key: self.tierClient?.keyName(key) ?? (key as? any CacheKey)?.name,
+            key: (key as? any CacheKey)?.name,
             verdict: shard.verdict,
             entry: entry,
             history: shard.history.map { CacheExplanation.Incident($0.record, detail: $0.detail, now: now) },
@@ -48,11 +50,11 @@ extension Cache {
     }
 }
 
-extension MemoryShard {
+extension EntryTable {
     /// The state of a key in memory.
     struct Examination: Sendable {
         var verdict = CacheExplanation.Verdict.absent
-        var found: Found?
+        var found: FoundEntry?
         var history: [(record: KeyHistory.Record, detail: String?)] = []
         var historyIsComplete = true
         var failure: CacheExplanation.Failure?
@@ -62,29 +64,30 @@ extension MemoryShard {
     }
 
     /// Reads the state of a key without changing anything.
-    func examine(_ key: Key, hash: UInt64, now: Int64, revalidateBelow: UInt64) -> Examination {
+    func examine(_ key: BoxedKey, entry: FoundEntry?, now: Int64, revalidateBelow: UInt64) -> Examination {
+        let hash = key.hash
         var result = Examination()
         result.history = self.history.incidents(of: hash)
         result.historyIsComplete = self.history.isComplete
-        result.lastLoad = self.loads.last(of: hash)
-        result.abandoned = self.abandoned[key]?.count ?? 0
-        if let load = self.loadsInFlight[key] {
+        result.lastLoad = self.loadHistory.last(of: hash)
+        result.abandoned = self.loads.abandoned(key)
+        if let load = self.loads.open(key) {
             result.load = CacheExplanation.Load(
                 since: .nanoseconds(now - load.startedAt),
                 callers: load.callers,
                 isDetached: load.isDetached
             )
         }
-        if let failure = self.failures[key], failure.applies(at: now) {
+        if let failure = self.loads.failure(of: key, at: now) {
             result.failure = CacheExplanation.Failure(
                 error: ErrorLabel.of(failure.error),
                 remaining: .nanoseconds(failure.until - now)
             )
             result.verdict = .failing
         }
-        guard let (entry, record) = self.peek(key, hash: hash) else { return result }
+        guard let entry else { return result }
         // The next read would remove the entry.
-        if let end = record.end(since: entry.generation, at: now) {
+        if let end = entry.record.end(since: entry.generation, at: now) {
             let fingerprint = MemoryIndex.fingerprint(hash)
             result.history.insert(
                 (.init(fingerprint: fingerprint, time: end.time, cause: end.cause), end.detail),
@@ -93,16 +96,10 @@ extension MemoryShard {
             return result
         }
         // A copy, so that the next read gets the same random number.
-        var generator = self.table.generator
-        let freshness = record.freshness(at: now, using: &generator)
-        let found = Found(
-            content: entry.content,
-            freshness: entry.generation < revalidateBelow ? .needsRevalidation : freshness,
-            record: record,
-            generation: entry.generation
-        )
-        result.found = found
-        switch found.freshness {
+        var generator = self.generator
+        let freshness = entry.record.freshness(at: now, using: &generator)
+        result.found = entry
+        switch entry.generation < revalidateBelow ? .needsRevalidation : freshness {
         case .fresh: result.verdict = .hit
         case .refreshing: result.verdict = .refreshing
         case .revalidating: result.verdict = .revalidating
@@ -115,7 +112,7 @@ extension MemoryShard {
 }
 
 extension CacheExplanation.Entry {
-    fileprivate init<Key, Value>(_ found: MemoryShard<Key, Value>.Found, weight: Int, now: Int64) {
+    fileprivate init(_ found: FoundEntry, weight: Int, now: Int64) {
         let record = found.record
         let deadline = record.lifetime.deadline(readAt: record.readAt)
         func left(_ end: Int64) -> Duration? { end == .max ? nil : .nanoseconds(end - now) }
@@ -182,11 +179,11 @@ extension CacheExplanation.Incident {
 extension Cache {
     /// The number of loads in progress, abandoned loads and remembered failures.
     package var remembered: Int {
-        self.shards.reduce(0) { sum, shard in sum + shard.withLock { $0.remembered } }
+        self.shards.reduce(0) { sum, shard in sum + shard.withLock { $0.table.loads.keys }.count }
     }
 
     /// The number of abandoned loaders that still run.
-    package var lingeringLoaders: Int { self.counts.withLock { $0.lingering.count } }
+    package var lingeringLoaders: Int { self.counts.lingeringLoaders }
 }
 
 extension SharedCache {
@@ -206,7 +203,7 @@ extension Cache {
     func explainWithTier(_ key: Key) async -> CacheExplanation {
         var explanation = self.explain(key)
         guard let tierClient = self.tierClient else { return explanation }
-        let text = tierClient.keyName(key)
+        let text = self.box(key).name
         async let lock = self.lock(tierClient.resource(text))
         explanation.tier = await tierClient.examine(text)
         explanation.lock = await lock

@@ -121,7 +121,7 @@ final class InvalidationPlans<Key: Hashable & Sendable>: Sendable {
         let alarm = service.timers.schedule(at: service.clock.now.after(delay)) { [weak self, weak service] in
             guard let self, let service, let others = self.take(plan) else { return }
             for other in others { service.timers.cancel(other) }
-            service.perform(action)
+            service.tasks.add(action)
         }
         let isDone = self.state.withLock { state in
             guard state.agenda.contains(plan) else { return true }
@@ -147,11 +147,6 @@ final class InvalidationPlans<Key: Hashable & Sendable>: Sendable {
             return all.compactMap { state.alarms.removeValue(forKey: $0) }
         }
     }
-}
-
-extension CacheService {
-    /// Runs work in a task of the service, if it still runs.
-    func perform(_ work: @escaping Job) { self.jobs.input.yield(work) }
 }
 
 // Scheduled invalidations of a cache of this process.

@@ -5,7 +5,7 @@ import HoldfastCore
 import Synchronization
 
 // Loads that end without a result, because they timed out or have no callers.
-extension Cache {
+extension ErasedCache {
     /// How long a loader may run after its cancellation before it counts as one that ignores cancellation.
     private static var cancellationGrace: Duration { .seconds(1) }
 
@@ -13,18 +13,11 @@ extension Cache {
     ///
     /// - Parameters:
     ///   - load: The load.
-    ///   - key: The key.
-    ///   - hash: The hash of the key.
     ///   - limit: The hard timeout.
     /// - Returns: The timer, to be cancelled when the load ends.
-    func scheduleTimeout(
-        _ load: InFlightLoad<Value>,
-        of key: Key,
-        hash: UInt64,
-        after limit: Duration
-    ) -> CacheTimers.ID {
+    func scheduleTimeout(_ load: InFlightLoad, after limit: Duration) -> CacheTimers.ID {
         self.service.timers.schedule(at: load.startedAt.after(limit)) { [weak self] in
-            guard let self, self.abandon(load, of: key, hash: hash, when: { true }) else { return }
+            guard let self, self.abandon(load, when: { true }) else { return }
             let error = CacheError(.deadline, "a loader of \(self.name) did not end within \(limit.brief)")
             self.end(abandoned: load, with: .overdue(error))
             self.noteLingering(load)
@@ -34,15 +27,10 @@ extension Cache {
     /// Removes a caller from a load.
     ///
     /// The last caller cancels the load if the options say so.
-    func leave(
-        _ load: InFlightLoad<Value>,
-        of key: Key,
-        hash: UInt64,
-        abandonment: CacheOptions.Abandonment
-    ) {
+    func leave(_ load: InFlightLoad, abandonment: CacheOptions.Abandonment) {
         guard abandonment == .cancel else { return load.detach() }
         // Joining takes the same lock.
-        let isOver = self.abandon(load, of: key, hash: hash) { load.callers == 0 && !load.isDetached }
+        let isOver = self.abandon(load) { load.callers == 0 && !load.isDetached }
         guard isOver else { return }
         self.end(abandoned: load, with: .failure(CancellationError()))
         let late = self.now.after(Self.cancellationGrace)
@@ -50,36 +38,30 @@ extension Cache {
     }
 
     /// Abandons a load, if it is in progress and a condition holds.
-    private func abandon(
-        _ load: InFlightLoad<Value>,
-        of key: Key,
-        hash: UInt64,
-        when isRight: () -> Bool
-    ) -> Bool {
+    private func abandon(_ load: InFlightLoad, when isRight: () -> Bool) -> Bool {
         let now = self.now
-        return self.change(hash) { shard, _ in
-            guard isRight(), shard.abandon(key, load: load) else { return false }
-            shard.history.note(.init(.abandoned, at: now), of: hash)
+        return self.access(load.key) { _, table in
+            guard isRight(), table.loads.abandon(load) else { return false }
+            table.history.note(.init(.abandoned, at: now), of: load.key.hash)
             return true
         }
     }
 
-    private func end(abandoned load: InFlightLoad<Value>, with outcome: InFlightLoad<Value>.Outcome) {
+    private func end(abandoned load: InFlightLoad, with outcome: InFlightLoad.Outcome) {
         self.counts.withLock { $0.abandoned &+= 1 }
         load.complete(outcome)
-        load.stop.wake(.stopped)
         self.service.observe(.loadAbandoned(cache: self.name))
     }
 
     /// Counts an abandoned load whose loader still runs.
     ///
     /// Keys that are loaded together have one loader.
-    private func noteLingering(_ load: InFlightLoad<Value>) {
+    private func noteLingering(_ load: InFlightLoad) {
         if load.linger() { self.counts.withLock { $0.count(load.id, by: 1) } }
     }
 
     /// The stale value that a load has found in the tier, if it may still be served.
-    func staleValue(offeredBy load: InFlightLoad<Value>) -> LoadContext<Value>.Stale? {
+    func staleValue(offeredBy load: InFlightLoad) -> StaleValue? {
         load.offered(at: self.now) { self.generations.admits(load.generation, tags: Set($0.tags)) }
     }
 }

@@ -11,8 +11,8 @@ import HoldfastCore
 ///    share the next one.
 ///
 /// The other keys continue as a ``KeyRead``, which joins only loads that the ``Requirement`` accepts.
-struct ConsistentRead<Key: Hashable & Sendable, Value: Sendable> {
-    let cache: Cache<Key, Value>
+struct ConsistentRead {
+    let cache: any ErasedCache
     let requirement: Requirement
     let options: CacheOptions
     /// The function with `@Cached` that reads.
@@ -22,14 +22,11 @@ struct ConsistentRead<Key: Hashable & Sendable, Value: Sendable> {
     ///
     /// - Returns: The contents of the keys that need no load.
     /// - Throws: ``CacheError``, ``FunctionFingerprint/Conflict`` or `CancellationError`.
-    func begin(_ keys: [Key]) async throws -> [Key: Content<Value>] {
+    func begin(_ keys: [BoxedKey]) async throws -> [BoxedKey: BoxedContent] {
         let known = self.requirement.level == .confirmed ? try await self.confirm(keys) : [:]
         let limit = self.cache.now.after(self.options.hardTimeout)
         for key in keys where known[key] == nil {
-            var read = KeyRead(cache: self.cache, key: key, hash: Cache<Key, Value>.hash(key), options: self.options) {
-                _,
-                _ in []
-            }
+            var read = KeyRead(cache: self.cache, key: key, options: self.options) { _ in [] }
             read.requirement = self.requirement
             try await read.awaitEarlierLoad(until: limit)
         }
@@ -39,14 +36,14 @@ struct ConsistentRead<Key: Hashable & Sendable, Value: Sendable> {
     /// Returns the fresh entries of the tier, and stores them in memory.
     ///
     /// - Throws: ``CacheError`` when the tier cannot confirm one of the keys.
-    func confirm(_ keys: [Key]) async throws -> [Key: Content<Value>] {
+    func confirm(_ keys: [BoxedKey]) async throws -> [BoxedKey: BoxedContent] {
         let cache = self.cache
-        guard cache.peers == nil else { throw BusPeers<Key>.cannotConfirm }
+        guard !cache.isBroadcast else { throw CacheError.cannotConfirm }
         guard let tierClient = cache.tierClient else { return [:] }
-        var known: [Key: Content<Value>] = [:]
-        for key in keys where cache.source != nil { known[key] = cache.queuedWrite(of: key) }
+        var known: [BoxedKey: BoxedContent] = [:]
+        for key in keys where cache.writesBehind { known[key] = cache.queuedWrite(of: key) }
         // A key that is too long for the tier has no entry there.
-        let asked = keys.filter { known[$0] == nil && tierClient.keyName($0).utf8.count <= CacheLimits.maximumKey }
+        let asked = keys.filter { known[$0] == nil && $0.name.utf8.count <= CacheLimits.maximumKey }
         let lookups = try await cache.fetch(asked, from: tierClient, options: self.options, level: .confirmed)
         for case (let key, .found(let found)) in zip(asked, lookups) where found.freshness == .fresh {
             if let conflict = self.function?.conflict(with: found.metadata.entityTag) { throw conflict }
@@ -57,23 +54,25 @@ struct ConsistentRead<Key: Hashable & Sendable, Value: Sendable> {
     }
 }
 
-extension Cache {
+extension ErasedCache {
     /// The requirement of a read or a load that begins now.
     func requirement(_ level: CacheOptions.Consistency) -> Requirement {
         level == .memory ? .none : Requirement(level: level, ticket: self.service.nextLoad().number)
     }
 
+    /// Counts a read that memory has not answered.
+    func countMiss(of key: BoxedKey) {
+        self.access(key) { _, table in table.counts.misses &+= 1 }
+        self.groups?.count(key) { $0.misses &+= 1 }
+    }
+}
+
+extension Cache {
     /// Returns the fresh value in memory, whatever the cache's level is.
     func cachedAtAnyLevel(_ key: Key) -> Value? {
         guard !self.answersFromMemory else { return self.cached(key) }
         let hash = Self.hash(key)
         self.observe(key, hash: hash)
         return self.cachedOnSlowPath(key, hash: hash, revalidateBelow: self.generations.revalidateBelow)
-    }
-
-    /// Counts a read that memory has not answered.
-    func countMiss(of key: Key) {
-        self.locked(Self.hash(key)) { $0.counts.misses &+= 1 }
-        self.groups?.countMiss(key)
     }
 }

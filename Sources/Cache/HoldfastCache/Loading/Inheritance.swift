@@ -4,9 +4,9 @@ import HoldfastCore
 
 extension RunningLoader {
     /// Adds the tags of an entry that the loader has read from a cache.
-    func inherit(_ tags: [String]?, from source: Cache<some Any, some Any>) {
+    func inherit(_ tags: [String]?, from source: any ErasedCache) {
         guard let tags, !tags.isEmpty else { return }
-        let mayMissMessages = (source.tierClient != nil || source.peers != nil) && source !== self.cache
+        let mayMissMessages = (source.tierClient != nil || source.isBroadcast) && source !== self.cache
         self.inherit(Set(tags + (mayMissMessages ? [source.service.sourceTag] : [])))
     }
 }

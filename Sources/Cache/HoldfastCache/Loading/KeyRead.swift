@@ -6,16 +6,13 @@ import HoldfastCore
 /// One caller's read of a key.
 ///
 /// The value comes from memory, or from a load that the caller joins or begins.
-struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
-    typealias Load = InFlightLoad<Value>
-    typealias Stale = LoadContext<Value>.Stale
-
+struct KeyRead: Sendable {
     /// The caller's next step.
     enum Step: Sendable {
         /// Return a value that is in memory.
-        case serve(Content<Value>)
+        case serve(BoxedContent)
         /// Wait for a load.
-        case wait(Load, caller: Int, stale: Stale?, RecheckReason? = nil)
+        case wait(InFlightLoad, caller: Int, stale: StaleValue?, RecheckReason? = nil)
     }
 
     /// Why the result of a load that began earlier may not be right for a caller that joins it.
@@ -27,7 +24,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         /// The load is a prefetch, so only a value counts.
         case prefetch
 
-        init?(joining load: Load, at generation: UInt64, revalidateBelow: UInt64) {
+        init?(joining load: InFlightLoad, at generation: UInt64, revalidateBelow: UInt64) {
             switch load.generation {
             case ..<revalidateBelow: self = .lostMessages
             case ..<generation: self = .invalidation
@@ -37,7 +34,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
 
         /// Whether the caller has to read again.
-        func rejects(_ outcome: Load.Outcome, of load: Load) -> Bool {
+        func rejects(_ outcome: InFlightLoad.Outcome, of load: InFlightLoad) -> Bool {
             // An error, too, may be the answer of the source before its change.
             if self == .invalidation, !load.isCurrent { return true }
             guard case .content(let content) = outcome else { return load.isPrefetch }
@@ -54,7 +51,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         /// Begin a load.
         ///
         /// The caller waits for it, or returns the present value while the load runs in the background.
-        case beginLoad(Load, Step, stale: Stale?, CacheEvent.StaleReason?)
+        case beginLoad(InFlightLoad, Step, stale: StaleValue?, CacheEvent.StaleReason?)
         case fail(any Error)
         case notRunning
     }
@@ -62,12 +59,11 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// A caller with less than 1/10 of its hard timeout left does not begin another load.
     private static var minimumShare: Int { 10 }
 
-    let cache: Cache<Key, Value>
-    let key: Key
-    let hash: UInt64
+    let cache: any ErasedCache
+    let key: BoxedKey
     let options: CacheOptions
     /// Loads this key alone.
-    let loader: LoadOperation<Key, Value>.Loader
+    let loader: LoadOperation.Loader
     /// Whether this read is a prefetch.
     var isPrefetch = false
     /// The function with `@Cached` that reads; it must not get the result of another function.
@@ -76,8 +72,10 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     var requirement = Requirement.none
 
     /// The description of a load that this read begins now.
-    var origin: Load.Origin {
-        Load.Origin(
+    var origin: InFlightLoad.Origin {
+        InFlightLoad.Origin(
+            key: self.key,
+            isShared: self.cache.tierClient != nil,
             requirement: self.cache.requirement(self.requirement.level),
             tags: self.cache.generations.tags(self.options.tags),
             entityTag: self.function?.entityTag,
@@ -85,27 +83,27 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         )
     }
 
-    /// Returns the value of the key, at the level of the options.
-    func value() async throws -> Value {
+    /// Returns the content of the key, at the level of the options.
+    func content() async throws -> BoxedContent {
         guard self.options.consistency != .memory else { return try await self.readOrLoad() }
         var read = self
         read.requirement = self.cache.requirement(self.options.consistency)
         var first = ConsistentRead(cache: self.cache, requirement: read.requirement, options: self.options)
         first.function = self.function
-        if let content = try await first.begin([self.key])[self.key] { return try content.get() }
+        if let content = try await first.begin([self.key])[self.key] { return content }
         return try await read.readOrLoad()
     }
 
-    private func readOrLoad() async throws -> Value {
+    private func readOrLoad() async throws -> BoxedContent {
         let id = self.cache.service.nextLoad()
         let (step, request) = try await self.lookUp(isFirst: true, as: id)
-        if let request { self.start(request, as: id) }
+        if let request { await self.start(request) }
         return try await self.finish(step, by: self.deadline(of: step, as: id))
     }
 
     /// Starts a load of this key alone.
-    private func start(_ request: LoadRequest<Key, Value>, as id: LoadID) {
-        LoadOperation(for: self.cache, id: id, requests: [request], options: self.options, loader: self.loader).start()
+    private func start(_ request: LoadRequest) async {
+        await LoadOperation(for: self.cache, requests: [request], options: self.options, loader: self.loader).start()
     }
 
     // MARK: - Looking into memory
@@ -122,7 +120,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         isFirst: Bool,
         as id: LoadID,
         hasLoadSlot: Bool = false
-    ) async throws -> (Step, LoadRequest<Key, Value>?) {
+    ) async throws -> (Step, LoadRequest?) {
         let (cache, service) = (self.cache, self.cache.service)
         var counts = isFirst
         while true {
@@ -135,9 +133,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 return (step, nil)
             case .beginLoad(let load, let step, let stale, let reason):
                 if let reason { cache.countStale(reason, of: self.key) }
-                var isBackground = false
-                if case .serve = step { isBackground = true }
-                return (step, self.request(load, stale: stale, isBackground: isBackground))
+                return (step, self.request(load, stale: stale))
             case .fail(let error):
                 if (error as? CacheError)?.code == .bulkheadFull {
                     service.observe(.bulkheadFull(cache: cache.name))
@@ -150,15 +146,8 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
     }
 
-    func request(_ load: Load, stale: Stale?, isBackground: Bool) -> LoadRequest<Key, Value> {
-        LoadRequest(
-            key: self.key,
-            hash: self.hash,
-            load: load,
-            stale: stale,
-            isBackground: isBackground,
-            alarm: self.cache.scheduleTimeout(load, of: self.key, hash: self.hash, after: self.options.hardTimeout)
-        )
+    func request(_ load: InFlightLoad, stale: StaleValue?) -> LoadRequest {
+        LoadRequest(load: load, stale: stale, alarm: self.cache.scheduleTimeout(load, after: self.options.hardTimeout))
     }
 
     /// Counts a read for a group of keys, by the same rules as the counts of the memory.
@@ -186,33 +175,42 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         key.isTierDown = cache.tierClient?.tier.isDown ?? false
         let outer = RunningLoader.reading(cache.dependents)
 
-        func begin(in shard: inout Cache<Key, Value>.Shard) -> Load? {
-            guard self.mayLoad(shard, hasLoadSlot: hasLoadSlot) else { return nil }
+        func begin(in loads: inout LoadTable, isBackground: Bool) -> InFlightLoad? {
+            guard self.mayLoad(beside: loads, hasLoadSlot: hasLoadSlot) else { return nil }
             // A load that this read cannot use must not be stored after its own.
-            if self.requirement.isStrict { shard.supersedeLoads(of: self.key) }
-            shard.loadsInFlight[self.key]?.supersede()
-            let load = Load(id: id, generation: generation, startedAt: now, origin: self.origin)
-            shard.begin(self.key, load: load)
+            if self.requirement.isStrict { loads.supersedeLoads(of: self.key) }
+            let load = InFlightLoad(
+                id: id,
+                generation: generation,
+                startedAt: now,
+                origin: self.origin,
+                isBackground: isBackground
+            )
+            loads.begin(load)
             return load
         }
-        return cache.change(self.hash) { shard, removed in
-            let found = shard.read(self.key, hash: self.hash, now: now, revalidateBelow: 0, removed: &removed)
+        return cache.access(self.key) { entry, table in
+            key.entry = entry.read(at: now, in: &table)
+            let found = key.entry == nil ? nil : entry.present
             if let found, let conflict = self.function?.conflict(with: found.record.entityTag) {
                 return .fail(conflict)
             }
             outer?.inherit(found?.record.tags?.names, from: cache)
-            let failure = shard.failures[self.key].flatMap { $0.applies(at: now) ? $0 : nil }
-            let present = self.loadToJoin(in: shard).flatMap { self.requirement.isMet(by: $0.requirement) ? $0 : nil }
-            (key.entry, key.isUnconfirmed) = (found?.freshness, found?.generation ?? .max < threshold)
+            let failure = table.loads.failure(of: self.key, at: now)
+            let present = self.loadToJoin(in: table.loads).flatMap {
+                self.requirement.isMet(by: $0.requirement) ? $0 : nil
+            }
+            key.isUnconfirmed = found?.generation ?? .max < threshold
             (key.hasFailure, key.hasLoad) = (failure != nil, present != nil)
             let decision = ReadDecision(key)
-            if counts { shard.counts.count(decision, isNegative: found?.content.isNegative ?? false) }
+            if counts { table.counts.count(decision, isNegative: found?.content.isNegative ?? false) }
             let content = found?.content ?? .notFound
             switch decision {
             case .serve(let reason): return .proceed(.serve(content), reason)
             case .refresh(let reason):
-                guard let load = begin(in: &shard) else { return .proceed(.serve(content), reason) }
-                load.detach()
+                guard let load = begin(in: &table.loads, isBackground: true) else {
+                    return .proceed(.serve(content), reason)
+                }
                 return .beginLoad(load, .serve(content), stale: found?.asStale(at: now), reason)
             case .fail:
                 outer?.inherit(failure?.tags?.names, from: cache)
@@ -232,30 +230,29 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             case .load(let keepsStale):
                 let stale = keepsStale ? found?.asStale(at: now) : nil
                 let fallback = self.requirement.isStrict ? nil : stale
-                guard let load = begin(in: &shard) else { return self.refusal(stale: fallback) }
+                guard let load = begin(in: &table.loads, isBackground: false) else {
+                    return self.refusal(stale: fallback)
+                }
                 return .beginLoad(load, .wait(load, caller: load.join(), stale: fallback), stale: stale, nil)
             }
         }
     }
 
     /// The result of a read whose load may not begin.
-    private func refusal(stale: Stale?) -> MemoryResult {
+    private func refusal(stale: StaleValue?) -> MemoryResult {
         guard self.cache.service.isRunning else { return .notRunning }
-        if let stale { return .proceed(.serve(.value(stale.value)), .bulkhead) }
+        if let stale { return .proceed(.serve(stale.content), .bulkhead) }
         return .fail(CacheError(.bulkheadFull, "too many loads are in progress, or were abandoned and still run"))
     }
 
     /// Whether the read asks for a confirmed value, and a cache of this process only has a fresh one.
-    private func isConfirmedByMemory(in shard: borrowing Cache<Key, Value>.Shard, at now: Int64) -> Bool {
-        guard self.requirement.level == .confirmed, self.cache.tierClient == nil,
-            let present = shard.peek(self.key, hash: self.hash)
-        else { return false }
-        return Cache<Key, Value>.isFresh(present, at: now)
+    private func isConfirmed(by entry: FoundEntry?, at now: Int64) -> Bool {
+        self.requirement.level == .confirmed && self.cache.tierClient == nil && entry?.isFresh(at: now) == true
     }
 
     /// The load in progress, unless it began before an invalidation that concerns this caller.
-    private func loadToJoin(in shard: borrowing Cache<Key, Value>.Shard) -> Load? {
-        guard let load = shard.loadsInFlight[self.key] else { return nil }
+    private func loadToJoin(in loads: LoadTable) -> InFlightLoad? {
+        guard let load = loads.open(self.key) else { return nil }
         let generations = self.cache.generations
         if load.generation == generations.current { return load }
         return load.isCurrent && generations.admits(load.generation, tags: self.options.tags) ? load : nil
@@ -264,10 +261,10 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Whether another load of the key may begin.
     ///
     /// Reserves a load slot of the service, unless the operation has one.
-    private func mayLoad(_ shard: borrowing Cache<Key, Value>.Shard, hasLoadSlot: Bool) -> Bool {
+    private func mayLoad(beside loads: LoadTable, hasLoadSlot: Bool) -> Bool {
         let service = self.cache.service
-        return (shard.abandoned[self.key]?.count ?? 0) < service.configuration.maximumAbandonedPerKey
-            && self.cache.lingeringLoaders < service.configuration.maximumAbandoned
+        return loads.abandoned(self.key) < service.configuration.maximumAbandonedPerKey
+            && self.cache.counts.lingeringLoaders < service.configuration.maximumAbandoned
             // Called under the lock of the shard: when the service stops, it finds all loads that were admitted.
             && (hasLoadSlot ? service.isRunning : service.admitLoad())
     }
@@ -279,9 +276,9 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// - Throws: ``CacheError`` with code ``CacheError/Code/recursive``, or `CancellationError`.
     func awaitEarlierLoad(until limit: Int64) async throws {
         let now = self.cache.now
-        let step = self.cache.locked(self.hash) { shard -> Step? in
-            guard let load = self.loadToJoin(in: shard), !self.requirement.isMet(by: load.requirement),
-                !self.isConfirmedByMemory(in: shard, at: now)
+        let step = self.cache.access(self.key) { entry, table -> Step? in
+            guard let load = self.loadToJoin(in: table.loads), !self.requirement.isMet(by: load.requirement),
+                !self.isConfirmed(by: entry.present, at: now)
             else { return nil }
             return .wait(load, caller: load.join(), stale: nil)
         }
@@ -289,7 +286,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         let fallback = Fallback(stale: nil, takesOffer: false, soft: nil)
         let end = try await self.wait(for: load, as: caller, fallback: fallback, until: limit)
         if case .outcome = end { return }
-        self.cache.leave(load, of: self.key, hash: self.hash, abandonment: self.options.abandonment)
+        self.cache.leave(load, abandonment: self.options.abandonment)
         if case .cancelled = end { throw CancellationError() }
     }
 
@@ -309,14 +306,14 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     ///   - step: The next step.
     ///   - deadline: When the caller gives up.
     ///   - soft: The time from which a stale value is enough; `nil` for ``CacheOptions/softTimeout`` from now on.
-    /// - Returns: The value.
+    /// - Returns: The content.
     /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)``.
-    func finish(_ step: Step, by deadline: Int64, soft: Int64? = nil) async throws -> Value {
+    func finish(_ step: Step, by deadline: Int64, soft: Int64? = nil) async throws -> BoxedContent {
         var step = step
         var (limit, soft) = (Int64?.none, soft)
         while true {
             switch step {
-            case .serve(let content): return try content.get()
+            case .serve(let content): return content
             case .wait(let load, let caller, let stale, let recheck):
                 do {
                     // The stale value that the load has found in the tier is as doubtful as its result.
@@ -324,7 +321,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                     let fallback = Fallback(stale: stale, takesOffer: takesOffer, soft: soft)
                     let end = try await self.wait(for: load, as: caller, fallback: fallback, until: limit)
                     if case .blocked = end {
-                        self.cache.leave(load, of: self.key, hash: self.hash, abandonment: self.options.abandonment)
+                        self.cache.leave(load, abandonment: self.options.abandonment)
                         step = await self.loadAsHolder(stale: stale)
                         continue
                     }
@@ -343,13 +340,13 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             (limit, soft) = (deadline, nil)
             let id = self.cache.service.nextLoad()
             let (next, request) = try await self.lookUp(isFirst: false, as: id)
-            if let request { self.start(request, as: id) }
+            if let request { await self.start(request) }
             step = next
         }
     }
 
     /// Gives the loader that reads the tags of what it gets, and keeps a function from getting the value of another one.
-    private func noteOrigin(_ load: Load, offer: Stale?) throws(FunctionFingerprint.Conflict) {
+    private func noteOrigin(_ load: InFlightLoad, offer: StaleValue?) throws(FunctionFingerprint.Conflict) {
         if let function = self.function, !Task.isCancelled,
             let conflict = function.conflict(with: load.entityTag) ?? function.conflict(with: offer?.entityTag)
         {
@@ -361,7 +358,7 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// What a caller returns when a load takes too long.
     private struct Fallback {
         /// The stale value in memory.
-        let stale: Stale?
+        let stale: StaleValue?
         /// Whether a stale value that the load finds in the tier will do.
         let takesOffer: Bool
         /// The time from which a stale value is enough; `nil` for ``CacheOptions/softTimeout`` from now on.
@@ -369,12 +366,13 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// Waits for a load, or until a time.
-    private func wait(for load: Load, as caller: Int, fallback: Fallback, until limit: Int64?) async throws
-        -> Load.WaitEnd
+    private func wait(for load: InFlightLoad, as caller: Int, fallback: Fallback, until limit: Int64?) async throws
+        -> InFlightLoad.WaitEnd
     {
+        if let end = load.end(of: caller) { return end }
         let stale = fallback.stale
         let (cache, service) = (self.cache, self.cache.service)
-        let outer = LoadPath.current?.load
+        let outer = RunningLoader.current?.id
         if let outer, !service.graph.begin(outer, for: load.id) {
             self.leave(load, as: caller)
             throw CacheError(
@@ -405,55 +403,40 @@ struct KeyRead<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// The result for the caller when its wait has ended.
     ///
     /// Throws ``Overdue`` when the load itself timed out.
-    private func result(of load: Load, after end: Load.WaitEnd, stale: Stale?) throws -> Value {
-        func value(_ reason: CacheEvent.StaleReason, otherwise error: any Error) throws -> Value {
+    private func result(of load: InFlightLoad, after end: InFlightLoad.WaitEnd, stale: StaleValue?) throws
+        -> BoxedContent
+    {
+        func value(_ reason: CacheEvent.StaleReason, otherwise error: any Error) throws -> BoxedContent {
             guard let stale else { throw error }
             self.cache.countStale(reason, of: self.key)
-            return stale.value
+            return stale.content
         }
         switch end {
-        case .outcome(.content(let content)): return try content.get()
+        case .outcome(.content(let content)): return content
         case .outcome(.failure(let error)):
             let isLockOutage = (error as? CacheError)?.code == .lockUnavailable
             return try value(isLockOutage ? .lockOutage : .error, otherwise: error)
         case .outcome(.overdue(let error)): return try value(.error, otherwise: Overdue(error: error))
         case .late(let stale):
             self.cache.countStale(.late, of: self.key)
-            return stale.value
+            return stale.content
         case .overdue, .blocked:
-            self.cache.leave(load, of: self.key, hash: self.hash, abandonment: self.options.abandonment)
+            self.cache.leave(load, abandonment: self.options.abandonment)
             return try value(.late, otherwise: CacheError(.deadline, "the load exceeded its timeout"))
         case .cancelled:
-            self.cache.leave(load, of: self.key, hash: self.hash, abandonment: self.options.abandonment)
+            self.cache.leave(load, abandonment: self.options.abandonment)
             throw CancellationError()
         }
     }
 
     /// Leaves a load that the caller joined but does not wait for.
-    func leave(_ load: Load, as caller: Int) {
+    func leave(_ load: InFlightLoad, as caller: Int) {
         load.release(caller, with: .cancelled)
-        load.forget(caller)
-        self.cache.leave(load, of: self.key, hash: self.hash, abandonment: self.options.abandonment)
+        self.cache.leave(load, abandonment: self.options.abandonment)
     }
 }
 
 /// The load timed out; the caller may have time left for another one.
 private struct Overdue: Error {
     let error: any Error
-}
-
-extension MemoryShard.Found {
-    /// This entry as a stale value; `nil` for a negative entry.
-    func asStale(at now: Int64) -> LoadContext<Value>.Stale? {
-        guard case .value(let value) = self.content else { return nil }
-        return LoadContext.Stale(
-            value: value,
-            age: .nanoseconds(now - self.record.storedAt),
-            entityTag: self.record.entityTag,
-            tags: self.record.tags?.names ?? [],
-            // The lifetime of an entry from the tier began when another process stored it.
-            durations: self.record.origin == .tier ? nil : self.record.lifetime.durations(from: self.record.storedAt),
-            version: self.record.version
-        )
-    }
 }

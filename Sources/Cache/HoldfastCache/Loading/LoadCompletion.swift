@@ -6,19 +6,17 @@ import Synchronization
 /// Ends the load of one key: updates memory, tells the other processes, and resumes the callers.
 ///
 /// A loaded value is not stored when the key was changed or invalidated during the load; callers still get it.
-struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
-    let cache: Cache<Key, Value>
-    let request: LoadRequest<Key, Value>
-    let result: LoadResult<Value>
+struct LoadCompletion {
+    let cache: any ErasedCache
+    let load: InFlightLoad
+    let result: LoadResult
     /// When the load ended.
     let now: Int64
 
     /// The shortest time before another process is asked again whether it has finished a load.
     private static var shortestPause: Duration { .milliseconds(100) }
 
-    private var key: Key { self.request.key }
-    private var hash: UInt64 { self.request.hash }
-    private var load: InFlightLoad<Value> { self.request.load }
+    private var key: BoxedKey { self.load.key }
     private var options: CacheOptions { self.result.settings.options }
 
     /// Ends the load.
@@ -32,11 +30,11 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
 
     // MARK: - A value, or the fact that there is none
 
-    private func succeed(with content: Content<Value>) {
+    private func succeed(with content: BoxedContent) {
         var wasAbandoned = false
         if self.result.source == .memory || self.result.source == .reclaimed {
             // An entry that the tier could not confirm still needs revalidation.
-            wasAbandoned = self.cache.change(self.hash) { shard, _ in shard.end(self.key, load: self.load) }
+            wasAbandoned = self.cache.access(self.key) { _, table in table.loads.end(self.load) }
         } else if let written = self.result.change, let tierClient = self.cache.tierClient {
             let change = TierChange(self.cache, tierClient: tierClient, since: self.load.startedAt)
             change.commit(written, of: self.key) { wasAbandoned = self.store(content) }
@@ -63,48 +61,48 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
         self.load.complete(.content(content))
         guard isLoaded else { return }
         self.cache.service.observe(
-            .loaded(cache: self.cache.name, duration: duration, isBackground: self.request.isBackground)
+            .loaded(cache: self.cache.name, duration: duration, isBackground: self.load.isBackground)
         )
     }
 
     /// Stores the value, unless memory has a newer one or the key was invalidated during the load.
     ///
     /// - Returns: Whether the load had been abandoned.
-    private func store(_ content: Content<Value>) -> Bool {
-        let (cache, key, hash, load, now) = (self.cache, self.key, self.hash, self.load, self.now)
+    private func store(_ content: BoxedContent) -> Bool {
+        let (cache, key, hash, load, now) = (self.cache, self.key, self.key.hash, self.load, self.now)
         let settings = self.result.settings
         let isNegative = content.isNegative
         let isCached = settings.keeps(isNegative: isNegative)
         let tags = cache.generations.tags(settings.options.tags)
         load.carry(tags)
-        let weight = isCached ? cache.weight(key, content: content) : 0
-        let name = (key as? any CacheKey)?.name
+        let weight = isCached ? cache.weight(of: key, content: content) : 0
         var isSuperseded = false
-        let wasAbandoned = cache.change(hash) { shard, removed in
-            let wasAbandoned = shard.end(key, load: load)
+        let wasAbandoned = cache.access(key) { entry, table in
+            let wasAbandoned = table.loads.end(load)
             guard isCached else {
                 if !wasAbandoned, !load.isSuperseded {
-                    self.delayNextLoad(of: &shard)
+                    self.delayNextLoad(of: &entry)
                     if load.requirement.level == .source {
-                        shard.remove(key, hash: hash, event: .init(.removed, at: now), removed: &removed)
+                        entry.edit = .remove(.init(.removed, at: now))
                     }
                 }
-                shard.history.note(.init(.unwanted, at: now), of: hash)
+                table.history.note(.init(.unwanted, at: now), of: hash)
                 return wasAbandoned
             }
             // A value that is not in the tier is older than everything in the tier.
-            let version = self.result.version ?? (cache.tierClient == nil ? shard.nextVersion() : 0)
-            let hasNewer = (wasAbandoned || cache.tierClient != nil) && self.hasNewer(than: version, in: shard)
+            let version = self.result.version ?? (cache.tierClient == nil ? table.nextVersion() : 0)
+            let hasNewer =
+                (wasAbandoned || cache.tierClient != nil) && self.isNewer(entry.present?.record, than: version)
             guard !self.result.isOutdated, !load.isSuperseded, !hasNewer,
-                cache.generations.admits(load.generation, keyText: name, tags: tags)
+                cache.generations.admits(load.generation, keyText: cache.text(of: key), tags: tags)
             else {
-                shard.history.note(.init(.superseded, at: now), of: hash)
+                table.history.note(.init(.superseded, at: now), of: hash)
                 isSuperseded = true
                 return wasAbandoned
             }
             let lifetime =
                 self.result.lifetime
-                ?? shard.lifetime(
+                ?? table.lifetime(
                     LifetimeRule(settings.options),
                     isNegative: isNegative,
                     now: now,
@@ -121,9 +119,9 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
                 entityTag: settings.entityTag,
                 origin: self.result.source == .tier ? .tier : .loader
             )
-            shard.store(key, hash: hash, content: content, attributes: attributes, removed: &removed)
+            entry.edit = .store(content, attributes)
             if self.result.source != .writeQueue {
-                shard.loads.note(hash, leader: self.result.leader, at: now, duration: now - load.startedAt)
+                table.loadHistory.note(hash, leader: self.result.leader, at: now, duration: now - load.startedAt)
             }
             return wasAbandoned
         }
@@ -134,9 +132,9 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
         return wasAbandoned
     }
 
-    /// Whether memory has a value that was stored during the load, or a newer version of the same tier.
-    private func hasNewer(than version: UInt64, in shard: borrowing Cache<Key, Value>.Shard) -> Bool {
-        guard let (_, present) = shard.peek(self.key, hash: self.hash) else { return false }
+    /// Whether the entry in memory was stored during the load, or is a newer version of the same tier.
+    private func isNewer(_ present: MemoryRecord?, than version: UInt64) -> Bool {
+        guard let present else { return false }
         // A value that was loaded without the tier has no version to compare.
         return present.storedAt > self.load.startedAt
             || present.version > version && (self.result.version != nil || self.cache.tierClient == nil)
@@ -144,11 +142,9 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
     }
 
     /// Keeps readers from starting a load each while they get a stale value and loaded values are not cached.
-    private func delayNextLoad(of shard: inout Cache<Key, Value>.Shard) {
+    private func delayNextLoad(of entry: inout EntryAccess) {
         let until = self.now.after(max(self.options.errorBackoff, Self.shortestPause))
-        shard.extend(self.key, hash: self.hash) { record in
-            if record.lifetime.revalidateUntil > self.now { record.lifetime.retryAt = until }
-        }
+        entry.changeLifetime { if $0.revalidateUntil > self.now { $0.retryAt = until } }
     }
 
     // MARK: - An error
@@ -172,10 +168,10 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
     /// - Returns: Whether the load had been abandoned.
     private func remember(_ error: any Error) -> Bool {
         let backoff = self.options.errorBackoff
-        return self.cache.change(self.hash) { shard, removed in
-            let wasAbandoned = shard.end(self.key, load: self.load)
+        return self.cache.access(self.key) { entry, table in
+            let wasAbandoned = table.loads.end(self.load)
             if !wasAbandoned {
-                shard.history.note(.init(.failed, at: self.now, detail: ErrorLabel.of(error)), of: self.hash)
+                table.history.note(.init(.failed, at: self.now, detail: ErrorLabel.of(error)), of: self.key.hash)
             }
             // Other readers may not need the source at all.
             let level = self.load.requirement.level
@@ -183,23 +179,16 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
             else {
                 return wasAbandoned
             }
-            let jitter = Double.random(in: 0.75...1.25, using: &shard.table.generator)
+            let jitter = Double.random(in: 0.75...1.25, using: &table.generator)
             let until = self.now.after(.nanoseconds(Int64(min(Double(backoff.nanoseconds) * jitter, 9.2e18))))
-            if let (_, record) = shard.peek(self.key, hash: self.hash), record.lifetime.keptUntil > self.now {
-                shard.extend(self.key, hash: self.hash) { $0.lifetime.retryAt = until }
+            if let record = entry.present?.record, record.lifetime.keptUntil > self.now {
+                entry.changeLifetime { $0.retryAt = until }
                 // Confirmed reads take no stale value, so they need the error.
                 if level == .memory { return wasAbandoned }
             }
             if !(error is CancellationError) {
                 // A cancelled loader says nothing about the next load.
-                let failure = Cache<Key, Value>.Shard.Failure(
-                    error: error,
-                    until: until,
-                    entityTag: self.load.entityTag,
-                    tags: self.load.tags,
-                    generation: self.load.generation
-                )
-                shard.fail(self.key, with: failure, removed: &removed)
+                entry.forgotten = table.loads.remember(LoadFailure(error, of: self.load, until: until))
             }
             return wasAbandoned
         }
@@ -208,9 +197,9 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
     /// Keeps the value in memory for now, because another process is loading the key.
     private func leaveToOtherProcess() {
         let until = self.now.after(max(self.options.errorBackoff, Self.shortestPause))
-        let wasAbandoned = self.cache.change(self.hash) { shard, _ in
-            shard.extend(self.key, hash: self.hash) { $0.lifetime.retryAt = until }
-            return shard.end(self.key, load: self.load)
+        let wasAbandoned = self.cache.access(self.key) { entry, table in
+            entry.changeLifetime { $0.retryAt = until }
+            return table.loads.end(self.load)
         }
         self.cache.counts.withLock { $0.ended(self.load, wasAbandoned: wasAbandoned) }
         self.load.complete(.failure(CancellationError()))
@@ -218,7 +207,7 @@ struct LoadCompletion<Key: Hashable & Sendable, Value: Sendable> {
 }
 
 /// The result of the load of one key.
-struct LoadResult<Value: Sendable>: Sendable {
+struct LoadResult: Sendable {
     /// Where a value comes from.
     enum Source: Sendable, Hashable {
         /// The loader.
@@ -238,9 +227,9 @@ struct LoadResult<Value: Sendable>: Sendable {
     }
 
     /// The result for the callers.
-    var content: Result<Content<Value>, any Error>
+    var content: Result<BoxedContent, any Error>
     /// The settings of the loader.
-    var settings: LoadContext<Value>.Settings
+    var settings: LoaderSettings
     /// Where the value comes from.
     var source = Source.loader
     /// The version in the tier; `nil` for a version of this process.
@@ -258,8 +247,8 @@ struct LoadResult<Value: Sendable>: Sendable {
 
     /// Creates a result.
     init(
-        _ content: Result<Content<Value>, any Error>,
-        settings: LoadContext<Value>.Settings,
+        _ content: Result<BoxedContent, any Error>,
+        settings: LoaderSettings,
         from source: Source = .loader
     ) {
         self.content = content

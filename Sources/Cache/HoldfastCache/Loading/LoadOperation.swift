@@ -11,30 +11,31 @@ import Synchronization
 /// 1. A queued write of the key is newer than the source, and is the result.
 /// 2. Read the tier.
 /// 3. Ask for the lock of the key. A key that another process is loading is waited for on its own.
-/// 4. Read the tier again, because the last holder of the lock may have written the value.
+/// 4. Read the tier again, because the last holder of the lock may have written the value. A ``TierRecheck`` does
+///    that in the round trip of step 3.
 /// 5. Call the loader.
 /// 6. Write the values to the tier and to memory, resume the callers, and notify the other processes.
 ///
 /// At the level `confirmed` only a fresh entry of the tier ends a load before step 5, and at the level `source` none.
 ///
 /// A tier or lock service that does not respond costs the operation one timeout in all; it then continues without them.
-struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
-    typealias Request = LoadRequest<Key, Value>
-    typealias Client = TierClient<Key, Value>
-    /// Loads keys and returns their contents in the same order.
+final class LoadOperation: Sendable {
+    /// Loads the keys of ``RunningLoader/loads``, and returns their contents in the same order.
     ///
     /// Throws ``NotFound`` when none of the keys has a value.
-    typealias Loader = @Sendable ([Key], LoadContext<Value>) async throws -> [Content<Value>]
+    typealias Loader = @Sendable (RunningLoader) async throws -> [BoxedContent]
 
     /// A key and what the steps have found out about it.
     private struct Item: Sendable {
-        let request: Request
+        let request: LoadRequest
         /// The name of the key in the tier; `nil` when the key cannot be shared.
         var name: String?
         /// The entry in the tier.
-        var lookup: Client.Lookup?
+        var lookup: TierClient.Lookup?
         /// Receives changes of the key by other processes.
         var watch: KeyWatch?
+        /// Whether the entry must be read again before the key is loaded.
+        var needsRead = false
         /// The lock, if this process has it.
         var lease: Lease?
         /// When the lock was requested.
@@ -43,12 +44,12 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     /// Which process loads a key.
     private enum LockOutcome: Sendable {
-        /// This process, under a lock.
-        case lease(Lease)
+        /// This process, under a lock; with the version of the key if that is known to have no new entry.
+        case lease(Lease, version: UInt64? = nil)
         /// Another process, which has the lock.
         case heldElsewhere
         /// None: another process has written the value to the tier.
-        case loaded(TierValue<Value>)
+        case loaded(TierValue)
         /// Unknown, because the lock service does not respond.
         case unknown(any Error)
     }
@@ -56,13 +57,17 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// The shortest interval at which a load that waits for another process reads the tier without a message.
     private static var shortestPoll: Duration { .milliseconds(250) }
 
-    private let cache: Cache<Key, Value>
-    private let id: LoadID
-    private let requests: [Request]
+    private let cache: any ErasedCache
+    private let requests: [LoadRequest]
     private let options: CacheOptions
     private let loader: Loader
     /// How long all keys together wait for services that do not respond.
     private let budget = TimeoutBudget()
+    /// The task of the operation.
+    private let work = GuardedWork()
+    /// The number of loads that have no result, and of those whose steps have not ended.
+    private let awaited: Atomic<Int>
+    private let running: Atomic<Int>
 
     /// The level of the read that began the loads.
     private var level: CacheOptions.Consistency { self.requests.first?.load.requirement.level ?? .memory }
@@ -71,86 +76,84 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     ///
     /// - Parameters:
     ///   - cache: The cache.
-    ///   - id: The id of the loads.
     ///   - requests: The keys, at least one.
     ///   - options: Options of the entries that the loader may replace.
     ///   - loader: Loads the keys.
-    init(
-        for cache: Cache<Key, Value>,
-        id: LoadID,
-        requests: [Request],
-        options: CacheOptions,
-        loader: @escaping Loader
-    ) {
-        self.cache = cache
-        self.id = id
-        self.requests = requests
-        self.options = options
+    init(for cache: any ErasedCache, requests: [LoadRequest], options: CacheOptions, loader: @escaping Loader) {
+        (self.cache, self.requests, self.options) = (cache, requests, options)
         self.loader = loader
+        self.awaited = Atomic(requests.count)
+        self.running = Atomic(requests.count)
     }
 
-    /// Starts the operation in a task of the service.
+    /// Starts the operation in a task of the service, which has admitted it.
     ///
-    /// It runs until all keys are loaded or abandoned.
-    func start() {
-        let outer = LoadPath.current
-        self.cache.service.launch { await self.perform(within: outer) }
+    /// The task begins on this thread, unless the caller may have to go on without the result.
+    func start() async {
+        guard self.options.softTimeout == nil, !Task.isCancelled, self.requests.contains(where: { !$0.isBackground })
+        else { return self.enqueue() }
+        await self.startOnThisThread()
     }
 
-    /// Runs the operation in the current task.
-    func perform(within outer: LoadPath?) async {
-        let path = LoadPath(self.id, within: outer)
-        let observer = LockWait.Observer { for request in self.requests { request.load.lockWaits.add($0) } }
-        await LockWait.$observer.withValue(observer) {
-            await LoadPath.$current.withValue(path) {
-                await withTaskGroup(of: Void.self) { group in
-                    group.addTask { await self.run() }
-                    // After a key is abandoned, its lock is released although the loader may still run.
-                    await self.awaitEnd { group.cancelAll() }
-                }
+    /// Starts the operation on another thread.
+    func enqueue() { self.cache.service.tasks.add(self.job) }
+
+    /// `@concurrent` keeps the loader off the caller's actor.
+    @concurrent
+    private func startOnThisThread() async { self.cache.service.tasks.addImmediately(self.job) }
+
+    private var job: CacheService.Job {
+        CacheService.inContext {
+            await self.perform()
+            self.cache.service.loadEnded()
+        }
+    }
+
+    /// Runs the operation in the current task, and cancels that when all keys that are left have been abandoned.
+    func perform() async {
+        for request in self.requests {
+            request.load.whenComplete {
+                guard self.awaited.subtract(1, ordering: .sequentiallyConsistent).newValue == 0 else { return }
+                if self.running.load(ordering: .sequentiallyConsistent) > 0 { self.work.cancel() }
             }
         }
-    }
-
-    /// Waits until each load has ended or was abandoned, and releases its lock.
-    ///
-    /// Cancels the loader after the last one.
-    private func awaitEnd(_ cancel: () -> Void) async {
-        if self.requests.count == 1 {
-            return await self.requests[0].load.awaitEnd(self.requests[0].lock, onEnd: cancel)
-        }
-        await withDiscardingTaskGroup { group in
-            for request in self.requests { group.addTask { await request.load.awaitEnd(request.lock) } }
-        }
-        cancel()
+        await self.work.run { await self.run() }
     }
 
     // MARK: - The steps
 
     private func run() async {
-        let requests = self.requests.filter { !self.endWithQueuedWrite($0) }
+        let requests = self.cache.writesBehind ? self.requests.filter { !self.endWithQueuedWrite($0) } : self.requests
         guard let tierClient = self.cache.tierClient else { return await self.load(requests.map { Item(request: $0) }) }
-        var (own, named) = self.name(requests, in: tierClient)
+        await self.run(requests, with: tierClient)
+    }
+
+    private func run(_ requests: [LoadRequest], with tierClient: TierClient) async {
+        let (unshared, named) = self.name(requests, in: tierClient)
         defer {
             for item in named {
                 if let name = item.name, let watch = item.watch { tierClient.watches.end(watch, of: name) }
             }
         }
-        let mayUseReplica = self.level == .memory && !requests.contains(where: \.isBackground)
-        let missing = await self.readTier(for: named, in: tierClient, mayUseReplica: mayUseReplica)
-        let (locked, unlocked, heldElsewhere) = await self.lock(missing, in: tierClient)
-        own += unlocked
-        own += await self.readTier(for: locked, in: tierClient)
-        guard !heldElsewhere.isEmpty else { return await self.load(own) }
-        let ready = own
+        let missing = await self.readTier(for: named, in: tierClient, isFirst: true)
+        guard let locks = self.locks, !missing.isEmpty else {
+            return await self.load(unshared + self.readAgain(missing, in: tierClient))
+        }
         await withDiscardingTaskGroup { group in
-            if !ready.isEmpty { group.addTask { await self.load(ready) } }
-            for item in heldElsewhere { group.addTask { await self.waitForOtherProcess(item, in: tierClient) } }
+            // After a key is changed or abandoned, its lock is released although the loader may still run.
+            for item in missing {
+                group.addTaskOnThisThread { [load = item.request.load] in await load.releaseLockAtEnd() }
+            }
+            let (own, heldElsewhere) = await self.lock(missing, in: tierClient, with: locks)
+            for item in heldElsewhere {
+                group.addTask { await self.waitForOtherProcess(item, in: tierClient, with: locks) }
+            }
+            await self.load(unshared + self.readAgain(own, in: tierClient))
         }
     }
 
     /// Ends the load of a key that has a queued write.
-    private func endWithQueuedWrite(_ request: Request) -> Bool {
+    private func endWithQueuedWrite(_ request: LoadRequest) -> Bool {
         guard let content = self.cache.queuedWrite(of: request.key) else { return false }
         self.end(request, with: self.result(.success(content), from: .writeQueue))
         return true
@@ -159,10 +162,10 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Determines the names of the keys in the tier, and watches for changes by other processes from now on.
     ///
     /// - Returns: The keys that cannot be shared, and the others.
-    private func name(_ requests: [Request], in tierClient: Client) -> (unshared: [Item], named: [Item]) {
+    private func name(_ requests: [LoadRequest], in tierClient: TierClient) -> (unshared: [Item], named: [Item]) {
         var (unshared, named): ([Item], [Item]) = ([], [])
         for request in requests {
-            let name = tierClient.keyName(request.key)
+            let name = request.key.name
             if (try? CacheLimits.check([name], in: tierClient.namespace)) == nil {
                 unshared.append(Item(request: request))
             } else {
@@ -175,13 +178,14 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Reads keys from the tier, and ends the loads of those that have a value.
     ///
     /// - Returns: The other keys.
-    private func readTier(for items: [Item], in tierClient: Client, mayUseReplica: Bool = false) async -> [Item] {
+    private func readTier(for items: [Item], in tierClient: TierClient, isFirst: Bool = false) async -> [Item] {
         guard !items.isEmpty else { return [] }
+        let reserves = !isFirst || tierClient.tier.traits.rechecks == nil || self.locks == nil
         let lookups = await tierClient.lookUp(
             items.compactMap(\.name),
-            for: .load(timeout: self.options.hardTimeout),
+            for: .load(timeout: self.options.hardTimeout, reservesMissingKeys: reserves),
             by: self.budget,
-            mayUseReplica: mayUseReplica
+            mayUseReplica: isFirst && self.level == .memory && !items.contains { $0.request.isBackground }
         )
         return zip(items, lookups).compactMap { item, found in
             let lookup = self.limitingAge(found, of: item, in: tierClient)
@@ -192,16 +196,23 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 return nil
             }
             var item = item
-            item.lookup = lookup
+            (item.lookup, item.needsRead) = (lookup, !reserves && lookup.keyState?.version == 0)
             return item
         }
+    }
+
+    /// Reads the keys again that need it, and returns all that are still to be loaded.
+    private func readAgain(_ items: [Item], in tierClient: TierClient) async -> [Item] {
+        guard items.contains(where: \.needsRead) else { return items }
+        return await items.filter { !$0.needsRead } + self.readTier(for: items.filter(\.needsRead), in: tierClient)
     }
 
     /// Makes an entry that was written during a load no older than that load.
     ///
     /// Servers that count whole seconds round ages up. Each process that waited for a short-lived value would otherwise
     /// find it expired, and load it again.
-    private func limitingAge(_ lookup: Client.Lookup, of item: Item, in tierClient: Client) -> Client.Lookup {
+    private func limitingAge(_ lookup: TierClient.Lookup, of item: Item, in tierClient: TierClient) -> TierClient.Lookup
+    {
         let elapsed = self.cache.now - item.request.load.startedAt
         // A much older entry was hidden from the first read, for example on a server that was away.
         guard case .found(var value) = lookup, let before = item.lookup?.keyState?.version,
@@ -214,22 +225,24 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     /// Requests the lock of each key, without waiting for other processes.
     ///
-    /// - Returns: The keys that this process loads with and without a lock, and those whose lock another process has.
-    private func lock(_ items: [Item], in tierClient: Client) async -> (
-        locked: [Item], unlocked: [Item], heldElsewhere: [Item]
+    /// - Returns: The keys that this process loads, with or without a lock, and those whose lock another process has.
+    private func lock(_ items: [Item], in tierClient: TierClient, with locks: GuardedLocks) async -> (
+        own: [Item], heldElsewhere: [Item]
     ) {
-        var (locked, unlocked, heldElsewhere): ([Item], [Item], [Item]) = ([], [], [])
-        guard self.options.coordination == .distributed, let locks = self.cache.service.locks else {
-            return ([], items, [])
-        }
+        var (own, heldElsewhere): ([Item], [Item]) = ([], [])
         let start = self.cache.now
         func outcome(_ item: Item) async -> LockOutcome {
             let span = self.cache.begin(.store, of: [item.request.key])
             defer { span?.end() }
             do {
-                let resource = tierClient.resource(item.name ?? "")
-                let lease = try await locks.tryAcquire(resource, options: tierClient.loadLock, by: self.lockBudget)
-                return lease.map { .lease($0) } ?? .heldElsewhere
+                let (resource, recheck) = (tierClient.resource(item.name ?? ""), self.recheck(of: item, in: tierClient))
+                let lease = try await locks.tryAcquire(
+                    resource,
+                    options: tierClient.loadLock,
+                    by: self.lockBudget,
+                    recheck: recheck
+                )
+                return lease.map { .lease($0, version: recheck?.version) } ?? .heldElsewhere
             } catch {
                 return .unknown(error)
             }
@@ -249,10 +262,22 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 continue
             }
             tierClient.meter.record(.lockWait, since: start)
-            guard let ready = await self.take(outcome, for: item) else { continue }
-            if ready.lease == nil { unlocked.append(ready) } else { locked.append(ready) }
+            if let ready = await self.take(outcome, for: item) { own.append(ready) }
         }
-        return (locked, unlocked, heldElsewhere)
+        return (own, heldElsewhere)
+    }
+
+    /// What may save the second read of a key; `nil` if the first one has failed.
+    private func recheck(of item: Item, in tierClient: TierClient) -> (any TierRecheck)? {
+        guard let seen = item.lookup?.keyState?.version else { return nil }
+        let purpose = TierReadPurpose.load(timeout: self.options.hardTimeout)
+        return tierClient.tier.traits.rechecks?.recheck(
+            of: item.request.key.name,
+            in: tierClient.namespace,
+            seen: seen,
+            for: purpose
+        )
+            ?? TierLockStore.Recheck(seen: seen, since: item.request.load.startedAt, on: self.cache.clock)
     }
 
     /// Applies the outcome of a lock request to a key.
@@ -261,11 +286,19 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private func take(_ outcome: LockOutcome, for item: Item) async -> Item? {
         let request = item.request
         switch outcome {
-        case .lease(let lease):
+        case .lease(let lease, let version):
             var item = item
-            item.lease = lease
+            let supersessions = request.load.supersessions
+            (item.lease, item.needsRead) = (lease, version == nil || supersessions > 0)
+            if !item.needsRead, let version, let lookup = item.lookup {
+                self.cache.count(lookup)
+                if case .nothing(var keyState) = lookup {
+                    keyState.version = version
+                    item.lookup = .nothing(keyState)
+                }
+            }
             // A load that was superseded while it waited for the lock continues only for its callers and the tier.
-            if await request.lock.keep(lease, since: request.load.supersessions),
+            if await request.load.lock?.keep(lease, since: supersessions) == true,
                 !request.load.isSuperseded || request.load.callers > 0
             {
                 return item
@@ -290,28 +323,23 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         // Tokens and stale values are given to loaders of one key only.
         let only = items.count == 1 ? first : nil
         let (cache, loads) = (self.cache, items.map(\.request.load))
-        let deadline = loads.map(\.startedAt).min()?.after(self.options.hardTimeout) ?? cache.now
-        let context = LoadContext<Value>(
-            self.options,
+        let running = RunningLoader(
+            for: loads,
+            of: cache,
+            options: self.options,
             stale: only.flatMap { self.stale($0) },
-            isBackground: items.allSatisfy(\.request.isBackground),
-            fencingToken: only?.lease?.fencingToken,
-            deadline: cache.service.clock.instant(of: deadline),
-            owner: .init(cache: cache) { names, hasInherited in
-                let tags = cache.generations.tags(names)
-                for load in loads { load.carry(tags) }
-                if hasInherited { cache.generations.noteInherited(names) }
-            }
+            fencingToken: only?.lease?.fencingToken
         )
+        let observer = LockWait.Observer { for load in loads { load.lockWaits.add($0) } }
         let generation = cache.generations.current
         for load in loads { load.isCallingLoader.store(true, ordering: .relaxed) }
         let start = cache.now
         let span = cache.begin(.loader, of: items.map(\.request.key))
-        let contents: [Result<Content<Value>, any Error>]
+        let contents: [Result<BoxedContent, any Error>]
         do {
-            contents = try await context.run {
-                try await self.loader(items.map(\.request.key), context).map { .success($0) }
-            }
+            contents = try await LockWait.$observer.withValue(observer) {
+                try await RunningLoader.$current.withValue(running) { try await self.loader(running) }
+            }.map { .success($0) }
         } catch is NotFound {
             contents = items.map { _ in .success(.notFound) }
         } catch {
@@ -319,7 +347,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
         span?.end()
         cache.countLoader(since: start)
-        var settings = context.close()
+        var settings = running.close()
         if loads.allSatisfy(\.isPrefetch) { settings.restrictToGuess() }
         // The tier may know nothing of an invalidation that this cache has from another one.
         let isOutdated =
@@ -341,7 +369,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// Writes loaded values to the tier.
-    private func write(_ results: inout [LoadResult<Value>], of items: [Item], to tierClient: Client) async {
+    private func write(_ results: inout [LoadResult], of items: [Item], to tierClient: TierClient) async {
         var writes: [(index: Int, write: TierWrite)] = []
         for (index, item) in items.enumerated() {
             if let write = self.tierWrite(of: &results[index], for: item, to: tierClient) {
@@ -365,8 +393,8 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Removes the entries of the tier that a read from the source could not replace.
     ///
     /// After a refused write, nobody knows whether the entry is newer than the value, or that of an older load.
-    private func removeUnreplaced(_ results: [LoadResult<Value>], of items: [Item], from tierClient: Client) async {
-        guard self.cache.source?.behind == nil, self.budget.silentSince == nil else { return }
+    private func removeUnreplaced(_ results: [LoadResult], of items: [Item], from tierClient: TierClient) async {
+        guard !self.cache.writesBehind, self.budget.silentSince == nil else { return }
         let unreplaced = zip(items, results).filter { item, result in
             let load = item.request.load
             guard case .success = result.content, result.change == nil, !load.isSuperseded, !load.isComplete else {
@@ -385,10 +413,10 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// Ends the load of a key: updates memory and resumes the callers.
-    private func end(_ request: Request, with result: LoadResult<Value>) {
+    private func end(_ request: LoadRequest, with result: LoadResult) {
         self.cache.service.timers.cancel(request.alarm)
-        LoadCompletion(cache: self.cache, request: request, result: result, now: self.cache.now).run()
-        request.load.stop.wake(.finished)
+        self.running.subtract(1, ordering: .sequentiallyConsistent)
+        LoadCompletion(cache: self.cache, load: request.load, result: result, now: self.cache.now).run()
     }
 
     // MARK: - Keys that another process loads
@@ -396,37 +424,35 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Waits for the process that has the lock of a key.
     ///
     /// Loads the key if that process does not.
-    private func waitForOtherProcess(_ item: Item, in tierClient: Client) async {
+    private func waitForOtherProcess(_ item: Item, in tierClient: TierClient, with locks: GuardedLocks) async {
         let request = item.request
         if request.isBackground, self.hasNoCallers(request) {
             tierClient.meter.record(.lockWait, since: item.lockAskedAt)
             return self.end(request, with: self.result(.failure(CancellationError()), from: .otherProcess))
         }
-        guard let locks = self.cache.service.locks else { return await self.load([item]) }
         request.load.lockWaits.add(.unknown)
         let outcome = await self.cache.measureWait(for: request.key) {
             await self.waitForLockOrValue(for: item, in: tierClient, with: locks)
         }
         tierClient.meter.record(.lockWait, since: item.lockAskedAt)
         guard let ready = await self.take(outcome, for: item) else { return }
-        if ready.lease == nil { return await self.load([ready]) }
-        await self.load(self.readTier(for: [ready], in: tierClient))
+        await self.load(self.readAgain([ready], in: tierClient))
     }
 
     /// Whether a load has no callers.
     ///
     /// If so, no caller joins it from now on.
-    private func hasNoCallers(_ request: Request) -> Bool {
-        self.cache.change(request.hash) { shard, _ in
+    private func hasNoCallers(_ request: LoadRequest) -> Bool {
+        self.cache.access(request.key) { _, table in
             // Joining takes the same lock.
             guard request.load.callers == 0 else { return false }
-            if shard.loadsInFlight[request.key] === request.load { shard.loadsInFlight[request.key] = nil }
+            table.loads.close(request.load)
             return true
         }
     }
 
     /// Waits until the lock of a key is free or the tier has its value, whichever comes first.
-    private func waitForLockOrValue(for item: Item, in tierClient: Client, with locks: GuardedLocks) async
+    private func waitForLockOrValue(for item: Item, in tierClient: TierClient, with locks: GuardedLocks) async
         -> LockOutcome
     {
         let budget = self.lockBudget
@@ -446,7 +472,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 case (_, nil): continue
                 case (nil, let next?): outcome = next
                 // The lock was acquired after all.
-                case (_, .lease(let lease)): _ = await lease.release()
+                case (_, .lease(let lease, _)): _ = await lease.release()
                 default: break
                 }
                 group.cancelAll()
@@ -461,7 +487,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Reads the tier from time to time, because messages may be lost.
     private func awaitValue(
         of item: Item,
-        in tierClient: Client,
+        in tierClient: TierClient,
         with locks: GuardedLocks,
         by lockBudget: TimeoutBudget
     ) async -> LockOutcome? {
@@ -487,6 +513,9 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         return nil
     }
 
+    /// The locks under which one process loads a key for all; a tier can decide on them with a read.
+    private var locks: GuardedLocks? { self.options.coordination == .distributed ? self.cache.service.locks : nil }
+
     /// The timeout budget for the lock service.
     ///
     /// Where a load requires a lock, a tier that does not respond does not shorten it.
@@ -495,21 +524,21 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     // MARK: - Results without a load
 
     private func result(
-        _ content: Result<Content<Value>, any Error>,
-        from source: LoadResult<Value>.Source
-    ) -> LoadResult<Value> {
-        LoadResult(content, settings: LoadContext<Value>.Settings(options: self.options), from: source)
+        _ content: Result<BoxedContent, any Error>,
+        from source: LoadResult.Source
+    ) -> LoadResult {
+        LoadResult(content, settings: LoaderSettings(options: self.options), from: source)
     }
 
     /// The result of a load that the tier or memory can answer; `nil` when the key has to be loaded.
-    private func result(of lookup: Client.Lookup, for request: Request) -> LoadResult<Value>? {
+    private func result(of lookup: TierClient.Lookup, for request: LoadRequest) -> LoadResult? {
         switch lookup {
         case .nothing:
             request.load.withdrawOffer()
             return nil
         case .unreadable:
             request.load.withdrawOffer()
-            guard self.level == .memory, let content = self.cache.reclaim(request.key, hash: request.hash) else {
+            guard self.level == .memory, let content = self.cache.reclaim(request.key) else {
                 return nil
             }
             return self.result(.success(content), from: .reclaimed)
@@ -525,8 +554,8 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             }
         case .unavailable:
             guard !request.isBackground, self.level == .memory else { return nil }
-            guard let content = self.cache.unexpired(request.key, hash: request.hash) else {
-                if let kept = self.cache.keptValue(request.key, hash: request.hash) {
+            guard let content = self.cache.unexpired(request.key) else {
+                if let kept = self.cache.keptValue(request.key) {
                     request.load.offer(kept.stale, until: kept.until)
                 }
                 return nil
@@ -537,7 +566,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// Whether the level of the load allows a value of the tier.
-    private func mayUse(_ lookup: Client.Lookup) -> Bool {
+    private func mayUse(_ lookup: TierClient.Lookup) -> Bool {
         self.level == .memory || self.level == .confirmed && lookup.keyState?.isOfSecondary == false
     }
 
@@ -545,7 +574,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     ///
     /// A refresh ahead of expiry has to replace the entry, unless another process has loaded the key since, or the
     /// entry is not yet due by the options of this load.
-    private func isNewEnough(_ value: TierValue<Value>, for request: Request) -> Bool {
+    private func isNewEnough(_ value: TierValue, for request: LoadRequest) -> Bool {
         guard request.isBackground, !value.content.isNegative, let tierClient = self.cache.tierClient else {
             return true
         }
@@ -556,14 +585,14 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// Provides a stale value of the tier to the callers, for when the load takes too long.
-    private func offer(_ value: TierValue<Value>, to request: Request, lookup: Client.Lookup) {
+    private func offer(_ value: TierValue, to request: LoadRequest, lookup: TierClient.Lookup) {
         let kept = value.metadata.keptFor
         guard value.freshness != .over, let stale = self.stale(Item(request: request, lookup: lookup)) else { return }
         request.load.offer(stale, until: kept == .max ? .max : self.cache.now.after(.nanoseconds(kept - value.age)))
     }
 
     /// An entry of the tier as the result of a load.
-    private func result(of value: TierValue<Value>) -> LoadResult<Value> {
+    private func result(of value: TierValue) -> LoadResult {
         var result = self.result(.success(value.content), from: .tier)
         result.settings.options.tags = Set(value.metadata.tags)
         result.settings.entityTag = value.metadata.entityTag
@@ -575,7 +604,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// The result of a load without the lock service; `nil` when the options allow to load without a lock.
-    private func result(withoutLock error: any Error, for item: Item) -> LoadResult<Value>? {
+    private func result(withoutLock error: any Error, for item: Item) -> LoadResult? {
         guard !Task.isCancelled else { return self.result(.failure(CancellationError()), from: .nowhere) }
         switch self.options.lockOutage {
         case .proceedLocally: break
@@ -598,7 +627,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// The stale entry of the tier, if memory has none.
     ///
     /// No load begins for ``CacheOptions/errorBackoff``.
-    private func keptResult(for item: Item, because reason: CacheEvent.StaleReason) -> LoadResult<Value>? {
+    private func keptResult(for item: Item, because reason: CacheEvent.StaleReason) -> LoadResult? {
         guard self.level == .memory, case .found(let value)? = item.lookup, item.request.stale == nil,
             value.freshness != .over
         else {
@@ -611,11 +640,11 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// The stale value of a key, from memory or the tier.
-    private func stale(_ item: Item) -> LoadContext<Value>.Stale? {
+    private func stale(_ item: Item) -> StaleValue? {
         var inMemory = item.request.stale
         // The lifetime in memory may be shorter than the one that the entry was given.
         if self.options.memoryTimeToLive != nil, self.cache.tierClient != nil { inMemory?.durations = nil }
-        guard case .found(let found)? = item.lookup, case .value(let value) = found.content else { return inMemory }
+        guard case .found(let found)? = item.lookup, found.content.hasValue else { return inMemory }
         if var stale = inMemory {
             // The entry in the tier has the original lifetime.
             if stale.version == found.keyState.version, let durations = found.metadata.durations {
@@ -623,8 +652,8 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             }
             return stale
         }
-        return LoadContext<Value>.Stale(
-            value: value,
+        return StaleValue(
+            content: found.content,
             age: .nanoseconds(found.age),
             entityTag: found.metadata.entityTag,
             tags: found.metadata.tags,
@@ -634,14 +663,14 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// The write of a loaded value to the tier; `nil` when it must not be written.
-    private func tierWrite(of result: inout LoadResult<Value>, for item: Item, to tierClient: Client) -> TierWrite? {
+    private func tierWrite(of result: inout LoadResult, for item: Item, to tierClient: TierClient) -> TierWrite? {
         guard let name = item.name, let lookup = item.lookup else { return nil }
         guard let content = try? result.content.get() else {
             result = self.keptResult(for: item, because: .error) ?? result
             return nil
         }
         // With write-behind, the entry may be a change of another process that the source does not have yet.
-        if self.level == .source, self.cache.source?.behind != nil, case .found(let found) = lookup,
+        if self.level == .source, self.cache.writesBehind, case .found(let found) = lookup,
             found.freshness == .fresh
         {
             result.isOutdated = true
@@ -653,7 +682,7 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
         let load = item.request.load
         // Changes before the lock was acquired are included in what was read and loaded after it.
-        guard item.request.lock.since ?? 0 == load.supersessions else { return nil }
+        guard load.lock?.since ?? 0 == load.supersessions else { return nil }
         let now = self.cache.now
         // The tier may have removed the tombstones of earlier removals by then.
         guard now <= load.startedAt.after(self.options.hardTimeout) else { return nil }
@@ -689,18 +718,25 @@ struct LoadOperation<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 }
 
 /// A key that a ``LoadOperation`` loads.
-struct LoadRequest<Key: Hashable & Sendable, Value: Sendable>: Sendable {
-    let key: Key
-    /// The hash of the key.
-    let hash: UInt64
+final class LoadRequest: Sendable {
     /// The load that the callers wait for.
-    let load: InFlightLoad<Value>
+    let load: InFlightLoad
     /// The stale value, if it may still be served.
-    let stale: LoadContext<Value>.Stale?
-    /// Whether the caller that began the load has returned the present value.
-    let isBackground: Bool
+    let stale: StaleValue?
     /// The timer of the hard timeout.
     let alarm: CacheTimers.ID
-    /// The lock under which one process loads the key.
-    let lock = LoadLock()
+
+    init(load: InFlightLoad, stale: StaleValue?, alarm: CacheTimers.ID) {
+        (self.load, self.stale, self.alarm) = (load, stale, alarm)
+    }
+
+    var key: BoxedKey { self.load.key }
+    var isBackground: Bool { self.load.isBackground }
+}
+
+extension DiscardingTaskGroup {
+    /// Adds a task that runs on this thread until it suspends, where the system allows that.
+    fileprivate mutating func addTaskOnThisThread(_ job: @escaping ServiceTasks.Job) {
+        if #available(macOS 26.0, *) { self.addImmediateTask(operation: job) } else { self.addTask(operation: job) }
+    }
 }

@@ -13,7 +13,7 @@ extension KeyRead {
     private static var waiterPoll: Duration { .seconds(1) }
 
     /// Waits until a load has a result, or waits for a lock that the caller holds.
-    func end(of load: Load, for caller: Int) async -> Load.WaitEnd {
+    func end(of load: InFlightLoad, for caller: Int) async -> InFlightLoad.WaitEnd {
         let (held, outer) = (HeldLocks.current, LockWait.observer)
         guard held != nil || outer != nil else { return await load.wait(caller) }
         let isElsewhere = Wakeup()
@@ -40,34 +40,36 @@ extension KeyRead {
     /// Loads the key in the task of the caller, in place of the load in progress.
     ///
     /// - Returns: The step that gives the caller the result.
-    func loadAsHolder(stale: Stale?) async -> Step {
-        let (cache, key, hash) = (self.cache, self.key, self.hash)
-        let load = Load(
+    func loadAsHolder(stale: StaleValue?) async -> Step {
+        let (cache, key) = (self.cache, self.key)
+        let load = InFlightLoad(
             id: cache.service.nextLoad(),
             generation: cache.generations.current,
             startedAt: cache.now,
             origin: self.origin
         )
         let caller = load.join()
-        cache.change(hash) { shard, removed in
-            shard.supersede(key, removed: &removed)
-            shard.begin(key, load: load)
+        cache.access(key) { entry, table in
+            entry.forgotten = table.loads.supersede(key)
+            table.loads.begin(load)
         }
         // The load that waits for the caller may have the lock of the key.
         var options = self.options
         options.coordination = .process
-        let request = self.request(load, stale: stale, isBackground: false)
-        await LoadOperation(for: cache, id: load.id, requests: [request], options: options) { keys, context in
+        let request = self.request(load, stale: stale)
+        let operation = LoadOperation(for: cache, requests: [request], options: options) { running in
             do {
-                return try await self.loader(keys, context)
+                return try await self.loader(running)
             } catch  where Task.isCancelled {
                 // The cancellation of the holder is no result for other callers, so they read again.
                 load.release(caller, with: .cancelled)
-                cache.change(hash) { shard, _ in _ = shard.abandon(key, load: load) }
+                cache.access(key) { _, table in _ = table.loads.abandon(load) }
                 load.complete(.overdue(CacheError(.deadline, "the caller that ran a load of \(cache.name) has left")))
                 throw error
             }
-        }.perform(within: LoadPath.current)
+        }
+        // A child task, because a load that is abandoned cancels its task.
+        await withDiscardingTaskGroup { $0.addTask { await operation.perform() } }
         return .wait(load, caller: caller, stale: stale)
     }
 }

@@ -2,7 +2,7 @@
 
 import HoldfastCore
 
-/// The entries of a shard of the memory without their keys and values: slots, lifetimes, and eviction.
+/// The entries of a shard of the memory without their keys and values: slots, lifetimes, eviction and loads.
 ///
 /// Separate from ``MemoryShard`` because nothing here depends on the types of the cache, so the compiler makes one copy
 /// of the code without generics. An entry is known by its slot, a small number that is reused.
@@ -90,6 +90,11 @@ struct EntryTable: Sendable {
     /// What happened to keys recently.
     @usableFromInline
     var history = KeyHistory()
+    /// Loads in progress, and recent failures.
+    @usableFromInline
+    var loads = LoadTable()
+    /// The last loads that stored a value.
+    var loadHistory = LoadHistory()
     /// Reads on their way to the policy.
     private var reads: ContiguousArray<Int32> = []
     /// Slots that the last change evicted and that are not cleared yet.
@@ -186,6 +191,12 @@ struct EntryTable: Sendable {
     /// Whether none of an entry's tags was invalidated after a generation.
     @usableFromInline
     func admits(_ slot: Int32, generation: UInt64) -> Bool { self.details[Int(slot)].tags?.admits(generation) ?? true }
+
+    /// Whether an entry is the result of another function with `@Cached`.
+    @usableFromInline
+    func conflicts(_ slot: Int32, with function: FunctionFingerprint) -> Bool {
+        self.slots[Int(slot)].hasDetails && function.conflict(with: self.details[Int(slot)].entityTag) != nil
+    }
 
     // MARK: - Reading
 

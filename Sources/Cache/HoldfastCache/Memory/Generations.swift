@@ -156,9 +156,10 @@ final class Generations: Sendable {
     ///   - keyText: The text of the key; `nil` if it has none.
     ///   - tags: The tags of the value.
     /// - Returns: Whether nothing that concerns the value was invalidated since.
-    func admits(_ generation: UInt64, keyText: String?, tags: TagSet?) -> Bool {
+    func admits(_ generation: UInt64, keyText: @autoclosure () -> String?, tags: TagSet?) -> Bool {
         if let tags, !tags.admits(generation) { return false }
         if self.current == generation { return true }
+        let keyText = keyText()
         return self.state.withLock { state in
             guard generation >= state.all, generation >= state.forgotten else { return false }
             guard let keyText else { return true }

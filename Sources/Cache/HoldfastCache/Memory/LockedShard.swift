@@ -37,7 +37,7 @@ final class LockedShard<Key: Hashable & Sendable, Value: Sendable>: @unchecked S
     ///   - key: The key.
     ///   - hash: The hash of the key.
     ///   - revalidateBelow: See ``Generations``.
-    ///   - countsMisses: Whether to count a miss, because the caller does not look any further.
+    ///   - reader: The call that reads.
     ///   - now: The current time, read only if the entry expires.
     /// - Returns: The value, a miss, or the request to read with exclusive access.
     @inlinable
@@ -46,7 +46,7 @@ final class LockedShard<Key: Hashable & Sendable, Value: Sendable>: @unchecked S
         _ key: Key,
         hash: UInt64,
         revalidateBelow: UInt64,
-        countsMisses: Bool,
+        by reader: FastReader,
         now: () -> Int64
     ) -> Shard.FastRead {
         var isFull = false
@@ -55,16 +55,34 @@ final class LockedShard<Key: Hashable & Sendable, Value: Sendable>: @unchecked S
                 key,
                 hash: hash,
                 revalidateBelow: revalidateBelow,
+                of: reader.function,
                 now: now
             )
             switch result {
             case .hit: isFull = stripe.pointee.hit(slot)
-            case .miss: if countsMisses { stripe.pointee.misses &+= 1 }
+            case .miss: if reader.countsMisses { stripe.pointee.misses &+= 1 }
             case .slowPath: break
             }
             return result
         }
         if isFull { self.withLock { $0.table.flushFullBuffer() } }
         return result
+    }
+}
+
+/// The kind of call that makes a fast read.
+@usableFromInline
+struct FastReader {
+    /// Whether to count a miss, because the caller does not look any further.
+    @usableFromInline
+    let countsMisses: Bool
+    /// The function with `@Cached` that reads.
+    @usableFromInline
+    let function: FunctionFingerprint?
+
+    @inlinable
+    init(countsMisses: Bool, function: FunctionFingerprint? = nil) {
+        self.countsMisses = countsMisses
+        self.function = function
     }
 }

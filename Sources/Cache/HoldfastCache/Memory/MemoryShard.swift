@@ -8,35 +8,10 @@ import HoldfastCore
 /// `==`, `hash` and `cacheKey` of a key.
 @usableFromInline
 struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendable {
-    /// An entry that a read has found.
-    @usableFromInline
-    struct Found: Sendable {
-        let content: Content<Value>
-        let freshness: MemoryFreshness
-        let record: MemoryRecord
-        /// The invalidation generation up to which the entry is valid.
-        let generation: UInt64
-    }
-
-    /// The maximum number of failures that are remembered.
-    private static var maximumFailures: Int { 4096 }
-
     @usableFromInline
     var table: EntryTable
     @usableFromInline
     var entries: ContiguousArray<MemoryEntry<Key, Value>?> = []
-    /// Loads in progress that new callers may join.
-    @usableFromInline
-    var loadsInFlight: [Key: InFlightLoad<Value>] = [:]
-    /// Abandoned loads that still run.
-    @usableFromInline
-    private(set) var abandoned: [Key: [InFlightLoad<Value>]] = [:]
-    /// Loads of keys that are not equal to themselves, such as one with a NaN, and whether they were abandoned.
-    ///
-    /// No dictionary finds such a key, so no caller joins its load and its value is not stored.
-    private var unindexedLoads: [(load: InFlightLoad<Value>, isAbandoned: Bool)] = []
-    /// The last loads that stored a value.
-    var loads = LoadHistory()
     /// Whether fast reads are off, because reads are counted by groups of keys.
     @usableFromInline
     let usesSlowPathOnly: Bool
@@ -45,22 +20,6 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
     /// Such hits are counted separately, which a fast read cannot do.
     @usableFromInline
     let isOptional = Content<Value>.isOptional
-    /// Keys whose last load failed and that have no stale value.
-    @usableFromInline
-    var failures: [Key: Failure] = [:]
-    /// An error that is remembered.
-    @usableFromInline
-    struct Failure: Sendable {
-        let error: any Error
-        let until: Int64
-        /// The entity tag, the tags and the invalidation generation of the load.
-        let entityTag: String?
-        let tags: TagSet?
-        let generation: UInt64
-
-        /// Whether callers get the error: not after an invalidation, which may have removed its cause.
-        func applies(at now: Int64) -> Bool { now < self.until && self.tags?.admits(self.generation) ?? true }
-    }
 
     /// Creates a shard.
     ///
@@ -87,21 +46,11 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
     var weight: Int { self.table.weight }
     /// Counts of reads and removals.
     var counts: MemoryCounts {
-        get {
-            var counts = self.table.counts
-            let quick = self.table.readerLock.counts
-            counts.hits &+= quick.hits
-            counts.misses &+= quick.misses
-            return counts
-        }
-        _modify { yield &self.table.counts }
-    }
-
-    /// What happened to keys recently.
-    @inlinable
-    var history: KeyHistory {
-        _read { yield self.table.history }
-        _modify { yield &self.table.history }
+        var counts = self.table.counts
+        let quick = self.table.readerLock.counts
+        counts.hits &+= quick.hits
+        counts.misses &+= quick.misses
+        return counts
     }
 
     // MARK: - Reading
@@ -142,7 +91,13 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
     /// - Returns: The result, and the slot of the entry.
     @inlinable
     @inline(__always)
-    func fastRead(_ key: Key, hash: UInt64, revalidateBelow: UInt64, now: () -> Int64) -> (FastRead, slot: Int32) {
+    func fastRead(
+        _ key: Key,
+        hash: UInt64,
+        revalidateBelow: UInt64,
+        of function: FunctionFingerprint?,
+        now: () -> Int64
+    ) -> (FastRead, slot: Int32) {
         let slot = self.slot(of: key, hash: hash)
         if slot < 0 { return (.miss, slot) }
         let result: FastRead = self.withEntry(in: slot) { entry in
@@ -152,39 +107,11 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
             if entry.pointee.isTagged, !self.table.admits(slot, generation: generation) || RunningLoader.exists {
                 return .slowPath
             }
+            if let function, self.table.conflicts(slot, with: function) { return .slowPath }
             guard case .value(let value) = entry.pointee.content else { return .slowPath }
             return .hit(value)
         }
         return (result, slot)
-    }
-
-    /// Reads the entry of a key, and records the read for eviction.
-    mutating func read(
-        _ key: Key,
-        hash: UInt64,
-        now: Int64,
-        revalidateBelow: UInt64,
-        removed: inout Removals<Key, Value>
-    ) -> Found? {
-        let slot = self.slot(of: key, hash: hash)
-        guard slot >= 0, let entry = self.entries[Int(slot)] else { return nil }
-        let record = self.table.record(slot)
-        if let end = record.end(since: entry.generation, at: now) {
-            self.take(slot, event: end, removed: &removed)
-            return nil
-        }
-        let freshness = record.freshness(at: now, using: &self.table.generator)
-        if record.lifetime.idle != .max, freshness == .fresh || freshness == .refreshing {
-            _ = self.table.extend(slot) { $0.readAt = now }
-        }
-        self.table.touch(slot)
-        let needsRevalidation = entry.generation < revalidateBelow
-        return Found(
-            content: entry.content,
-            freshness: needsRevalidation ? .needsRevalidation : freshness,
-            record: record,
-            generation: entry.generation
-        )
     }
 
     /// Returns the entry of a key without recording a read.
@@ -194,89 +121,76 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         return (entry, self.table.record(slot))
     }
 
+    // MARK: - Access without types
+
+    /// Gives a closure the entry of a key, and makes the change that it asks for.
+    mutating func access(
+        _ boxed: BoxedKey,
+        by access: inout EntryAccess,
+        removed: inout Removals<Key, Value>,
+        body: (inout EntryAccess, inout EntryTable) -> Void
+    ) {
+        let key = boxed.unboxed(as: Key.self)
+        let slot = self.slot(of: key, hash: boxed.hash)
+        if slot >= 0 { access.present = self.copy(of: slot) }
+        body(&access, &self.table)
+        guard let edit = access.edit else { return }
+        if case .store(let content, let attributes) = edit {
+            self.store(key, hash: boxed.hash, content: Content(content), attributes: attributes, removed: &removed)
+        } else if slot >= 0 {
+            self.apply(edit, to: slot, removed: &removed)
+        }
+    }
+
+    // Not inlined, because a generic function looks up all its types at its start.
+    @inline(never)
+    private func copy(of slot: Int32) -> FoundEntry {
+        self.withEntry(in: slot) {
+            let content = $0.pointee.content.boxed(isOptional: self.isOptional)
+            return FoundEntry(
+                content: content,
+                record: self.table.record(slot),
+                generation: $0.pointee.generation,
+                slot: slot
+            )
+        }
+    }
+
+    @inline(never)
+    private mutating func apply(_ edit: EntryAccess.Edit, to slot: Int32, removed: inout Removals<Key, Value>) {
+        switch edit {
+        case .store: break
+        case .remove(let event): self.take(slot, event: event, removed: &removed)
+        case .confirm(let generation): self.entries[Int(slot)]?.generation = generation
+        case .setLifetime(let lifetime):
+            let until = self.table.extend(slot) { $0.lifetime = lifetime }
+            let isNothing = self.isOptional && self.entries[Int(slot)]?.content.isNegative ?? false
+            self.entries[Int(slot)]?.fastReadUntil = self.usesSlowPathOnly || isNothing ? 0 : until
+        }
+    }
+
     // MARK: - Loads
-
-    /// All loads in progress that were not abandoned.
-    var allLoads: [InFlightLoad<Value>] {
-        self.loadsInFlight.values + self.unindexedLoads.filter { !$0.isAbandoned }.map(\.load)
-    }
-
-    /// The number of loads and failures that are remembered.
-    var remembered: Int {
-        self.loadsInFlight.count + self.abandoned.count + self.unindexedLoads.count + self.failures.count
-    }
-
-    /// Adds a load that others may join.
-    mutating func begin(_ key: Key, load: InFlightLoad<Value>) {
-        if key == key { self.loadsInFlight[key] = load } else { self.unindexedLoads.append((load, false)) }
-    }
 
     /// Prevents loads of a key in progress from being stored and joined.
     @inlinable
-    mutating func supersede(_ key: Key, removed: inout Removals<Key, Value>) {
-        if !self.failures.isEmpty { self.forgetFailure(of: key, removed: &removed) }
-        if !self.loadsInFlight.isEmpty || !self.abandoned.isEmpty { self.supersedeLoads(of: key) }
+    mutating func supersede(_ key: Key, hash: UInt64, removed: inout Removals<Key, Value>) {
+        if !self.table.loads.isEmpty { self.supersedeLoads(of: key, hash: hash, removed: &removed) }
     }
 
     @usableFromInline
-    mutating func supersedeLoads(of key: Key) {
-        self.loadsInFlight.removeValue(forKey: key)?.supersede()
-        for load in self.abandoned[key] ?? [] { load.supersede() }
+    mutating func supersedeLoads(of key: Key, hash: UInt64, removed: inout Removals<Key, Value>) {
+        if let failure = self.table.loads.supersede(BoxedKey(key, hash: hash)) { removed.append([failure]) }
     }
 
     /// Prevents all loads in progress from being stored and joined.
     mutating func supersedeAll(removed: inout Removals<Key, Value>) {
-        removed.failures += self.failures.map { ($0.key, $0.value.error) }
-        self.failures = [:]
-        for load in self.loadsInFlight.values { load.supersede() }
-        for load in self.abandoned.values.joined() { load.supersede() }
-        self.loadsInFlight = [:]
-    }
-
-    /// Abandons a load: it may still run, but no caller joins it.
-    ///
-    /// - Returns: Whether it was in progress.
-    mutating func abandon(_ key: Key, load: InFlightLoad<Value>) -> Bool {
-        if let index = self.unindexedLoads.firstIndex(where: { $0.load === load }) {
-            defer { self.unindexedLoads[index].isAbandoned = true }
-            return !self.unindexedLoads[index].isAbandoned
-        }
-        guard !load.hasEnded, !(self.abandoned[key] ?? []).contains(where: { $0 === load }) else { return false }
-        if self.loadsInFlight[key] === load { self.loadsInFlight[key] = nil }
-        self.abandoned[key, default: []].append(load)
-        return true
-    }
-
-    /// Removes a load that has ended.
-    ///
-    /// - Returns: Whether it had been abandoned.
-    mutating func end(_ key: Key, load: InFlightLoad<Value>) -> Bool {
-        load.end()
-        if let index = self.unindexedLoads.firstIndex(where: { $0.load === load }) {
-            return self.unindexedLoads.remove(at: index).isAbandoned
-        }
-        if self.loadsInFlight[key] === load { self.loadsInFlight[key] = nil }
-        guard let others = self.abandoned[key], let index = others.firstIndex(where: { $0 === load }) else {
-            return false
-        }
-        self.abandoned[key]?.remove(at: index)
-        if others.count == 1 { self.abandoned[key] = nil }
-        return true
-    }
-
-    /// Remembers the error of a load.
-    mutating func fail(_ key: Key, with failure: Failure, removed: inout Removals<Key, Value>) {
-        self.forgetFailure(of: key, removed: &removed)
-        // The limit bounds memory when callers ask for many keys that cannot be loaded.
-        guard self.failures.count < Self.maximumFailures, key == key else { return }
-        self.failures[key] = failure
+        removed.append(self.table.loads.forgetFailures(endedBy: .max))
+        for load in self.table.loads.closeAll() { load.supersede() }
     }
 
     @usableFromInline
-    mutating func forgetFailure(of key: Key, removed: inout Removals<Key, Value>) {
-        guard let index = self.failures.index(forKey: key) else { return }
-        let (key, failure) = self.failures.remove(at: index)
-        removed.failures.append((key, failure.error))
+    mutating func forgetFailure(of key: Key, hash: UInt64, removed: inout Removals<Key, Value>) {
+        if let failure = self.table.loads.forgetFailure(of: BoxedKey(key, hash: hash)) { removed.append([failure]) }
     }
 
     /// The lifetime of an entry that is stored now.
@@ -307,7 +221,7 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         attributes: EntryTable.Attributes,
         removed: inout Removals<Key, Value>
     ) {
-        if !self.failures.isEmpty { self.forgetFailure(of: key, removed: &removed) }
+        if self.table.loads.hasFailures { self.forgetFailure(of: key, hash: hash, removed: &removed) }
         let needsSlowPath = self.usesSlowPathOnly || self.isOptional && content.isNegative
         let entry = MemoryEntry(
             key: key,
@@ -332,24 +246,6 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         }
     }
 
-    /// Changes the lifetime of an entry.
-    mutating func extend(_ key: Key, hash: UInt64, change: (inout MemoryRecord) -> Void) {
-        let slot = self.slot(of: key, hash: hash)
-        guard slot >= 0 else { return }
-        let times = self.table.extend(slot, change: change)
-        let isNothing = self.isOptional && self.entries[Int(slot)]?.content.isNegative ?? false
-        self.entries[Int(slot)]?.fastReadUntil = self.usesSlowPathOnly || isNothing ? 0 : times
-    }
-
-    /// Records that an entry is valid up to an invalidation generation.
-    mutating func confirm(_ key: Key, hash: UInt64, version: UInt64, generation: UInt64) {
-        let slot = self.slot(of: key, hash: hash)
-        guard slot >= 0, self.table.record(slot).version == version else { return }
-        if let old = self.entries[Int(slot)]?.generation, old < generation {
-            self.entries[Int(slot)]?.generation = generation
-        }
-    }
-
     /// Sets all versions to the lowest one.
     mutating func forgetVersions() { self.table.forgetVersions() }
 
@@ -365,21 +261,8 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         if slot >= 0 { self.take(slot, event: event, removed: &removed) }
     }
 
-    /// Removes the entry of a key if it is older than an invalidation.
-    mutating func remove(
-        _ key: Key,
-        hash: UInt64,
-        olderThan generation: UInt64,
-        event: KeyHistory.Event,
-        removed: inout Removals<Key, Value>
-    ) {
-        let slot = self.slot(of: key, hash: hash)
-        guard slot >= 0, let entry = self.entries[Int(slot)], entry.generation < generation else { return }
-        self.take(slot, event: event, removed: &removed)
-    }
-
     /// The keys of entries, loads in progress and failures, in no order and possibly repeated.
-    var keys: [Key] { self.entries.compactMap { $0?.key } + self.loadsInFlight.keys + self.failures.keys }
+    var keys: [Key] { self.entries.compactMap { $0?.key } + self.table.loads.keys.map { $0.unboxed(as: Key.self) } }
 
     /// Removes all entries.
     mutating func removeAll(_ event: KeyHistory.Event, removed: inout Removals<Key, Value>) {
@@ -390,9 +273,7 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
 
     /// Removes expired entries.
     mutating func expire(now: Int64, removed: inout Removals<Key, Value>) {
-        for (key, failure) in self.failures where failure.until <= now {
-            self.forgetFailure(of: key, removed: &removed)
-        }
+        removed.append(self.table.loads.forgetFailures(endedBy: now))
         self.table.expire(now: now)
         while let victim = self.table.nextVictim() {
             self.clear(victim, event: .init(.expired, at: self.table.deadline(victim)), removed: &removed)

@@ -147,7 +147,10 @@ package struct TierEditor: Sendable {
         }
         let writes = try zip(drafts, conditions).compactMap { draft, condition in
             try condition.map {
-                Change.Entry(key: draft.key, write: try self.write(draft, as: format, generation: generation, if: $0))
+                TierChange.Entry(
+                    key: BoxedKey(named: draft.key),
+                    write: try self.write(draft, as: format, generation: generation, if: $0)
+                )
             }
         }
         var written: ArraySlice<UInt64?>
@@ -188,7 +191,7 @@ package struct TierEditor: Sendable {
     /// - Throws: ``CacheError``; any of the keys may have been removed then.
     @discardableResult
     package func remove(_ keys: [String]) async throws -> [UInt64] {
-        let versions = try await self.make { try await $0.remove(keys) }
+        let versions = try await self.make { try await $0.remove(keys.map(BoxedKey.init(named:))) }
         try await self.tell()
         return versions
     }
@@ -271,7 +274,9 @@ package struct TierEditor: Sendable {
             (envelope.freshFor, envelope.revalidateFor, envelope.keptFor) =
                 (metadata.freshFor, metadata.revalidateFor, metadata.keptFor)
             let write = TierWrite(envelope, for: key, in: self.namespace, of: self.tier, if: .version(found.version))
-            let versions = try await self.make { try await $0.write([.init(key: key, write: write, isExpiry: true)]) }
+            let versions = try await self.make {
+                try await $0.write([.init(key: BoxedKey(named: key), write: write, isExpiry: true)])
+            }
             guard case let version?? = versions.first else { return nil }
             try await self.tell()
             return .stale(version: version)
@@ -292,8 +297,6 @@ package struct TierEditor: Sendable {
         try await self.tell()
         return generation
     }
-
-    private typealias Change = TierChange<String, Never>
 
     /// Goes straight to the tier, and keeps the messages until the editor sends them.
     private final class Route: TierRoute {
@@ -316,9 +319,9 @@ package struct TierEditor: Sendable {
     }
 
     /// Changes the tier, and notifies services before it throws, because the tier may have the change.
-    private func make<Result>(_ call: (Change) async throws -> Result) async throws -> Result {
+    private func make<Result>(_ call: (TierChange) async throws -> Result) async throws -> Result {
         do {
-            return try await call(Change(on: self.route))
+            return try await call(TierChange(on: self.route))
         } catch {
             _ = try await self.publish()
             throw error

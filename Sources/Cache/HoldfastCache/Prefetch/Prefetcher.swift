@@ -83,7 +83,7 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
             self.loads.subtract(1, ordering: .relaxed)
             return
         }
-        self.cache.service.perform {
+        self.cache.service.tasks.add {
             defer { self.loads.subtract(1, ordering: .relaxed) }
             // No caller waits for the error; a caller that needs the key loads it again.
             let found = try? await AccessContext.$isPrefetch.withValue(true) {

@@ -135,7 +135,7 @@ extension Cache {
     func stateForOperators() -> ProcessReport.CacheState {
         let figures = CacheFigures(self.statistics())
         var state = ProcessReport.CacheState(name: self.name, shared: self.tierClient != nil, figures: figures)
-        guard let keyName = self.tierClient?.keyName else { return state }
+        guard self.isShared, let keyName = self.keyName else { return state }
         let sample = self.access.continueHotKeys()
         state.sampled = UInt32(clamping: sample.reads)
         state.hot = sample.keys.counts.filter { $0.value > 1 && $0.value * 100 >= sample.reads }

@@ -55,12 +55,18 @@ final class GuardedLocks: Sendable {
     ///   - options: The lease and the label.
     ///   - budget: The timeout budget of the load; `nil` for other callers, who wait for the response. A lock that is
     ///     acquired after the load has stopped waiting is released.
+    ///   - recheck: Goes with the request.
     /// - Returns: The lock; `nil` if another owner has it.
     /// - Throws: `LockError`, or `CancellationError`.
-    func tryAcquire(_ resource: Resource, options: LockOptions, by budget: TimeoutBudget? = nil) async throws -> Lease?
-    {
+    func tryAcquire(
+        _ resource: Resource,
+        options: LockOptions,
+        by budget: TimeoutBudget? = nil,
+        recheck: (any TierRecheck)? = nil
+    ) async throws -> Lease? {
         try await self.gate.ask(by: budget, within: self.limit) {
-            try await self.locks.tryAcquire(resource, options: options)
+            guard let recheck else { return try await self.locks.tryAcquire(resource, options: options) }
+            return try await recheck.accompany { try await self.locks.tryAcquire(resource, options: options) }
         } late: {
             _ = await $0?.release()
         }
@@ -74,7 +80,7 @@ final class GuardedLocks: Sendable {
     /// - Parameters:
     ///   - resource: The resource.
     ///   - options: The lease and the label.
-    ///   - budget: As for ``tryAcquire(_:options:by:)``. A cancelled load does not wait until its request is withdrawn.
+    ///   - budget: As for ``tryAcquire(_:options:by:recheck:)``. A cancelled load does not wait until its request is withdrawn.
     /// - Returns: The lock.
     /// - Throws: `LockError`, or `CancellationError`.
     func acquire(_ resource: Resource, options: LockOptions, by budget: TimeoutBudget? = nil) async throws -> Lease {

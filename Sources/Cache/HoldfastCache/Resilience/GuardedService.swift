@@ -10,8 +10,8 @@ final class GuardedService: Sendable {
     struct Host: Sendable {
         let clock: CacheClock
         let timers: CacheTimers
-        /// Runs a closure in a task of the cache service.
-        let launch: @Sendable (@escaping @Sendable () async -> Void) -> Void
+        /// Runs a closure in a task of the cache service, which may begin on this thread.
+        let launch: @Sendable (@escaping ServiceTasks.Job) -> Void
     }
 
     /// How long a load waits for a call that tries the service, in nanoseconds.
@@ -156,23 +156,18 @@ final class GuardedService: Sendable {
         call: @escaping @Sendable () async throws -> Answer,
         late: @escaping @Sendable (Answer) async -> Void
     ) async throws -> Answer {
-        let (reply, ended, stop) = (CallReply<Result<Answer, any Error>>(), Wakeup(), Wakeup())
+        let (reply, ended, work) = (CallReply<Result<Answer, any Error>>(), Wakeup(), GuardedWork())
         let (start, timers) = (self.host.clock.now, self.host.timers)
         self.host.launch {
-            await withDiscardingTaskGroup { group in
-                group.addTask {
-                    do {
-                        let answer = try await self.callDirectly(by: budget, call: call)
-                        if !reply.put(.success(answer)) { await late(answer) }
-                    } catch {
-                        _ = reply.put(.failure(error))
-                    }
-                    ended.wake(.finished)
-                    stop.wake(.finished)
+            do {
+                try await work.run {
+                    let answer = try await self.callDirectly(by: budget, call: call)
+                    if !reply.put(.success(answer)) { await late(answer) }
                 }
-                _ = await stop.wait()
-                group.cancelAll()
+            } catch {
+                _ = reply.put(.failure(error))
             }
+            ended.wake(.finished)
         }
         var reasons = await timers.wait(for: ended, until: limit.map { start.after(nanoseconds: $0) })
         if reasons == .timer, let limit, (self.host.clock.now - start) / 2 > limit {
@@ -181,7 +176,7 @@ final class GuardedService: Sendable {
         }
         if let result = reply.take() { return try result.get() }
         if reasons.contains(.cancelled) {
-            stop.wake(.stopped)
+            work.cancel()
             throw CancellationError()
         }
         let error = self.rejection()

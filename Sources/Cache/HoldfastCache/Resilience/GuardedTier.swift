@@ -29,6 +29,8 @@ final class GuardedTier: Sendable {
     let profiler: TimeProfiler
     private let clock: CacheClock
     private let retries: RetryPolicy
+    /// How long a call is retried, in nanoseconds; one that has timed out is not.
+    private let retryTime: Int64
     private let gate: GuardedService
     private let errors = Mutex(Errors())
     /// Woken when the breaker opens.
@@ -52,6 +54,7 @@ final class GuardedTier: Sendable {
         self.profiler = host.timers.profiler
         self.clock = host.clock
         self.retries = retries
+        self.retryTime = min(retries.within, (tier.timeout ?? .seconds(60)) / 2).nanoseconds
         let (name, opened) = (tier.name, Wakeup())
         self.opened = opened
         self.gate = GuardedService(
@@ -161,8 +164,7 @@ final class GuardedTier: Sendable {
         _ repetitions: Int,
         call: (any CacheTier) async throws -> Answer
     ) async throws -> Answer {
-        // Calls that timed out are not retried.
-        let end = self.clock.now.after(min(self.retries.within, (self.tier.timeout ?? .seconds(60)) / 2))
+        let end = self.clock.now.after(nanoseconds: self.retryTime)
         return try await RetrySchedule(base: self.retries.shortestPause, cap: self.retries.longestPause).retrying(
             attempts: repetitions + 1,
             immediate: 1,

@@ -39,7 +39,7 @@ extension CacheService {
         configure(&configuration)
         try configuration.validate()
         try Self.check(name)
-        guard configuration.options.consistency != .confirmed else { throw BusPeers<Key>.cannotConfirm }
+        guard configuration.options.consistency != .confirmed else { throw CacheError.cannotConfirm }
         guard configuration.writing == nil else {
             throw CacheError(
                 .invalidArgument,
@@ -56,11 +56,6 @@ extension CacheService {
 /// Without a tier there are no versions: every message is newer than what its receiver has.
 @usableFromInline
 final class BusPeers<Key: Hashable & Sendable>: Sendable {
-    /// The error of a read at the level `confirmed`.
-    static var cannotConfirm: CacheError {
-        CacheError(.invalidArgument, "a broadcast cache has no tier that could confirm a value; use memory or source")
-    }
-
     /// The version in all messages; the one above it stands for a change that has failed.
     private static var version: UInt64 { .max - 1 }
 
@@ -104,10 +99,10 @@ extension Cache {
     /// Applies a change by another process to a broadcast cache.
     func receive(_ change: BusMessage.Change, from peers: BusPeers<Key>) {
         switch change {
-        case .changed(let name, _): if let key = peers.keyNamed(name) { self.drop(key, olderThan: .max) }
-        case .expired(let name, _): if let key = peers.keyNamed(name) { self.expire(key, olderThan: .max) }
+        case .changed(let name, _): if let key = peers.keyNamed(name) { self.drop(self.box(key), olderThan: .max) }
+        case .expired(let name, _): if let key = peers.keyNamed(name) { self.expire(self.box(key), olderThan: .max) }
         case .invalidated(let scope, _):
-            self.invalidate(scope, generation: .max, from: .message, keyName: peers.keyName)
+            self.invalidate(scope, generation: .max, from: .message)
         case .refreshed, .unknown: break
         }
     }
@@ -121,5 +116,12 @@ extension Cache {
         self.generations.requireRevalidation()
         let now = self.now
         self.changeAll { $0.removeAll(.init(.elsewhere, at: now), removed: &$1) }
+    }
+}
+
+extension CacheError {
+    /// The error of a read at the level `confirmed`.
+    static var cannotConfirm: CacheError {
+        CacheError(.invalidArgument, "a broadcast cache has no tier that could confirm a value; use memory or source")
     }
 }

@@ -99,7 +99,7 @@ final class InvalidationRecovery: TierRoute {
     private func attempt() async {
         let areConfirmed = await self.pending.areConfirmed()
         self.change { $0.conclude(areConfirmed: areConfirmed) }
-        var change = TierChange<String, Never>(on: self, recovery: self)
+        var change = TierChange(on: self, recovery: self)
         change.onFailure = .ignore
         let pending = self.state.withLock { state in
             state.attempts.begun += 1
@@ -118,11 +118,15 @@ final class InvalidationRecovery: TierRoute {
     }
 
     /// Repeats an invalidation or removals, and returns whether further calls are worth trying.
-    private func repeating(_ scope: InvalidationScope?, keys: [String], by change: TierChange<String, Never>) async
+    private func repeating(_ scope: InvalidationScope?, keys: [String], by change: TierChange) async
         -> Bool
     {
         do {
-            if let scope { try await change.invalidate(scope) } else { try await change.remove(keys) }
+            if let scope {
+                try await change.invalidate(scope)
+            } else {
+                try await change.remove(keys.map(BoxedKey.init(named:)))
+            }
             return true
         } catch {
             guard !Task.isCancelled else { return false }
@@ -134,7 +138,7 @@ final class InvalidationRecovery: TierRoute {
             let held = failure?.unconfirmed.flatMap { $0.receipts.isEmpty ? nil : $0 }
             self.change(after: error) { if let held { $0.hold(held, scope: scope) } }
             if held != nil, let scope { change.commit(.invalidated(scope, generation: .max), of: nil) }
-            for key in held?.keys ?? [] { change.commit(.changed(key: key, version: .max), of: key) }
+            for key in held?.keys ?? [] { change.commit(.changed(key: key, version: .max), of: BoxedKey(named: key)) }
             return failure?.isTierOutage != true
         }
     }

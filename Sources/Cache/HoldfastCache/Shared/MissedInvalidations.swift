@@ -38,7 +38,7 @@ extension Cache {
     }
 
     /// Searches after each loss of messages, until the task is cancelled.
-    func searchMissedInvalidations(in tierClient: TierClient<Key, Value>) async {
+    func searchMissedInvalidations(in tierClient: TierClient) async {
         while await !tierClient.missed.wakeup.wait().contains(.cancelled) {
             let losses = tierClient.missed.losses.withLock { $0.known }
             let isComplete = try? await CacheLimits.pausesOfRecovery.retrying(
@@ -58,7 +58,7 @@ extension Cache {
     }
 
     /// - Returns: Whether all of them are known.
-    private func applyMissedInvalidations(in tierClient: TierClient<Key, Value>) async throws -> Bool {
+    private func applyMissedInvalidations(in tierClient: TierClient) async throws -> Bool {
         guard let tags = self.dependents.tagsInTiers() else { return false }
         guard !tags.isEmpty else { return true }
         let (namespace, first) = (tierClient.namespace, tierClient.missed.first.withLock { $0 })
@@ -74,7 +74,7 @@ extension Cache {
                 tag == self.service.sourceTag
                 ? view.marks.all : UnicodeNormalization.forms(tag).map(view.generation).max() ?? 0
             guard generation > max(first, self.generations.applied(of: tag)) else { continue }
-            self.invalidate(.tag(tag), generation: generation, from: .message, keyName: tierClient.keyName)
+            self.invalidate(.tag(tag), generation: generation, from: .message)
         }
         return true
     }

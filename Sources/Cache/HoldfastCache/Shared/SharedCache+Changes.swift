@@ -31,16 +31,18 @@ extension SharedCache {
     func store(_ content: Content<Value>, for key: Key, options: CacheOptions, purpose: TierWrite.Purpose) async throws
         -> UInt64
     {
-        let name = self.tierClient.keyName(key)
+        let name = key.name
         // A tier that has switched to another store refuses the write, because that one does not know the generation.
         for _ in 0..<CacheLimits.maximumSwitchAttempts {
             let change = self.beginChange()
-            let generation = try await change.step(for: [key]) { try await self.tierClient.read([name]).marks.current }
+            let generation = try await change.step(for: [self.memory.box(key)]) {
+                try await self.tierClient.read([name]).marks.current
+            }
             var entry = try self.entry(content, for: key, options: options, generation: generation, by: change)
             entry.write.purpose = purpose
             if case let version?? = try await change.write([entry]).first { return version }
         }
-        return try await self.beginChange().step(for: [key]) {
+        return try await self.beginChange().step(for: [self.memory.box(key)]) {
             throw CacheError(.tierUnavailable, "the shared tier switched to another store during each attempt")
         }
     }
@@ -72,7 +74,7 @@ extension SharedCache {
         return try await CacheLimits.pausesBetweenAttempts.untilWritten(on: self.memory.service.clock.sleeper) {
             () -> Value?? in
             var change = self.beginChange()
-            let lookup = await self.tierClient.lookUp(self.tierClient.keyName(key))
+            let lookup = await self.tierClient.lookUp(key.name)
             if case .unavailable(let error) = lookup { throw error }
             guard self.tierClient.mayReplace(lookup) else {
                 throw CacheError(
@@ -80,22 +82,24 @@ extension SharedCache {
                     "the entry is not of type \(Value.self); set or remove it to replace it"
                 )
             }
-            var old: (entry: TierValue<Value>, value: Value)?
-            if case .found(let entry) = lookup, entry.freshness == .fresh, case .value(let value) = entry.content {
+            var old: (entry: TierValue, value: Value)?
+            if case .found(let entry) = lookup, entry.freshness == .fresh,
+                case .value(let value) = Content<Value>(entry.content)
+            {
                 old = (entry, value)
                 outer?.inherit(entry.metadata.tags, from: self.memory)
             }
             let new = try makeValue(old?.value)
             change.onFailure = .revalidate
             // The old value may be invalidated before the write, so the new one has its tags until that is ruled out.
-            var settings = LoadContext<Value>.Settings(options: options)
+            var settings = LoaderSettings(options: options)
             settings.inherit(Set(old?.entry.metadata.tags ?? []).subtracting(options.tags))
             let guarded = options.with { $0.tags = settings.allTags }
             guard let version = try await self.replace(lookup, of: key, with: new, options: guarded, by: change) else {
                 return nil
             }
             guard let old, guarded.tags != options.tags else { return .some(new) }
-            let isInvalid = try await change.step(for: [key]) {
+            let isInvalid = try await change.step(for: [self.memory.box(key)]) {
                 try await self.tierClient.isInvalid(old.entry, besides: options.tags)
             }
             guard !isInvalid else { return nil }
@@ -114,11 +118,11 @@ extension SharedCache {
     ///
     /// - Returns: The new version, or `nil` if it was not.
     func replace(
-        _ lookup: TierClient<Key, Value>.Lookup,
+        _ lookup: TierClient.Lookup,
         of key: Key,
         with value: Value?,
         options: CacheOptions,
-        by change: TierChange<Key, Value>
+        by change: TierChange
     ) async throws -> UInt64? {
         if case .unavailable(let error) = lookup { throw error }
         let seen = lookup.keyState ?? .empty
@@ -126,7 +130,7 @@ extension SharedCache {
             try value.map {
                 try self.entry(.value($0), for: key, options: options, generation: seen.generation, by: change)
             }
-            ?? .init(key: key, write: self.tierClient.removal(of: self.tierClient.keyName(key), at: seen))
+            ?? .init(key: self.memory.box(key), write: self.tierClient.removal(of: key.name, at: seen))
         entry.write.condition = .version(seen.version)
         return try await change.write([entry]).first ?? nil
     }
@@ -139,9 +143,9 @@ extension SharedCache {
         for key: Key,
         options: CacheOptions,
         generation: UInt64,
-        by change: TierChange<Key, Value>
-    ) throws -> TierChange<Key, Value>.Entry {
-        let (name, now) = (self.tierClient.keyName(key), self.memory.now)
+        by change: TierChange
+    ) throws -> TierChange.Entry {
+        let (name, now, content) = (key.name, self.memory.now, content.boxed(isOptional: self.memory.isOptional))
         let lifetime = Lifetime(options, isNegative: content.isNegative, now: now)
         let metadata = EntryMetadata(lifetime, now: now, tags: options.tags)
         guard
@@ -160,13 +164,13 @@ extension SharedCache {
         }
         let inMemory = lifetime.inMemory(for: options.memoryTimeToLive, from: now)
         let update = TierUpdate(content: content, lifetime: inMemory, tags: options.tags, generation: change.generation)
-        return .init(key: key, write: write, update: update, loadTimeout: options.hardTimeout)
+        return .init(key: self.memory.box(key), write: write, update: update, loadTimeout: options.hardTimeout)
     }
 
-    func beginChange() -> TierChange<Key, Value> { TierChange(self.memory, tierClient: self.tierClient) }
+    func beginChange() -> TierChange { TierChange(self.memory, tierClient: self.tierClient) }
 
     /// Begins a change when the other processes can be told of it.
-    private func beginCallersChange() async throws -> TierChange<Key, Value> {
+    private func beginCallersChange() async throws -> TierChange {
         try await self.memory.service.awaitBus()
         return self.beginChange()
     }
@@ -199,7 +203,7 @@ extension SharedCache {
     /// - Parameter keys: The keys.
     /// - Throws: As ``remove(_:)-(Key)``.
     public func remove(_ keys: some Sequence<Key>) async throws {
-        try await self.beginCallersChange().remove(Array(keys))
+        try await self.beginCallersChange().remove(keys.map { self.memory.box($0) })
     }
 
     /// Makes a value stale in all processes: the next read loads the key, and returns the old value if the load fails
@@ -212,8 +216,8 @@ extension SharedCache {
     /// - Throws: ``CacheError`` with a code of the tier, or ``CacheError/Code/conflict``. In that case the value is
     ///   stale in this process, and the service removes the key from the tier as soon as it can.
     public func expire(_ key: Key) async throws {
-        let (name, change) = (self.tierClient.keyName(key), try await self.beginCallersChange())
-        _ = try await change.step(for: [key], isExpiry: true) {
+        let (name, change) = (key.name, try await self.beginCallersChange())
+        _ = try await change.step(for: [self.memory.box(key)], isExpiry: true) {
             try await CacheLimits.pausesBetweenAttempts.untilWritten(on: self.memory.service.clock.sleeper) {
                 () -> UInt64? in
                 let lookup = await self.tierClient.lookUp(name)
@@ -229,8 +233,9 @@ extension SharedCache {
                         generation: found.generation,
                         if: .version(found.keyState.version)
                     )
-                else { return try await change.remove([key]).first }
-                return try await change.write([.init(key: key, write: write, isExpiry: true)]).first ?? nil
+                else { return try await change.remove([self.memory.box(key)]).first }
+                return try await change.write([.init(key: self.memory.box(key), write: write, isExpiry: true)]).first
+                    ?? nil
             }
         }
     }

@@ -16,7 +16,7 @@ protocol TierRoute: Sendable {
 ///
 /// Every change takes this way: those of callers, loads, writers, the recovery and operators. Create it before the
 /// first read that the change depends on.
-struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
+struct TierChange {
     /// What follows an error, after which the tier may or may not have the change.
     enum FailurePolicy {
         /// All processes drop the key, and the recovery removes it from the tier.
@@ -29,10 +29,10 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
 
     /// A write of one key.
     struct Entry {
-        let key: Key
+        let key: BoxedKey
         var write: TierWrite
         /// What memory gets; `nil` if the write removes or expires the entry.
-        var update: TierUpdate<Value>?
+        var update: TierUpdate?
         /// Whether the write only makes the entry stale.
         var isExpiry = false
         /// The ``CacheOptions/hardTimeout`` of the call, which counts if it is longer than that of the cache.
@@ -41,12 +41,11 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
 
     var onFailure = FailurePolicy.remove
     /// The memory that follows the change; `nil` for operators and the recovery.
-    let cache: Cache<Key, Value>?
+    let cache: (any ErasedCache)?
     /// The invalidation generation of this process before the change.
     let generation: UInt64
     private let route: any TierRoute
     private let recovery: InvalidationRecovery?
-    private let name: @Sendable (Key) -> String
     /// When the change began; what memory had by then is older, whatever its version.
     private let start: Int64
     /// The number of the last failed removal before the change, which replaces it.
@@ -56,17 +55,15 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
     ///
     /// A load passes the time at which it began. It replaces no failed removal, because its message lets other processes
     /// keep their stale values.
-    init(_ cache: Cache<Key, Value>, tierClient: TierClient<Key, Value>, since start: Int64? = nil) {
-        (self.cache, self.route, self.recovery, self.name) = (
-            cache, tierClient, tierClient.recovery, tierClient.keyName
-        )
+    init(_ cache: any ErasedCache, tierClient: TierClient, since start: Int64? = nil) {
+        (self.cache, self.route, self.recovery) = (cache, tierClient, tierClient.recovery)
         (self.generation, self.start) = (cache.generations.current, start ?? cache.now)
         self.pending = start == nil ? tierClient.recovery.pending.last : 0
     }
 
     /// Begins a change of keys by their names, which no memory of this process has to follow.
-    init(on route: any TierRoute, recovery: InvalidationRecovery? = nil) where Key == String {
-        (self.cache, self.route, self.recovery, self.name) = (nil, route, recovery, { $0 })
+    init(on route: any TierRoute, recovery: InvalidationRecovery? = nil) {
+        (self.cache, self.route, self.recovery) = (nil, route, recovery)
         (self.generation, self.start, self.pending) = (0, 0, recovery?.pending.last ?? 0)
     }
 
@@ -107,10 +104,10 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
     ///
     /// - Returns: The versions of the tombstones, in order.
     @discardableResult
-    func remove(_ keys: [Key]) async throws -> [UInt64] {
+    func remove(_ keys: [BoxedKey]) async throws -> [UInt64] {
         var versions: [UInt64] = []
         for batch in keys.batches {
-            let (names, namespace) = (batch.map(self.name), self.route.namespace)
+            let (names, namespace) = (batch.map(\.name), self.route.namespace)
             do {
                 let removed = try await self.route.send(.removal) {
                     try await $0.remove(names, in: namespace, keepFor: CacheLimits.tombstoneTTL)
@@ -158,7 +155,8 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
     }
 
     /// Runs a step of the change of keys, and commits the change as failed after an error other than a refused argument.
-    func step<Result>(for keys: [Key], isExpiry: Bool = false, _ body: () async throws -> Result) async throws -> Result
+    func step<Result>(for keys: [BoxedKey], isExpiry: Bool = false, _ body: () async throws -> Result) async throws
+        -> Result
     {
         do {
             return try await body()
@@ -168,8 +166,8 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
         }
     }
 
-    private func change(of key: Key, to version: UInt64, isExpiry: Bool = false) -> BusMessage.Change {
-        isExpiry ? .expired(key: self.name(key), version: version) : .changed(key: self.name(key), version: version)
+    private func change(of key: BoxedKey, to version: UInt64, isExpiry: Bool = false) -> BusMessage.Change {
+        isExpiry ? .expired(key: key.name, version: version) : .changed(key: key.name, version: version)
     }
 
     // MARK: - What follows
@@ -183,7 +181,7 @@ struct TierChange<Key: Hashable & Sendable, Value: Sendable> {
     ///   - key: The key that has changed; `nil` for an invalidation.
     ///   - failure: The error, if the tier may lack the change.
     ///   - store: Offers the new entry to memory, which may decline it.
-    func commit(_ change: BusMessage.Change, of key: Key?, failure: (any Error)? = nil, store: () -> Void = {}) {
+    func commit(_ change: BusMessage.Change, of key: BoxedKey?, failure: (any Error)? = nil, store: () -> Void = {}) {
         if failure != nil, self.onFailure == .ignore { return }
         // Memory can have keys and tags that are too long for a tier.
         let isShared = change.isWithinLimits

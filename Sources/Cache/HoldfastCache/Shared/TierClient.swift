@@ -4,7 +4,7 @@ import Holdfast
 import HoldfastCore
 
 /// The access of one cache to its shared tier and bus.
-struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
+final class TierClient: Sendable {
     /// The name of the cache, which is also its namespace in the tier.
     let namespace: String
     let tier: GuardedTier
@@ -12,22 +12,18 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let bus: BusPort?
     /// Repeats removals that failed.
     let recovery: InvalidationRecovery
-    let codec: any CacheCodec<Value>
+    private let codec: BoxedCodec
     let packing: ValuePacking
-    /// Rejects values; see ``CacheConfiguration/validation``.
-    let validation: (@Sendable (Value) throws -> Void)?
     /// The maximum size of a value in the tier, in bytes.
     let maximumValue: Int
     /// The name of this process in the entries that it writes.
     let writer: String
     /// The lease of the lock under which a key is loaded.
     let loadLease: Duration
-    /// The name of a key in the tier.
-    let keyName: @Sendable (Key) -> String
     /// The key with a name.
-    let keyNamed: @Sendable (String) -> Key?
-    /// The group of a key in statistics; see ``CacheConfiguration/group``.
-    let group: (@Sendable (Key) -> String)?
+    let keyNamed: @Sendable (String) -> BoxedKey?
+    /// The group in statistics of the key with a name; see ``CacheConfiguration/group``.
+    let group: @Sendable (String) -> String?
     let watches = KeyWatches()
     /// The changes that other processes have reported, which a replica must have.
     let remoteChanges = RecentChanges()
@@ -36,10 +32,28 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Measures calls of the tier and waits for locks.
     let meter: LayerMeter
 
+    init<Key: CacheKey, Value>(
+        _ name: String,
+        configuration: CacheConfiguration<Key, Value>,
+        codec: some CacheCodec<Value>,
+        tier: GuardedTier,
+        service: CacheService
+    ) {
+        (self.namespace, self.tier, self.bus, self.writer) = (name, tier, service.bus, service.name)
+        self.recovery = InvalidationRecovery(name, tier: tier, service: service)
+        self.codec = BoxedCodec(codec, validation: configuration.validation)
+        self.packing = ValuePacking(configuration)
+        (self.maximumValue, self.loadLease) = (configuration.maximumSharedValue, configuration.loadLease)
+        self.keyNamed = { name in Key(cacheKey: name).map { BoxedKey($0, hash: Cache<Key, Value>.hash($0), name: name) }
+        }
+        self.group = { [group = configuration.group] name in group.flatMap { Key(cacheKey: name).map($0) } }
+        self.meter = LayerMeter(cache: name, clock: service.clock, observer: service.observer)
+    }
+
     /// The result of a read of one key.
     enum Lookup: Sendable {
         /// A valid entry.
-        case found(TierValue<Value>)
+        indirect case found(TierValue)
         /// No entry, or an invalid one.
         case nothing(KeyState)
         /// Bytes that are not an entry of this cache, or one of another version of the program.
@@ -59,7 +73,7 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     /// Whether a load or an update may write over what it has read; see ``InteropCodec``.
     func mayReplace(_ lookup: Lookup) -> Bool {
-        if case .unreadable = lookup { !(self.codec is any InteropCodec) } else { true }
+        if case .unreadable = lookup { !self.codec.isInterop } else { true }
     }
 
     /// Calls the tier, and measures the duration.
@@ -183,14 +197,14 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                     )
                 )
             } catch {
-                if isFinal { self.meter.reject(error, group: self.keyNamed(name).flatMap { self.group?($0) }) }
+                if isFinal { self.meter.reject(error, group: self.group(name)) }
                 return .unreadable(keyState)
             }
         }
     }
 
     /// The content of a valid entry; `nil` if there is none.
-    func content(_ verdict: EntryVerdict, for name: String) throws(EntryRejection) -> Content<Value>? {
+    func content(_ verdict: EntryVerdict, for name: String) throws(EntryRejection) -> BoxedContent? {
         if case .unreadable(let fault) = verdict { throw EntryRejection(fault) }
         if let codec = verdict.envelope?.codec, codec != self.codec.id { throw EntryRejection(codec: "id \(codec)") }
         guard let envelope = verdict.valid else { return nil }
@@ -200,7 +214,7 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// Decrypts, decompresses, decodes and validates the value of an entry.
-    private func content(_ envelope: Envelope, for name: String) throws(ValueRejection) -> Content<Value> {
+    private func content(_ envelope: Envelope, for name: String) throws(ValueRejection) -> BoxedContent {
         let span = self.begin(.codec, of: [name])
         defer { span?.end() }
         let packing = self.packing.accepting(envelope, for: name, in: self.namespace)
@@ -208,20 +222,14 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             envelope.context(for: name, in: self.namespace, form: $0)
         }
         if let keyID = envelope.form?.keyID { self.meter.countRead(encryptedBy: keyID) }
-        guard !envelope.isNotFound else { return .notFound }
-        let value: Value
-        do { value = try self.codec.decode(bytes) } catch {
-            throw error is any FailedValueCheck ? .invalid : .undecodable
-        }
-        do { try self.validation?(value) } catch { throw .invalid }
-        return .value(value)
+        return envelope.isNotFound ? .notFound : try self.codec.decode(bytes)
     }
 
     /// The write of an entry; `nil` when the value is too large to be shared.
     ///
     /// - Throws: When the value is not valid, or cannot be encoded or encrypted.
     func write(
-        _ content: Content<Value>,
+        _ content: BoxedContent,
         for name: String,
         metadata: EntryMetadata,
         generation: UInt64,
@@ -231,11 +239,10 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         defer { span?.end() }
         var envelope = metadata.envelope(codec: self.codec.id, generation: generation)
         envelope.writer = self.writer
-        switch content {
-        case .notFound: envelope.isNotFound = true
-        case .value(let value):
-            try self.validation?(value)
-            envelope.payload = try self.codec.encode(value)[...]
+        if content.hasValue {
+            envelope.payload = try self.codec.encode(content)[...]
+        } else {
+            envelope.isNotFound = true
         }
         guard envelope.payload.count <= self.maximumValue else { return nil }
         // Every process must understand a removal.
@@ -276,7 +283,7 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Whether one of the tags of an entry was invalidated after it was read.
     ///
     /// Needs one round trip, or none if the entry has no other tags than the given ones.
-    func isInvalid(_ found: TierValue<Value>, besides tags: Set<String>) async throws -> Bool {
+    func isInvalid(_ found: TierValue, besides tags: Set<String>) async throws -> Bool {
         let own = found.metadata.tags.filter { !tags.contains($0) }
         guard !own.isEmpty else { return false }
         var view = InvalidationView(marks: TierMarks())
@@ -307,7 +314,6 @@ struct TierClient<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     /// The lock under which a key is loaded.
     func resource(_ name: String) -> Resource { Resource(loadOf: name, in: self.namespace) }
-
 }
 
 extension TierClient: TierRoute {

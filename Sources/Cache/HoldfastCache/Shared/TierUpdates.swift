@@ -4,8 +4,8 @@ import HoldfastCore
 import Synchronization
 
 /// An entry of the tier that is stored in memory.
-struct TierUpdate<Value: Sendable>: Sendable {
-    let content: Content<Value>
+struct TierUpdate: Sendable {
+    let content: BoxedContent
     var version: UInt64 = 0
     let lifetime: Lifetime
     let tags: Set<String>
@@ -16,9 +16,9 @@ struct TierUpdate<Value: Sendable>: Sendable {
     var origin = ValueOrigin.set
 }
 
-extension Cache {
+extension ErasedCache {
     /// The update for an entry that was read from the tier after an invalidation generation of this process.
-    func update(from found: TierValue<Value>, options: CacheOptions, since generation: UInt64) -> TierUpdate<Value> {
+    func update(from found: TierValue, options: CacheOptions, since generation: UInt64) -> TierUpdate {
         let now = self.now
         let lifetime = Lifetime(found.metadata, age: found.age, options: options, now: now)
         return TierUpdate(
@@ -36,12 +36,12 @@ extension Cache {
     ///
     /// - Throws: ``CacheError`` when the tier does not answer, or cannot confirm a value at that level.
     func fetch(
-        _ keys: [Key],
-        from tierClient: TierClient<Key, Value>,
+        _ keys: [BoxedKey],
+        from tierClient: TierClient,
         options: CacheOptions,
         level: CacheOptions.Consistency
-    ) async throws -> [TierClient<Key, Value>.Lookup] {
-        let names = keys.map(tierClient.keyName)
+    ) async throws -> [TierClient.Lookup] {
+        let names = keys.map { $0.name }
         let watches = names.map(tierClient.watches.begin)
         defer { for (name, watch) in zip(names, watches) { tierClient.watches.end(watch, of: name) } }
         let generation = self.generations.current
@@ -70,7 +70,7 @@ extension Cache {
     }
 
     /// Counts a read of the tier.
-    func count(_ lookup: TierClient<Key, Value>.Lookup) {
+    func count(_ lookup: TierClient.Lookup) {
         self.counts.withLock { counts in
             switch lookup {
             case .found: counts.tierHits &+= 1
@@ -94,27 +94,26 @@ extension Cache {
     ///   - update: The entry.
     ///   - key: The key.
     ///   - watch: The changes of the key since before the entry was read or written.
-    func apply(_ update: TierUpdate<Value>, to key: Key, watch: KeyWatch) {
-        let hash = Self.hash(key)
+    func apply(_ update: TierUpdate, to key: BoxedKey, watch: KeyWatch) {
         let tags = self.generations.tags(update.tags)
-        let weight = self.weight(key, content: update.content)
-        let text = self.tierClient?.keyName(key)
-        let now = self.service.clock.now
+        let weight = self.weight(of: key, content: update.content)
+        let now = self.now
         let hasFallback = self.tierClient?.tier.traits.hasFallback ?? false
-        self.change(hash) { shard, removed in
-            if let (_, record) = shard.peek(key, hash: hash) {
-                guard self.tierClient?.areComparable(record.version, to: update.version) ?? true else {
+        self.access(key) { entry, _ in
+            if let present = entry.present {
+                let version = present.record.version
+                guard self.tierClient?.areComparable(version, to: update.version) ?? true else {
                     // The versions are of different tiers, so neither is known to be newer.
-                    return shard.remove(key, hash: hash, event: .init(.elsewhere, at: now), removed: &removed)
+                    entry.edit = .remove(.init(.elsewhere, at: now))
+                    return
                 }
-                if record.version == update.version, watch.admits(update.version, hasFallback: hasFallback) {
-                    // The tier has confirmed the entry in memory.
-                    shard.confirm(key, hash: hash, version: record.version, generation: update.generation)
+                if version == update.version, watch.admits(version, hasFallback: hasFallback) {
+                    entry.edit = .confirm(generation: max(present.generation, update.generation))
                 }
-                if record.version >= update.version { return }
+                if version >= update.version { return }
             }
             guard watch.admits(update.version, hasFallback: hasFallback), update.lifetime.keptUntil > now,
-                self.generations.admits(update.generation, keyText: text, tags: tags)
+                self.generations.admits(update.generation, keyText: key.name, tags: tags)
             else { return }
             let attributes = EntryTable.Attributes(
                 weight: weight,
@@ -126,33 +125,13 @@ extension Cache {
                 entityTag: update.entityTag,
                 origin: update.origin
             )
-            shard.store(key, hash: hash, content: update.content, attributes: attributes, removed: &removed)
+            entry.edit = .store(update.content, attributes)
         }
     }
 }
 
-// Changes by this process and by others.
+// Messages and invalidations.
 extension Cache {
-    /// Removes or expires what is older than a change that this process has begun at a time.
-    func follow(_ change: BusMessage.Change, of key: Key?, since start: Int64) {
-        if case .invalidated(let scope, let generation) = change, let tierClient = self.tierClient {
-            return self.invalidate(scope, generation: generation, from: .thisProcess, keyName: tierClient.keyName)
-        }
-        guard let key, let version = change.parts?.number else { return }
-        let (hash, now) = (Self.hash(key), self.now)
-        self.change(hash) { shard, removed in
-            if case .refreshed = change {} else { shard.supersede(key, removed: &removed) }
-            // A tier that has lost data may count versions anew.
-            guard let (_, present) = shard.peek(key, hash: hash),
-                present.storedAt < start || !self.isAsNew(present.version, as: version)
-            else { return }
-            guard case .expired = change else {
-                return shard.remove(key, hash: hash, event: .init(.removed, at: now), removed: &removed)
-            }
-            shard.extend(key, hash: hash) { $0.lifetime.expire(at: now, from: $0.storedAt) }
-        }
-    }
-
     /// Makes reads check all entries against the tier, because messages may have been lost.
     func requireRevalidation() {
         if self.peers != nil { return self.dropUnconfirmable() }
@@ -175,7 +154,7 @@ extension Cache {
         for change in changes { self.receive(change, tierClient: tierClient) }
     }
 
-    private func receive(_ change: BusMessage.Change, tierClient: TierClient<Key, Value>) {
+    private func receive(_ change: BusMessage.Change, tierClient: TierClient) {
         tierClient.remoteChanges.note(change)
         switch change {
         case .changed(let text, let version):
@@ -190,28 +169,42 @@ extension Cache {
             if let key = tierClient.keyNamed(text) { self.setOutdated(key, by: version) }
             tierClient.watches.notify(text, version: version, isChange: false)
         case .invalidated(let scope, let generation):
-            self.invalidate(scope, generation: generation, from: .message, keyName: tierClient.keyName)
+            self.invalidate(scope, generation: generation, from: .message)
         case .unknown: break
         }
     }
 
-    /// Applies an invalidation to memory and to dependent caches; its generation is `UInt64.max` if that is not known.
-    func invalidate(
-        _ scope: InvalidationScope,
-        generation: UInt64,
-        from origin: DependentCaches.Origin,
-        keyName: (Key) -> String
-    ) {
+    func invalidate(_ scope: InvalidationScope, generation: UInt64, from origin: DependentCaches.Origin) {
         switch scope {
         case .tag(let tag):
             self.invalidate(tag: tag, from: origin)
             self.generations.noteApplied(generation, of: tag)
-        case .prefix(let prefix): self.invalidate(prefix: prefix, text: keyName)
+        case .prefix(let prefix): self.invalidateMemory(prefix: prefix)
         case .all:
             self.invalidateMemory()
             guard origin == .message else { return }
             // The sender may have replaced too many tags by this message.
-            self.invalidate(.tag(self.service.sourceTag), generation: generation, from: origin, keyName: keyName)
+            self.invalidate(.tag(self.service.sourceTag), generation: generation, from: origin)
+        }
+    }
+}
+
+// Changes of keys by this process and by others.
+extension ErasedCache {
+    /// Removes or expires what is older than a change that this process has begun at a time.
+    func follow(_ change: BusMessage.Change, of key: BoxedKey?, since start: Int64) {
+        if case .invalidated(let scope, let generation) = change {
+            return self.invalidate(scope, generation: generation, from: .thisProcess)
+        }
+        guard let key, let version = change.parts?.number else { return }
+        let now = self.now
+        self.access(key) { entry, table in
+            if case .refreshed = change {} else { entry.forgotten = table.loads.supersede(key) }
+            // A tier that has lost data may count versions anew.
+            guard let present = entry.present?.record,
+                present.storedAt < start || !self.isAsNew(present.version, as: version)
+            else { return }
+            if case .expired = change { entry.expire(at: now) } else { entry.edit = .remove(.init(.removed, at: now)) }
         }
     }
 
@@ -221,37 +214,31 @@ extension Cache {
     }
 
     /// Handles a change of a key by another process: removes older entries, and prevents loads from being stored.
-    func drop(_ key: Key, olderThan version: UInt64) {
-        let hash = Self.hash(key)
-        let now = self.service.clock.now
-        self.change(hash) { shard, removed in
-            if let (_, record) = shard.peek(key, hash: hash), self.isAsNew(record.version, as: version) { return }
+    func drop(_ key: BoxedKey, olderThan version: UInt64) {
+        let now = self.now
+        self.access(key) { entry, table in
+            if let present = entry.present, self.isAsNew(present.record.version, as: version) { return }
             // This includes loads that began after the change, which costs them another read of the tier.
-            shard.supersede(key, removed: &removed)
-            shard.remove(key, hash: hash, event: .init(.elsewhere, at: now), removed: &removed)
+            entry.forgotten = table.loads.supersede(key)
+            entry.edit = .remove(.init(.elsewhere, at: now))
         }
     }
 
-    /// Handles the expiry of a key by another process: expires older entries, and prevents loads from being stored.
-    func expire(_ key: Key, olderThan version: UInt64) {
-        let hash = Self.hash(key)
-        let now = self.service.clock.now
-        self.change(hash) { shard, removed in
-            let present = shard.peek(key, hash: hash)?.1
-            if let present, self.isAsNew(present.version, as: version) { return }
-            shard.supersede(key, removed: &removed)
-            guard present != nil else { return }
-            shard.extend(key, hash: hash) { $0.lifetime.expire(at: now, from: $0.storedAt) }
+    /// Handles the expiry of a key: expires older entries, and prevents loads from being stored.
+    func expire(_ key: BoxedKey, olderThan version: UInt64) {
+        let now = self.now
+        self.access(key) { entry, table in
+            if let present = entry.present, self.isAsNew(present.record.version, as: version) { return }
+            entry.forgotten = table.loads.supersede(key)
+            entry.expire(at: now)
         }
     }
 
     /// Handles a load of a key by another process: the next read of an older entry checks the tier.
-    private func setOutdated(_ key: Key, by version: UInt64) {
-        let hash = Self.hash(key)
-        self.change(hash) { shard, _ in
-            guard let present = shard.peek(key, hash: hash)?.1, !self.isAsNew(present.version, as: version)
-            else { return }
-            shard.extend(key, hash: hash) { $0.lifetime.setOutdated() }
+    fileprivate func setOutdated(_ key: BoxedKey, by version: UInt64) {
+        self.access(key) { entry, _ in
+            guard let present = entry.present, !self.isAsNew(present.record.version, as: version) else { return }
+            entry.changeLifetime { $0.setOutdated() }
         }
     }
 
@@ -260,16 +247,14 @@ extension Cache {
     ///
     /// It is fresh again for the rest of its lifetime. Otherwise, two versions of the program would replace each
     /// other's entries with each read.
-    func reclaim(_ key: Key, hash: UInt64) -> Content<Value>? {
-        let now = self.service.clock.now
-        let revalidateBelow = self.generations.revalidateBelow
-        return self.change(hash) { shard, _ in
-            guard let present = shard.peek(key, hash: hash), present.1.lifetime.isOutdated,
-                Self.isFresh(present, at: now),
-                present.0.generation >= revalidateBelow
+    func reclaim(_ key: BoxedKey) -> BoxedContent? {
+        let (now, revalidateBelow) = (self.now, self.generations.revalidateBelow)
+        return self.access(key) { entry, _ in
+            guard let present = entry.present, present.record.lifetime.isOutdated, present.isFresh(at: now),
+                present.generation >= revalidateBelow
             else { return nil }
-            shard.extend(key, hash: hash) { $0.lifetime.isOutdated = false }
-            return present.0.content
+            entry.changeLifetime { $0.isOutdated = false }
+            return present.content
         }
     }
 
@@ -281,32 +266,26 @@ extension Cache {
     ///   - key: The key.
     ///   - lookup: What the tier has.
     ///   - generation: The invalidation generation before the tier was read.
-    func dropUnconfirmed(_ key: Key, by lookup: TierClient<Key, Value>.Lookup, since generation: UInt64) {
+    func dropUnconfirmed(_ key: BoxedKey, by lookup: TierClient.Lookup, since generation: UInt64) {
         guard lookup.keyState != nil else { return }
-        let (hash, now) = (Self.hash(key), self.now)
-        let threshold = min(generation, self.generations.revalidateBelow)
-        self.change(hash) { shard, removed in
-            if case .found(let found) = lookup, shard.peek(key, hash: hash)?.1.version == found.keyState.version {
-                return
-            }
-            shard.remove(key, hash: hash, olderThan: threshold, event: .init(.elsewhere, at: now), removed: &removed)
+        let (now, threshold) = (self.now, min(generation, self.generations.revalidateBelow))
+        self.access(key) { entry, _ in
+            guard let present = entry.present, present.generation < threshold else { return }
+            if case .found(let found) = lookup, present.record.version == found.keyState.version { return }
+            entry.edit = .remove(.init(.elsewhere, at: now))
         }
     }
 
     /// Returns the value in memory as a stale one, and until when it may be served.
-    func keptValue(_ key: Key, hash: UInt64) -> (stale: LoadContext<Value>.Stale, until: Int64)? {
+    func keptValue(_ key: BoxedKey) -> (stale: StaleValue, until: Int64)? {
         let now = self.now
-        let found = self.change(hash) { $0.read(key, hash: hash, now: now, revalidateBelow: 0, removed: &$1) }
+        let found = self.access(key) { entry, table in entry.read(at: now, in: &table) == nil ? nil : entry.present }
         guard let found, let stale = found.asStale(at: now) else { return nil }
         return (stale, found.record.lifetime.keptUntil)
     }
 
     /// Returns the entry in memory if it would be fresh without a revalidation.
-    func unexpired(_ key: Key, hash: UInt64) -> Content<Value>? {
-        let now = self.now
-        return self.locked(hash) { shard in
-            guard let present = shard.peek(key, hash: hash), Self.isFresh(present, at: now) else { return nil }
-            return present.0.content
-        }
+    func unexpired(_ key: BoxedKey) -> BoxedContent? {
+        self.access(key) { entry, _ in entry.present }.flatMap { $0.isFresh(at: self.now) ? $0.content : nil }
     }
 }

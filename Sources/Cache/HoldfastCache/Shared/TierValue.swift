@@ -3,8 +3,8 @@
 import HoldfastCore
 
 /// A decoded entry of a tier.
-struct TierValue<Value: Sendable>: Sendable {
-    let content: Content<Value>
+struct TierValue: Sendable {
+    let content: BoxedContent
     let metadata: EntryMetadata
     /// The age in nanoseconds.
     var age: Int64
@@ -18,7 +18,7 @@ struct TierValue<Value: Sendable>: Sendable {
 
 /// The state of a key when it was read: the condition of a later write, and the generation of its value.
 struct KeyState: Sendable, Hashable {
-    let version: UInt64
+    var version: UInt64
     let generation: UInt64
     /// Whether a secondary store has answered, which cannot confirm a value.
     var isOfSecondary = false

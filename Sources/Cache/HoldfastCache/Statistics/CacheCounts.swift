@@ -3,8 +3,8 @@
 import HoldfastCore
 import Synchronization
 
-extension Cache {
-    /// Counts of a cache that the shards of its memory do not keep.
+/// Counts of a cache that the shards of its memory do not keep.
+final class CacheCounts: Sendable {
     struct Counts: Sendable {
         var staleServes: UInt64 = 0
         var loads: UInt64 = 0
@@ -28,7 +28,7 @@ extension Cache {
         var lingering: [LoadID: Int] = [:]
 
         /// Removes the load of a key that has ended from the abandoned ones.
-        mutating func ended(_ load: InFlightLoad<Value>, wasAbandoned: Bool) {
+        mutating func ended(_ load: InFlightLoad, wasAbandoned: Bool) {
             if wasAbandoned, load.isLingering { self.count(load.id, by: -1) }
         }
 
@@ -39,6 +39,16 @@ extension Cache {
         }
     }
 
+    private let counts = Mutex(Counts())
+
+    /// Reads or changes the counts.
+    func withLock<Result: Sendable>(_ body: (inout Counts) -> Result) -> Result { self.counts.withLock { body(&$0) } }
+
+    /// The number of abandoned loaders that still run.
+    var lingeringLoaders: Int { self.withLock { $0.lingering.count } }
+}
+
+extension Cache {
     /// Returns the statistics since the cache was created.
     ///
     /// - Returns: The statistics. The shards of the memory are read one after the other.
@@ -108,9 +118,10 @@ extension Cache {
         statistics.pendingWrites = pending
         statistics.deadLetters = dead
     }
+}
 
-    // MARK: - Counting events
-
+// Counting events.
+extension ErasedCache {
     /// Counts a failed write to the tier.
     func noteTierFailure(_ error: any Error) {
         self.counts.withLock { $0.tierFailures &+= 1 }
@@ -124,7 +135,7 @@ extension Cache {
     }
 
     /// Counts a stale value that was served.
-    func countStale(_ reason: CacheEvent.StaleReason, of key: Key) {
+    func countStale(_ reason: CacheEvent.StaleReason, of key: BoxedKey) {
         self.counts.withLock { $0.staleServes &+= 1 }
         self.groups?.count(key) { $0.staleServes &+= 1 }
         self.service.observe(.staleServed(cache: self.name, reason: reason))

@@ -27,26 +27,22 @@ public struct CacheGroupStatistics: Sendable, Hashable {
 
 /// The statistics by groups of keys; see ``CacheConfiguration/group``.
 @usableFromInline
-final class GroupTable<Key: Sendable>: Sendable {
-    private let group: @Sendable (Key) -> String
+final class GroupTable: Sendable {
+    private let group: @Sendable (BoxedKey) -> String
     private let groups = Mutex<[String: CacheGroupStatistics]>([:])
 
-    init(_ group: @escaping @Sendable (Key) -> String) { self.group = group }
+    init(_ group: @escaping @Sendable (BoxedKey) -> String) { self.group = group }
 
     /// Changes the statistics of a key's group.
     ///
     /// Determines the group without holding the lock.
-    func count(_ key: Key, by change: (inout CacheGroupStatistics) -> Void) {
+    func count(_ key: BoxedKey, by change: (inout CacheGroupStatistics) -> Void) {
         let name = self.group(key)
         self.groups.withLock { groups in
             let isKnown = groups[name] != nil || groups.count < CacheLimits.maximumGroups
             change(&groups[isKnown ? name : CacheLimits.otherGroup, default: CacheGroupStatistics()])
         }
     }
-
-    /// Counts a miss of a read that does not load.
-    @usableFromInline
-    func countMiss(_ key: Key) { self.count(key) { $0.misses &+= 1 } }
 
     /// The statistics of all groups.
     var all: [String: CacheGroupStatistics] { self.groups.withLock { $0 } }

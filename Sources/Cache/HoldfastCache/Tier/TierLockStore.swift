@@ -2,6 +2,7 @@
 
 import Holdfast
 package import HoldfastCore
+import Synchronization
 
 /// Keeps the locks of loads in the tier itself, for services without a lock service.
 ///
@@ -15,6 +16,28 @@ package struct TierLockStore: LockStore {
         let owner: OwnerID
         /// The token once the lock was renewed; before, it is the version of the entry.
         var token: UInt64?
+    }
+
+    /// Knows without a read that nobody has loaded a key a moment ago, if its lock had no entry, not even a released one.
+    final class Recheck: TierRecheck {
+        @TaskLocal fileprivate static var current: Recheck?
+
+        fileprivate let wasUnused = Atomic(false)
+        private let seen: UInt64
+        private let clock: CacheClock
+        /// Until when the entry of a lock is sure to last that was released after the first read.
+        private let end: Int64
+
+        /// Creates the recheck of a version that was read after a time.
+        init(seen: UInt64, since start: Int64, on clock: CacheClock) {
+            (self.seen, self.clock, self.end) = (seen, clock, start.after(TierLockStore.minimumTTL - .seconds(1)))
+        }
+
+        func accompany(_ acquire: () async throws -> Lease?) async throws -> Lease? {
+            try await Self.$current.withValue(self) { try await acquire() }
+        }
+
+        var version: UInt64? { self.wasUnused.load(ordering: .relaxed) && self.clock.now < self.end ? self.seen : nil }
     }
 
     /// The namespace of the locks, which no cache can have.
@@ -53,10 +76,18 @@ package struct TierLockStore: LockStore {
     }
 
     package func acquire(_ request: LockRequest) async throws -> AcquireReply {
+        let own = Claim(id: request.id, owner: request.owner)
+        // The lock of a load is usually new, which saves the read.
+        if request.contention == .fail,
+            let written = try await self.write(own, to: request.resource, over: 0, for: request.lease)
+        {
+            Recheck.current?.wasUnused.store(true, ordering: .relaxed)
+            return .granted(FencingToken(rawValue: written))
+        }
         // A write is refused when another process was faster, and also when the server has evicted what was read.
         for _ in 0..<2 {
             let (found, version) = try await self.read(request.resource)
-            let claim = found ?? Claim(id: request.id, owner: request.owner)
+            let claim = found ?? own
             guard claim.id == request.id else { break }
             if let written = try await self.write(claim, to: request.resource, over: version, for: request.lease) {
                 return .granted(FencingToken(rawValue: claim.token ?? written))

@@ -10,6 +10,8 @@ public struct TierReadPurpose: Sendable, Hashable {
     }
 
     private let kind: Kind
+    /// `false` if the load reserves them later; see ``RecheckingTier``.
+    package private(set) var reservesMissingKeys = true
 
     /// A caller that is no cache reads a value that it cannot load again, such as a session.
     package static let storage = TierReadPurpose(kind: .storage)
@@ -23,7 +25,9 @@ public struct TierReadPurpose: Sendable, Hashable {
     /// A load follows for keys without a usable entry, and writes within the timeout.
     ///
     /// A tier that can lose tombstones gives each of these keys a version that lasts that long.
-    package static func load(timeout: Duration) -> TierReadPurpose { TierReadPurpose(kind: .load(timeout: timeout)) }
+    package static func load(timeout: Duration, reservesMissingKeys: Bool = true) -> TierReadPurpose {
+        TierReadPurpose(kind: .load(timeout: timeout), reservesMissingKeys: reservesMissingKeys)
+    }
 
     /// The purpose of a call of ``CacheTier/read(_:in:)``, which names none.
     package static var unnamed: TierReadPurpose { self.forwarded }

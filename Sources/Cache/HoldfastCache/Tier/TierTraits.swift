@@ -26,6 +26,8 @@ public struct TierTraits: Sendable {
     ///
     /// A tier that wraps this one does not inherit it, because those reads would bypass the wrapper.
     package var replicas: (any ReplicaReadingTier)?
+    /// Saves a load its second read; not inherited either.
+    package var rechecks: (any RecheckingTier)?
     /// Whether ``CacheTier/keepsLoadLocks`` can become true with the first read of a load.
     package var decidesOnLoadLocksLate = false
     /// The name of a lock store whose locks cost a durable commit, so that loads use those of the tier instead.

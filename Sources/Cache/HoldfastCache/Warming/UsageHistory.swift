@@ -26,7 +26,7 @@ extension SharedCache {
         defer { self.memory.access.endUsage() }
         while let end = await self.sleep(untilMultipleOf: Self.savingInterval) {
             var usage = KeyUsage()
-            for (key, count) in self.memory.access.takeUsage() { usage.add(count, to: self.tierClient.keyName(key)) }
+            for (key, count) in self.memory.access.takeUsage() { usage.add(count, to: key.name) }
             guard !usage.reads.isEmpty else { continue }
             do {
                 try await self.save(usage, in: KeyUsage.period(at: end - Self.savingInterval))
@@ -61,7 +61,7 @@ extension SharedCache {
             let earlier = (1...KeyUsage.days).map { KeyUsage.period(at: start) - $0 * KeyUsage.periodsPerDay }
             do {
                 let names = KeyUsage.recurring(in: try await self.records(of: earlier).map { KeyUsage($0.payload) })
-                let keys = names.compactMap(self.tierClient.keyNamed).prefix(limit)
+                let keys = names.compactMap(Key.init(cacheKey:)).prefix(limit)
                 try await self.warm(.keys(keys), keysPerSecond: keysPerSecond, onProgress: onProgress, loader: loader)
             } catch {
                 if !Task.isCancelled { self.memory.noteTierFailure(error) }
@@ -76,7 +76,7 @@ extension SharedCache {
         for periods in Array((now - KeyUsage.periodsPerDay)...now).chunked(by: Self.recordsPerCall) {
             for record in try await self.records(of: periods) { sum.add(KeyUsage(record.payload)) }
         }
-        return Array(sum.ranking.compactMap(self.tierClient.keyNamed).prefix(max(0, limit)))
+        return Array(sum.ranking.compactMap(Key.init(cacheKey:)).prefix(max(0, limit)))
     }
 
     /// Sleeps until the time since 1970 is a multiple of an interval, or until shortly before.

@@ -147,14 +147,9 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
         options: CacheOptions,
         loader: @escaping @Sendable (Key, LoadContext<Value>) async throws -> Value
     ) async throws -> WarmingProgress {
-        let read = KeyRead(cache: cache, key: key, hash: Cache<Key, Value>.hash(key), options: options) { _, context in
-            [.value(try await loader(key, context))]
-        }
+        let read = cache.read(key, hash: Cache<Key, Value>.hash(key), options: options) { try await loader(key, $0) }
         do {
-            _ = try await read.value()
-            return WarmingProgress(values: 1)
-        } catch is NotFound {
-            return WarmingProgress()
+            return WarmingProgress(values: try await read.content().hasValue ? 1 : 0)
         } catch {
             return try Self.failure(of: 1, by: error)
         }

@@ -82,7 +82,7 @@ extension SharedCache {
                 let page = try await self.tierClient.tier.ask(.read) {
                     try await $0.keys(in: name, prefix: prefix, after: last)
                 }
-                let keys = page.keys.compactMap { self.tierClient.keyNamed($0) }
+                let keys = page.keys.compactMap { Key(cacheKey: $0) }
                 try await operation.run(page: keys, onProgress: onProgress)
                 cursor = page.next
             } while cursor != nil
@@ -110,7 +110,7 @@ extension SharedCache {
         var size = 0
         let keys = self.memory.shards.lazy.flatMap { shard in shard.withLock { $0.keys } }
         for key in keys.prefix(max(0, limit)) {
-            let name = self.tierClient.keyName(key)
+            let name = key.name
             size += name.utf8.count + 3
             guard size <= CacheLimits.defaultMaximumValue else { break }
             names.append(name)
@@ -129,6 +129,6 @@ extension SharedCache {
         guard let payload = entry?.payload, let names = try? JSONCacheCodec<[String]>().decode(payload[...]) else {
             return []
         }
-        return names.compactMap { self.tierClient.keyNamed($0) }
+        return names.compactMap { Key(cacheKey: $0) }
     }
 }

@@ -90,7 +90,7 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable> {
         }
         guard Task.isCancelled else { return await work() }
         cache.remove(self.key)
-        if case .terminated = cache.service.jobs.input.yield(work) {
+        if !cache.service.tasks.add(work) {
             cache.invalidationFailed(CacheError(.notRunning, "the cache service has stopped"))
         }
     }

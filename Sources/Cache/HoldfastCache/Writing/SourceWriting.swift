@@ -103,9 +103,9 @@ extension Cache {
     }
 
     /// The queued change of a key as the content of an entry.
-    func queuedWrite(of key: Key) -> Content<Value>? {
-        switch self.source?.behind?.pending(key) {
-        case .set(let value)?: .value(value)
+    func queuedWrite(of key: BoxedKey) -> BoxedContent? {
+        switch self.source?.behind?.pending(key.unboxed()) {
+        case .set(let value)?: self.box(value: value)
         case .remove?: .notFound
         case nil: nil
         }
@@ -133,12 +133,12 @@ extension SharedCache {
     ///   and nothing has changed; or with a code of the tier, or `CancellationError`, when the source has the value and
     ///   other processes may not know. Write-behind has changed nothing whenever it throws.
     public func writeToSource(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
-        let (name, options, change) = (self.tierClient.keyName(key), try self.checked(options), self.beginChange())
+        let (name, options, change) = (key.name, try self.checked(options), self.beginChange())
         // Checked first, because a value that the tier rejects must not reach the source either.
         try CacheLimits.check([name], in: self.name)
         _ = try self.entry(.value(value), for: key, options: options, generation: 0, by: change)
         let write = SourceWrite(cache: self.memory, key: key, action: .set(value)) { try await self.remove(key) }
-        var before: TierClient<Key, Value>.Lookup?
+        var before: TierClient.Lookup?
         let watch = self.tierClient.watches.begin(name)
         defer { self.tierClient.watches.end(watch, of: name) }
         try await write.run {
@@ -168,7 +168,7 @@ extension SharedCache {
     /// - Parameter key: The key.
     /// - Throws: As ``writeToSource(_:for:options:)``.
     public func removeFromSource(_ key: Key) async throws {
-        let name = self.tierClient.keyName(key)
+        let name = key.name
         try CacheLimits.check([name], in: self.name)
         let write = SourceWrite(cache: self.memory, key: key, action: .remove) { try await self.remove(key) }
         try await write.run {
@@ -199,7 +199,7 @@ extension SharedCache {
         // One call cannot do without the lock, because its version has to fit among the tokens of the others.
         guard options.coordination == .distributed || self.options.coordination == .distributed else { return nil }
         do {
-            let resource = Resource(escaping: "cache-write/\(self.name)/\(self.tierClient.keyName(key))")
+            let resource = Resource(escaping: "cache-write/\(self.name)/\(key.name)")
             return try await locks.acquire(resource, options: self.tierClient.writeLock)
         } catch let error as CancellationError {
             throw error

@@ -8,13 +8,13 @@ protocol LeaseWatcher: AnyObject, Sendable {
     func leaseWasLost()
 }
 
-/// Work under a lease, which is cancelled by the thread that detects the loss of the lease.
+/// Work in a child task that any thread can cancel, such as the one that detects the loss of a lease.
 ///
 /// Asking another task to cancel the work would need a thread of Swift's concurrency pool. If other code occupies all
 /// threads of the pool, the work would continue after the lock has passed to another holder. This type therefore keeps
 /// a reference to the task of the work, but only while the work runs, as the documentation of `UnsafeCurrentTask`
 /// requires. It calls only `cancel()`, which is also available on `Task`. Source: SE-0304.
-final class GuardedWork: LeaseWatcher {
+package final class GuardedWork: LeaseWatcher {
     private enum State {
         case unstarted
         case cancelledBefore
@@ -34,7 +34,7 @@ final class GuardedWork: LeaseWatcher {
     /// Creates a guard for work that has not started.
     ///
     /// - Parameter whenTold: Called after a cancellation, when the work is allowed to end. Used in tests.
-    init(whenTold: (@Sendable () -> Void)? = nil) { self.whenTold = whenTold }
+    package init(whenTold: (@Sendable () -> Void)? = nil) { self.whenTold = whenTold }
 
     /// Runs the work in the current task.
     ///
@@ -42,7 +42,7 @@ final class GuardedWork: LeaseWatcher {
     ///
     /// - Parameter work: The work.
     /// - Throws: The error of the work.
-    func run(_ work: @escaping @Sendable () async throws -> Void) async throws {
+    package func run(_ work: @escaping @Sendable () async throws -> Void) async rethrows {
         try await withUnsafeCurrentTask { task in
             if let task { self.begin(task) }
             do {
@@ -55,8 +55,11 @@ final class GuardedWork: LeaseWatcher {
         }
     }
 
-    func leaseWasLost() {
-        guard self.cancel() else { return }
+    func leaseWasLost() { self.cancel() }
+
+    /// Cancels the work, also if it has not started; no effect after its end.
+    package func cancel() {
+        guard self.cancelTask() else { return }
         let waiting = self.state.withLock { state -> CheckedContinuation<Void, Never>? in
             defer { state = .over }
             return if case .ending(let waiting) = state { waiting } else { nil }
@@ -71,7 +74,7 @@ final class GuardedWork: LeaseWatcher {
     /// end. The memory of the task belongs to its parent. Releasing a reference later would write to memory that may
     /// already be reused.
     @inline(never)
-    private func cancel() -> Bool {
+    private func cancelTask() -> Bool {
         let task = self.state.withLock { state -> Handle? in
             switch state {
             case .unstarted: state = .cancelledBefore

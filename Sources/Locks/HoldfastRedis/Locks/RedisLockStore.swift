@@ -187,6 +187,7 @@ public final class RedisLockStore: LockStore {
                 to: command.destination,
                 isRepeatable: true,
                 awaitsReplicas: awaitsReplicas,
+                followedBy: request.isExpendable ? .afterLock : nil,
                 command.request
             )
         } catch {

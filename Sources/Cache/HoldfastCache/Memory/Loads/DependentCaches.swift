@@ -83,6 +83,8 @@ package final class DependentCaches: Sendable {
 
 /// A cache whose entries inherit tags, whatever the types of its keys and values.
 protocol DependentCache: AnyObject, Sendable {
+    var clock: CacheClock { get }
+    var generations: Generations { get }
     /// The caches that depend on this one.
     var dependents: DependentCaches { get }
     /// Invalidates a tag of a source in this cache alone.

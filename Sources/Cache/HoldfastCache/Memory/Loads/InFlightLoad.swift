@@ -8,11 +8,10 @@ import Synchronization
 /// The load belongs to the cache and not to a caller. All callers get its result; a caller that leaves does not affect
 /// the others, and the last one may cancel the load. The load is completed once, and each caller is resumed once, outside
 /// of all locks.
-@usableFromInline
-final class InFlightLoad<Value: Sendable>: Sendable {
+final class InFlightLoad: Sendable {
     /// The result of a load.
     enum Outcome: Sendable {
-        case content(Content<Value>)
+        case content(BoxedContent)
         case failure(any Error)
         /// The load timed out.
         case overdue(any Error)
@@ -22,7 +21,7 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     enum WaitEnd: Sendable {
         case outcome(Outcome)
         /// The soft timeout has passed and there is a stale value; the load continues.
-        case late(LoadContext<Value>.Stale)
+        case late(StaleValue)
         /// The caller's own timeout has passed.
         case overdue
         /// The caller's task was cancelled.
@@ -31,18 +30,20 @@ final class InFlightLoad<Value: Sendable>: Sendable {
         case blocked
 
         /// The stale value that the caller returns.
-        var stale: LoadContext<Value>.Stale? { if case .late(let stale) = self { stale } else { nil } }
+        var stale: StaleValue? { if case .late(let stale) = self { stale } else { nil } }
     }
 
     private struct State {
         var outcome: Outcome?
         var nextWaiter = 0
-        /// The callers that joined.
-        ///
-        /// The continuation is `nil` until the caller waits.
-        var waiters: [Int: CheckedContinuation<WaitEnd, Never>?] = [:]
-        /// Results for callers that have joined and do not wait yet.
+        /// The callers that are suspended.
+        var waiters: [Int: UnsafeContinuation<WaitEnd, Never>] = [:]
+        /// The callers that have left before the outcome.
+        var left: Set<Int> = []
+        /// Why those have left that were not suspended.
         var early: [Int: WaitEnd] = [:]
+        /// Called with the outcome.
+        var onCompletion: (@Sendable () -> Void)?
         var tags: TagSet?
         var entityTag: String?
         var supersessions = 0
@@ -51,23 +52,31 @@ final class InFlightLoad<Value: Sendable>: Sendable {
         /// Whether it counts among the abandoned loaders that still run.
         var isLingering = false
         /// A stale value of the tier, and until when it may be served.
-        var offered: (stale: LoadContext<Value>.Stale, until: Int64)?
+        var offered: (stale: StaleValue, until: Int64)?
         /// Callers past their soft timeout for whom there was no stale value.
         var late: Set<Int> = []
+
+        func has(_ caller: Int) -> Bool { self.outcome == nil && !self.left.contains(caller) }
+
+        /// Returns why a caller need not wait; `nil` if it has to.
+        func end(of caller: Int) -> WaitEnd? { self.early[caller] ?? self.outcome.map { .outcome($0) } }
     }
 
     /// The id of the load, unique in this process.
     let id: LoadID
+    let key: BoxedKey
     /// The invalidation generation when the load began; see ``Generations``.
     let generation: UInt64
     /// When the load began.
     let startedAt: Int64
     /// Whether the load began as a prefetch.
     let isPrefetch: Bool
+    /// Whether the caller that began the load has returned the present value.
+    let isBackground: Bool
     /// The level of the read that began the load, and when it began.
     let requirement: Requirement
-    /// Woken when the load has ended, was abandoned, or must not be stored any more.
-    let stop = Wakeup()
+    /// The lock under which one process loads the key; `nil` in a cache without a tier.
+    let lock: LoadLock?
     /// Whether the loader was called, so that the load no longer waits for the tier or another process.
     let isCallingLoader = Atomic(false)
     /// The locks for which the load has had to wait.
@@ -76,6 +85,8 @@ final class InFlightLoad<Value: Sendable>: Sendable {
 
     /// What the read that begins a load says about it.
     struct Origin {
+        let key: BoxedKey
+        let isShared: Bool
         let requirement: Requirement
         let tags: TagSet?
         let entityTag: String?
@@ -83,14 +94,15 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     }
 
     /// Creates a load that begins now, in an invalidation generation.
-    init(id: LoadID, generation: UInt64, startedAt: Int64, origin: Origin) {
+    init(id: LoadID, generation: UInt64, startedAt: Int64, origin: Origin, isBackground: Bool = false) {
+        (self.key, self.isBackground, self.lock) = (origin.key, isBackground, origin.isShared ? LoadLock() : nil)
         (self.id, self.generation, self.startedAt) = (id, generation, startedAt)
-        self.state = Mutex(State(tags: origin.tags, entityTag: origin.entityTag))
+        self.state = Mutex(State(tags: origin.tags, entityTag: origin.entityTag, isDetached: isBackground))
         (self.isPrefetch, self.requirement) = (origin.isPrefetch, origin.requirement)
     }
 
     /// The number of callers that wait.
-    var callers: Int { self.state.withLock { $0.waiters.count } }
+    var callers: Int { self.state.withLock { $0.outcome == nil ? $0.nextWaiter - $0.left.count : 0 } }
 
     /// Whether the load has a result.
     var isComplete: Bool { self.state.withLock { $0.outcome != nil } }
@@ -104,7 +116,7 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     /// Prevents the value from being stored, and releases the lock of the load.
     func supersede() {
         self.state.withLock { $0.supersessions += 1 }
-        self.stop.wake(.superseded)
+        self.lock?.event.wake(.superseded)
     }
 
     /// Waits until the load has ended or was abandoned, and releases its lock.
@@ -112,9 +124,9 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     /// Also releases a lock that was acquired before the key was changed.
     ///
     /// A lock that the load acquires after the change is kept, because the value that it loads then is up to date.
-    func awaitEnd(_ lock: LoadLock, onEnd giveUp: () -> Void = {}) async {
-        while await self.stop.wait() == .superseded { await lock.release(before: self.supersessions) }
-        giveUp()
+    func releaseLockAtEnd() async {
+        guard let lock = self.lock else { return }
+        while await lock.event.wait() == .superseded { await lock.release(before: self.supersessions) }
         await lock.release()
     }
 
@@ -139,9 +151,6 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     /// Makes the load continue without callers.
     func detach() { self.state.withLock { $0.isDetached = true } }
 
-    /// Whether the loader has returned.
-    var hasEnded: Bool { self.state.withLock { $0.hasEnded } }
-
     /// Records that the loader has returned.
     func end() { self.state.withLock { $0.hasEnded = true } }
 
@@ -165,7 +174,7 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     ///   - now: The current time.
     ///   - mayGive: Whether the value has not been invalidated since.
     /// - Returns: The value; `nil` when the tier has not been read, or the value may not be served.
-    func offered(at now: Int64, _ mayGive: (LoadContext<Value>.Stale) -> Bool) -> LoadContext<Value>.Stale? {
+    func offered(at now: Int64, _ mayGive: (StaleValue) -> Bool) -> StaleValue? {
         guard let offered = self.state.withLock({ $0.offered }), now < offered.until else { return nil }
         return mayGive(offered.stale) ? offered.stale : nil
     }
@@ -173,11 +182,11 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     /// Provides a stale value from the tier.
     ///
     /// Callers past their soft timeout return it at once.
-    func offer(_ stale: LoadContext<Value>.Stale, until: Int64) {
+    func offer(_ stale: StaleValue, until: Int64) {
         let late = self.state.withLock { state -> Set<Int> in
             state.offered = (stale, until)
             defer { state.late = [] }
-            let late = state.late.filter { state.waiters[$0] != nil }
+            let late = state.late.filter(state.has)
             // The load continues, because its value is still needed.
             if !late.isEmpty { state.isDetached = true }
             return late
@@ -189,9 +198,9 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     func withdrawOffer() { self.state.withLock { $0.offered = nil } }
 
     /// Handles the soft timeout of a caller: it returns a stale value, now or as soon as there is one.
-    func isLate(_ caller: Int, with stale: LoadContext<Value>.Stale?) {
+    func isLate(_ caller: Int, with stale: StaleValue?) {
         let mayGo = self.state.withLock { state in
-            guard state.waiters[caller] != nil else { return false }
+            guard state.has(caller) else { return false }
             guard stale != nil else {
                 state.late.insert(caller)
                 return false
@@ -206,14 +215,12 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     func join() -> Int {
         self.state.withLock { state in
             defer { state.nextWaiter += 1 }
-            if let outcome = state.outcome {
-                state.early[state.nextWaiter] = .outcome(outcome)
-            } else {
-                state.waiters[state.nextWaiter] = .some(nil)
-            }
             return state.nextWaiter
         }
     }
+
+    /// Returns why a caller need not wait; `nil` if it has to.
+    func end(of caller: Int) -> WaitEnd? { self.state.withLock { $0.end(of: caller) } }
 
     /// Waits until the load has a result or the caller stops waiting.
     ///
@@ -224,10 +231,10 @@ final class InFlightLoad<Value: Sendable>: Sendable {
     @concurrent
     func wait(_ caller: Int) async -> WaitEnd {
         await withTaskCancellationHandler {
-            await withCheckedContinuation { continuation in
+            await withUnsafeContinuation { continuation in
                 let end = self.state.withLock { state -> WaitEnd? in
-                    if let end = state.early.removeValue(forKey: caller) { return end }
-                    state.waiters[caller] = .some(continuation)
+                    if let end = state.end(of: caller) { return end }
+                    state.waiters[caller] = continuation
                     return nil
                 }
                 if let end { continuation.resume(returning: end) }
@@ -239,95 +246,44 @@ final class InFlightLoad<Value: Sendable>: Sendable {
 
     /// Resumes one caller.
     func release(_ caller: Int, with end: WaitEnd) {
-        let continuation = self.state.withLock { state -> CheckedContinuation<WaitEnd, Never>? in
-            guard let waiter = state.waiters.removeValue(forKey: caller) else { return nil }
+        let continuation = self.state.withLock { state -> UnsafeContinuation<WaitEnd, Never>? in
+            guard state.has(caller) else { return nil }
+            state.left.insert(caller)
+            let waiter = state.waiters.removeValue(forKey: caller)
             if waiter == nil { state.early[caller] = end }
             return waiter
         }
         continuation?.resume(returning: end)
     }
 
-    /// Removes a caller that does not wait.
-    func forget(_ caller: Int) { self.state.withLock { _ = $0.early.removeValue(forKey: caller) } }
-
-    /// Ends the load for all callers.
-    ///
-    /// Only the first call has an effect.
-    ///
-    /// - Parameter outcome: The result.
-    /// - Returns: Whether this was the first call.
-    @discardableResult
-    func complete(_ outcome: Outcome) -> Bool {
-        let waiters = self.state.withLock { state -> [CheckedContinuation<WaitEnd, Never>]? in
-            guard state.outcome == nil else { return nil }
-            state.outcome = outcome
-            var waiting: [CheckedContinuation<WaitEnd, Never>] = []
-            for (caller, waiter) in state.waiters {
-                if let waiter { waiting.append(waiter) } else { state.early[caller] = .outcome(outcome) }
-            }
-            state.waiters = [:]
-            return waiting
+    /// Calls a closure when the load has a result, at once if it has one; call it once.
+    func whenComplete(_ action: @escaping @Sendable () -> Void) {
+        let isComplete = self.state.withLock { state in
+            if state.outcome == nil { state.onCompletion = action }
+            return state.outcome != nil
         }
-        guard let waiters else { return false }
-        for waiter in waiters { waiter.resume(returning: .outcome(outcome)) }
-        return true
+        if isComplete { action() }
+    }
+
+    /// Ends the load for all callers; only the first call has an effect.
+    func complete(_ outcome: Outcome) {
+        var waiters: [Int: UnsafeContinuation<WaitEnd, Never>] = [:]
+        var action: (@Sendable () -> Void)?
+        self.state.withLock { state in
+            guard state.outcome == nil else { return }
+            state.outcome = outcome
+            swap(&waiters, &state.waiters)
+            action = state.onCompletion.take()
+        }
+        for waiter in waiters.values { waiter.resume(returning: .outcome(outcome)) }
+        self.lock?.event.wake(.finished)
+        action?()
     }
 }
 
 /// The id of a load, unique in this process.
 struct LoadID: Sendable, Hashable {
     let number: UInt64
-}
-
-/// The lock under which a load runs.
-///
-/// It is released when the load has ended, was abandoned or must not be stored.
-final class LoadLock: Sendable {
-    private struct State {
-        var lease: Lease?
-        /// How often the key had been changed when the lock was acquired.
-        var since: Int?
-        var isOver = false
-    }
-
-    private let state = Mutex(State())
-
-    /// How often the key had been changed when the lock was acquired; `nil` before that.
-    var since: Int? { self.state.withLock { $0.since } }
-
-    /// Keeps a lock until ``release()``.
-    ///
-    /// Releases it at once when that was called before.
-    ///
-    /// - Parameters:
-    ///   - lease: The lock.
-    ///   - since: How often the key has been changed during the load.
-    /// - Returns: Whether the lock is kept.
-    func keep(_ lease: Lease, since: Int) async -> Bool {
-        let isOver = self.state.withLock { state in
-            if !state.isOver { (state.lease, state.since) = (lease, since) }
-            return state.isOver
-        }
-        if isOver { _ = await lease.release() }
-        return !isOver
-    }
-
-    /// Releases the lock if it was acquired before the last change of the key.
-    func release(before supersessions: Int) async {
-        let lease = self.state.withLock { state in
-            state.since.map { $0 < supersessions } ?? false ? state.lease.take() : nil
-        }
-        _ = await lease?.release()
-    }
-
-    /// Releases the lock, and every lock that is passed to ``keep(_:since:)`` later.
-    func release() async {
-        let lease = self.state.withLock { state in
-            state.isOver = true
-            return state.lease.take()
-        }
-        _ = await lease?.release()
-    }
 }
 
 /// What a read demands of the load whose result it returns.

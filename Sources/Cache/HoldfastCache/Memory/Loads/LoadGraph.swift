@@ -2,22 +2,6 @@
 
 import Synchronization
 
-/// The loads that the current code runs for, the innermost first.
-///
-/// Detects a loader that asks for its own key.
-final class LoadPath: Sendable {
-    /// The loads of the current task.
-    @TaskLocal static var current: LoadPath?
-
-    let load: LoadID
-    private let outer: LoadPath?
-
-    init(_ load: LoadID, within outer: LoadPath?) {
-        self.load = load
-        self.outer = outer
-    }
-}
-
 /// Which loads wait for which others, to detect a cycle.
 ///
 /// Contains only loads whose loaders read caches themselves.

@@ -112,7 +112,7 @@ extension WriteBehind {
     /// Gives keys a new version, so that no value survives that was loaded from the source before.
     ///
     /// The entry of the last change is written again while it is needed, which saves a load. All others are removed.
-    private func renewOrRemove(_ keys: [Key], in cache: Cache<Key, Value>, tierClient: TierClient<Key, Value>)
+    private func renewOrRemove(_ keys: [Key], in cache: Cache<Key, Value>, tierClient: TierClient)
         async throws
     {
         var change = TierChange(cache, tierClient: tierClient)
@@ -124,35 +124,37 @@ extension WriteBehind {
                 return state.entryVersions[key].map { (key, $0) }
             }
         }
-        var entries: [TierChange<Key, Value>.Entry] = []
-        for ((key, version), lookup) in zip(own, await tierClient.lookUp(own.map { tierClient.keyName($0.key) })) {
+        var entries: [TierChange.Entry] = []
+        for ((key, version), lookup) in zip(own, await tierClient.lookUp(own.map { cache.box($0.key).name })) {
             if case .unavailable(let error) = lookup { throw error }
             guard case .found(let found) = lookup, found.freshness == .fresh, found.keyState.version == version else {
                 continue
             }
             var update = cache.update(from: found, options: cache.options, since: change.generation)
             update.origin = .set
-            let (name, metadata) = (tierClient.keyName(key), found.metadata.remaining(at: found.age))
+            let (boxed, metadata) = (cache.box(key), found.metadata.remaining(at: found.age))
             guard
                 let write = try? tierClient.write(
                     found.content,
-                    for: name,
+                    for: boxed.name,
                     metadata: metadata,
                     generation: found.generation,
                     if: .version(version)
                 )
             else { continue }
-            entries.append(.init(key: key, write: write, update: update))
+            entries.append(.init(key: boxed, write: write, update: update))
         }
         // A tier that takes no writes may still take removals.
         let versions = zip(entries, (try? await change.write(entries)) ?? []).compactMap { entry, version in
-            version.map { (entry.key, $0) }
+            version.map { (entry.key.unboxed(as: Key.self), $0) }
         }
         let renewed = Dictionary(uniqueKeysWithValues: versions)
         self.state.withLock { $0.entryVersions.merge(renewed) { $1 } }
         // A journal can have keys that are too long for a tier.
         try await change.remove(
-            keys.filter { renewed[$0] == nil && tierClient.keyName($0).utf8.count <= CacheLimits.maximumKey }
+            keys.filter { renewed[$0] == nil }.map { cache.box($0) }.filter {
+                $0.name.utf8.count <= CacheLimits.maximumKey
+            }
         )
     }
 

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// A cache without the types of its keys and values, as loads and changes of the tier see it; see ``BoxedKey``.
+protocol ErasedCache: DependentCache {
+    var name: String { get }
+    var options: CacheOptions { get }
+    var service: CacheService { get }
+    var counts: CacheCounts { get }
+    /// Statistics by groups of keys; `nil` unless ``CacheConfiguration/group`` is set.
+    var groups: GroupTable? { get }
+    /// The shared tier; `nil` for a cache of this process only.
+    var tierClient: TierClient? { get }
+    var isBroadcast: Bool { get }
+    var writesBehind: Bool { get }
+
+    /// Runs a closure under the lock of the shard of a key; use ``access(_:_:)``.
+    func access(_ key: BoxedKey, by access: inout EntryAccess, body: (inout EntryAccess, inout EntryTable) -> Void)
+    /// Calls the weigher.
+    func weight(of key: BoxedKey, content: BoxedContent) -> Int
+    /// The string of a key, also in a cache without a tier; `nil` unless it is a ``CacheKey``.
+    func text(of key: BoxedKey) -> String?
+    /// The group of a key in profiles.
+    func profileGroup(of key: BoxedKey) -> String
+    /// The state of a key that waits in the queue of write-behind.
+    func queuedWrite(of key: BoxedKey) -> BoxedContent?
+    /// Applies an invalidation to memory and to dependent caches; its generation is `UInt64.max` if that is not known.
+    func invalidate(_ scope: InvalidationScope, generation: UInt64, from origin: DependentCaches.Origin)
+}
+
+extension ErasedCache {
+    /// The current time.
+    var now: Int64 { self.clock.now }
+
+    /// Reads and changes the entry and the loads of a key, under the lock of its shard.
+    @inline(__always)
+    func access<Result>(_ key: BoxedKey, _ body: (inout EntryAccess, inout EntryTable) -> Result) -> Result {
+        var access = EntryAccess()
+        var result: Result?
+        self.access(key, by: &access) { result = body(&$0, &$1) }
+        guard let result else { preconditionFailure("the closure was not called") }
+        return result
+    }
+}
+
+extension Cache: ErasedCache {
+    var clock: CacheClock { self.service.clock }
+    var isBroadcast: Bool { self.peers != nil }
+    var writesBehind: Bool { self.source?.behind != nil }
+
+    func box(_ key: Key, hash: UInt64? = nil) -> BoxedKey {
+        BoxedKey(key, hash: hash ?? Self.hash(key), name: self.tierClient == nil ? "" : self.keyName?(key) ?? "")
+    }
+
+    func box(value: Value) -> BoxedContent { BoxedContent(value, isOptional: self.isOptional) }
+
+    func access(_ key: BoxedKey, by access: inout EntryAccess, body: (inout EntryAccess, inout EntryTable) -> Void) {
+        self.change(key.hash) { $0.access(key, by: &access, removed: &$1, body: body) }
+    }
+
+    func weight(of key: BoxedKey, content: BoxedContent) -> Int {
+        self.weigher == nil ? 1 : self.weight(key.unboxed(), content: Content(content))
+    }
+
+    func text(of key: BoxedKey) -> String? { self.keyName?(key.unboxed()) }
+
+    func profileGroup(of key: BoxedKey) -> String { self.group(of: key.unboxed()) }
+}

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// A key without its type.
+///
+/// Generic code of a library is not specialised, and looks up each of its types at run time. A call that goes beyond
+/// memory therefore boxes its key and value once, and only the shard, the loader and the codec unbox them.
+final class BoxedKey: Hashable, Sendable {
+    /// The hash of the key in memory.
+    let hash: UInt64
+    /// The name of the key in the tier; empty in a cache without one.
+    let name: String
+    private let key: any Hashable & Sendable
+
+    init(_ key: some Hashable & Sendable, hash: UInt64, name: String = "") {
+        self.key = key
+        (self.hash, self.name) = (hash, name)
+    }
+
+    /// Creates a key that no memory has.
+    convenience init(named name: String) { self.init(name, hash: 0, name: name) }
+
+    /// Returns the key, which must have this type.
+    func unboxed<Key>(as type: Key.Type = Key.self) -> Key {
+        func cast<Stored>(_ key: Stored) -> Key {
+            precondition(Stored.self == type, "the key is of another cache")
+            return unsafeBitCast(key, to: type)
+        }
+        return cast(self.key)
+    }
+
+    /// Compares the keys, of which one with a NaN is not equal to itself.
+    func hasKey(of other: BoxedKey) -> Bool {
+        func isEqual<Key: Hashable>(_ key: Key) -> Bool { key == other.unboxed(as: Key.self) }
+        return self.hash == other.hash && isEqual(self.key)
+    }
+
+    static func == (one: BoxedKey, other: BoxedKey) -> Bool { one === other || one.hasKey(of: other) }
+
+    func hash(into hasher: inout Hasher) { hasher.combine(self.hash) }
+}
+
+/// A ``Content`` without the type of its value; see ``BoxedKey``.
+struct BoxedContent: Sendable {
+    private final class Box<Value: Sendable>: Sendable {
+        let value: Value
+
+        init(_ value: Value) { self.value = value }
+    }
+
+    /// The fact that a key has no value.
+    static var notFound: BoxedContent { BoxedContent() }
+
+    /// Whether the key has no value: the loader said so, or the value is an optional that is `nil`.
+    let isNegative: Bool
+    private let box: (any AnyObject & Sendable)?
+
+    private init() { (self.box, self.isNegative) = (nil, true) }
+
+    /// Boxes a value; `isOptional` is that of its ``Content``, which takes long to find out.
+    init(_ value: some Sendable, isOptional: Bool) {
+        self.box = Box(value)
+        self.isNegative = isOptional && !isPresentOptional(value)
+    }
+
+    /// Whether there is a value, which may be `nil`.
+    var hasValue: Bool { self.box != nil }
+
+    /// Returns the value, which must have this type, or throws ``NotFound``.
+    func get<Value: Sendable>(as type: Value.Type) throws(NotFound) -> Value {
+        guard let box = self.box else { throw NotFound() }
+        return unsafeDowncast(box, to: Box<Value>.self).value
+    }
+}
+
+extension Content {
+    /// Unboxes content of this type.
+    init(_ boxed: BoxedContent) {
+        do { self = .value(try boxed.get(as: Value.self)) } catch { self = .notFound }
+    }
+
+    /// Boxes the content; see ``BoxedContent/init(_:isOptional:)``.
+    func boxed(isOptional: Bool) -> BoxedContent {
+        if case .value(let value) = self { BoxedContent(value, isOptional: isOptional) } else { .notFound }
+    }
+}

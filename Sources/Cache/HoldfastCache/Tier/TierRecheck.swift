@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Holdfast
+
+/// Finds out, in the round trip that acquires the lock of a load, whether the last holder has written the key.
+///
+/// A second read at the same time would not do: it could arrive before that write, and the request after the release.
+package protocol TierRecheck: Sendable {
+    /// Runs the request for the lock.
+    func accompany(_ acquire: () async throws -> Lease?) async throws -> Lease?
+
+    /// After a grant, the version on which the load bases its write; `nil` if it has to read the key again.
+    var version: UInt64? { get }
+}
+
+/// A tier whose recheck also reserves a missing key, so that the first read of a load need not.
+package protocol RecheckingTier: Sendable {
+    /// Prepares the recheck of a key of which a load has seen a version.
+    func recheck(of key: String, in namespace: String, seen: UInt64, for purpose: TierReadPurpose) -> any TierRecheck
+}

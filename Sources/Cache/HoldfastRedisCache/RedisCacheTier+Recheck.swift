@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+package import HoldfastCache
+import HoldfastRedisClient
+
+/// The second read of a load, in the pipeline of the request for its lock.
+extension RedisCacheTier: RecheckingTier {
+    private struct Recheck: TierRecheck {
+        let seen: UInt64
+        let command: FollowingCommand
+
+        func accompany(_ acquire: () async throws -> Lease?) async throws -> Lease? {
+            try await FollowingCommand.$afterLock.withValue(self.command) { try await acquire() }
+        }
+
+        /// Any other reply, such as an error or a new entry, is left to a whole read.
+        var version: UInt64? {
+            guard case .string(let bytes)? = self.command.reply, let record = CacheRecord(bytes) else { return nil }
+            if self.seen == 0, case .placeholder = record.kind { return record.version }
+            return record.version == self.seen ? self.seen : nil
+        }
+    }
+
+    /// Reserves a missing key, and reads only the head of any other.
+    package func recheck(of key: String, in namespace: String, seen: UInt64, for purpose: TierReadPurpose)
+        -> any TierRecheck
+    {
+        let (key, minimum) = (self.keys(namespace).entry(key), self.losses.minimum(in: namespace))
+        let command = FollowingCommand(for: self.client) { encoder in
+            guard seen == 0 else { return encoder.command(Self.get(key, upTo: CacheRecord.longestHead - 1)) }
+            let arguments = Self.peekArguments(for: purpose, minimum: minimum)
+            CacheScripts.peek.begin(&encoder, keys: 1, arguments: arguments.count, isKnown: true)
+            for part in [key] + arguments { encoder.part(part) }
+        }
+        return Recheck(seen: seen, command: command)
+    }
+}
