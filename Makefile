@@ -54,7 +54,7 @@ COMPRESSIONS := liblz4-dev libsnappy-dev libzstd-dev
 SERVERS := less tmux xz-utils redis-server postgresql pgbouncer memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples test traits optimised conformance server-faults faults chaos mutants fuzz sanitize lint api release portability docs check-docs format bench command program install install-server package clean
+.PHONY: help demo examples check-examples test traits optimised conformance server-faults faults chaos mutants fuzz sanitize lint api release portability docs check-docs format bench instructions command program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -189,10 +189,14 @@ check-docs: ## Build the API reference without compiling, directly after `make t
 format: ## Format the sources in place
 	@$(SWIFT) format --in-place --parallel --recursive Sources Tests Package.swift Examples/Sources Examples/Package.swift
 
-bench: command ## Measure the embedded and the in-memory store (STORE=URL for another)
-	@if [ -n "$(STORE)" ]; then .build/release/holdfast bench --store "$(STORE)"; \
-	else .build/release/holdfast bench --store memory: && \
-	  directory=$$(mktemp -d) && { .build/release/holdfast bench --store "sqlite:$$directory/locks.db"; rm -rf "$$directory"; }; fi
+bench: export HOLDFAST_STORE := $(value STORE)
+bench: command ## Measure the rates of the README: in memory, on SQLite and on Redis (STORE=URL for another store)
+	@.ci/bootstrap redis-server
+	@python3 -B Benchmarks/headline.py .build/release/holdfast
+
+instructions: optimised ## Compare the instructions of a lock cycle, a hit, a write and misses with the baseline (WRITE=yes renews it)
+	@.ci/bootstrap python3 valgrind
+	@python3 -B Benchmarks/instructions.py "$(OPTIMISED_BUILD)/release/HoldfastOptimisedChecks" $(if $(filter yes,$(WRITE)),--write)
 
 # The optimised `holdfast`, for `bench`.
 command:

@@ -3,24 +3,17 @@
 """Measures `withLock` of optimised `holdfast` programs in memory, in SQLite and on a private Redis server.
 
 compare       cycles per second of each program: medians of interleaved rounds
-instructions  instructions per cycle, which vary far less than rates on an idle machine; needs valgrind. Exits with 1 if
-              the last program needs 5 % more than the first
 growth        an SVG plot, on stdout, of how the cost grows for the first program; needs matplotlib
 """
 
 import argparse
 import contextlib
 import json
-import pathlib
-import re
 import socket
 import statistics
 import subprocess
 import sys
 import tempfile
-
-TOLERANCE = 1.05
-VALGRIND = ["valgrind", "--tool=cachegrind", "--cache-sim=no", "--fair-sched=yes"]
 
 
 @contextlib.contextmanager
@@ -63,28 +56,6 @@ def compare(options, stores):
             print_row(f"{name} {workload}", [statistics.median(rates) for rates in zip(*rounds, strict=True)])
 
 
-def instructions_per_cycle(program, url):
-    """Compares a short and a long run, so that the start of the program does not count."""
-    runs = []
-    for seconds in 1, 4:
-        with tempfile.NamedTemporaryFile() as file:
-            command = [*VALGRIND, f"--cachegrind-out-file={file.name}", program]
-            (result,) = bench(command, store=url, workload="seq1", seconds=seconds, scoped=True)
-            total = int(re.search(rb"^summary: (\d+)", pathlib.Path(file.name).read_bytes(), re.MULTILINE)[1])
-        runs.append((total, result["ops_per_s"] * result["secs"]))
-    return (runs[1][0] - runs[0][0]) / (runs[1][1] - runs[0][1])
-
-
-def instructions(options, stores):
-    worse = []
-    for name, url in stores.items():
-        counts = [instructions_per_cycle(program, url) for program in options.programs]
-        print_row(f"{name} seq1", counts)
-        worse += [name] if counts[-1] > counts[0] * TOLERANCE else []
-    if worse:
-        sys.exit(f"more instructions per cycle on {', '.join(worse)}")
-
-
 def growth(options, stores):
     from matplotlib import pyplot
 
@@ -112,7 +83,7 @@ def growth(options, stores):
 
 
 def main():
-    tasks = {task.__name__: task for task in (compare, instructions, growth)}
+    tasks = {task.__name__: task for task in (compare, growth)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("task", choices=tasks)
     parser.add_argument("programs", nargs="+", metavar="PROGRAM")

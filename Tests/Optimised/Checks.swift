@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastKit
+import HoldfastSystem
 import Synchronization
 
 /// Uses locks and a shared cache as a service does, to find what only the optimiser breaks: `make optimised`.
-@main struct Checks {
+struct Checks {
     private struct Failure: Error, CustomStringConvertible {
         let description: String
     }
@@ -21,15 +22,15 @@ import Synchronization
     private let own: SharedCache<String, Product>
     private let other: SharedCache<String, Product>
 
-    static func main() async throws {
-        guard CommandLine.arguments.count == 2 else { throw Failure(description: "give the URL of an empty store") }
-        let url = CommandLine.arguments[1]
+    /// Runs all checks on an empty store.
+    static func run(on url: String) async throws {
         try await withHoldfast(url: url) { first in
             try await withHoldfast(url: url) { second in
                 let checks = try Checks(first, beside: second)
                 try await checks.exclusion()
                 try await checks.endsOfLocks()
                 try await checks.loads()
+                try await checks.immediateLoads(in: first.caches)
                 try await checks.changes()
                 try await checks.invalidations()
             }
@@ -99,6 +100,18 @@ import Synchronization
             _ = try await self.own.value(for: "down") { () -> Product in throw SourceIsDown() }
             throw Failure(description: "the error of a loader was lost")
         } catch is SourceIsDown {}
+    }
+
+    /// A load begins on the thread of its caller only if the optimiser keeps certain changes of actors.
+    private func immediateLoads(in service: CacheService) async throws {
+        let cache = try service.cache("threads", of: String.self, keyedBy: Int.self)
+        @Sendable @inline(never) func thread() -> String { "\(pthread_self())" }
+        var same = 0
+        for key in 0..<1000 {
+            let own = thread()
+            if try await cache.value(for: key, loader: { thread() }) == own { same += 1 }
+        }
+        try self.expect(same, is: 1000, "the number of loads on the thread of their caller")
     }
 
     private func changes() async throws {

@@ -12,11 +12,12 @@ protocol ErasedCache: DependentCache {
     var tierClient: TierClient? { get }
     var isBroadcast: Bool { get }
     var writesBehind: Bool { get }
+    var hasWeigher: Bool { get }
 
     /// Runs a closure under the lock of the shard of a key; use ``access(_:_:)``.
     func access(_ key: BoxedKey, by access: inout EntryAccess, body: (inout EntryAccess, inout EntryTable) -> Void)
-    /// Calls the weigher.
-    func weight(of key: BoxedKey, content: BoxedContent) -> Int
+    /// Calls the weigher; use ``weight(of:content:)``.
+    func weigh(_ key: BoxedKey, content: BoxedContent) -> Int
     /// The string of a key, also in a cache without a tier; `nil` unless it is a ``CacheKey``.
     func text(of key: BoxedKey) -> String?
     /// The group of a key in profiles.
@@ -31,12 +32,27 @@ extension ErasedCache {
     /// The current time.
     var now: Int64 { self.clock.now }
 
+    func weight(of key: BoxedKey, content: BoxedContent) -> Int {
+        self.hasWeigher ? self.weigh(key, content: content) : 1
+    }
+
     /// Reads and changes the entry and the loads of a key, under the lock of its shard.
     @inline(__always)
     func access<Result>(_ key: BoxedKey, _ body: (inout EntryAccess, inout EntryTable) -> Result) -> Result {
+        EntryAccess.run(body, on: key, in: self)
+    }
+}
+
+extension EntryAccess {
+    /// Not a method of the protocol, which could not be specialised for its result.
+    fileprivate static func run<Result>(
+        _ body: (inout EntryAccess, inout EntryTable) -> Result,
+        on key: BoxedKey,
+        in cache: any ErasedCache
+    ) -> Result {
         var access = EntryAccess()
         var result: Result?
-        self.access(key, by: &access) { result = body(&$0, &$1) }
+        cache.access(key, by: &access) { result = body(&$0, &$1) }
         guard let result else { preconditionFailure("the closure was not called") }
         return result
     }
@@ -46,6 +62,7 @@ extension Cache: ErasedCache {
     var clock: CacheClock { self.service.clock }
     var isBroadcast: Bool { self.peers != nil }
     var writesBehind: Bool { self.source?.behind != nil }
+    var hasWeigher: Bool { self.weigher != nil }
 
     func box(_ key: Key, hash: UInt64? = nil) -> BoxedKey {
         BoxedKey(key, hash: hash ?? Self.hash(key), name: self.tierClient == nil ? "" : self.keyName?(key) ?? "")
@@ -54,11 +71,14 @@ extension Cache: ErasedCache {
     func box(value: Value) -> BoxedContent { BoxedContent(value, isOptional: self.isOptional) }
 
     func access(_ key: BoxedKey, by access: inout EntryAccess, body: (inout EntryAccess, inout EntryTable) -> Void) {
-        self.change(key.hash) { $0.access(key, by: &access, removed: &$1, body: body) }
+        self.shards[Int(truncatingIfNeeded: key.hash & self.mask)].withLock {
+            $0.access(key, by: &access, onRemoval: self.onRemoval, body: body)
+        }
+        access.afterUnlock?()
     }
 
-    func weight(of key: BoxedKey, content: BoxedContent) -> Int {
-        self.weigher == nil ? 1 : self.weight(key.unboxed(), content: Content(content))
+    func weigh(_ key: BoxedKey, content: BoxedContent) -> Int {
+        self.weight(key.unboxed(), content: Content(content))
     }
 
     func text(of key: BoxedKey) -> String? { self.keyName?(key.unboxed()) }

@@ -23,12 +23,13 @@ struct CacheKeys: Sendable {
 
     init(prefix: String, namespace: String) {
         self.prefix = prefix
-        self.namespace = namespace.utf8.contains { ":%{}".utf8.contains($0) } ? Self.escaping(namespace) : namespace
+        self.namespace = namespace.utf8.contains { ":%{}".utf8.contains($0) } ? Self.escaped(namespace) : namespace
     }
 
     private func shared(_ name: String) -> String { "\(self.prefix){\(self.namespace)}:\(name)" }
 
-    private static func escaping(_ namespace: String) -> String {
+    /// Returns the form that a namespace has in keys.
+    static func escaped(_ namespace: String) -> String {
         var escaped = ""
         for scalar in namespace.unicodeScalars {
             switch scalar {

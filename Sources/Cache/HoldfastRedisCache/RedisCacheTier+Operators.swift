@@ -253,12 +253,6 @@ extension CacheKeys {
         return (name, item)
     }
 
-    /// Returns a namespace in the form that it has in keys.
-    static func escaped(_ namespace: String) -> String {
-        let start = CacheKeys(prefix: "", namespace: namespace).start
-        return String(start.unicodeScalars.dropLast().map(Character.init))
-    }
-
     /// Returns the namespace for the form that it has in keys.
     static func unescaped(_ name: String) -> String {
         let codes: [[UInt8]: Character] = [

@@ -153,7 +153,13 @@ package final class CacheSimulation: RowStorage {
     private func tier(behind link: Link) -> any CacheTier {
         let keepsLoadLocks = self.simulation.seed % 4 == 0
         if self.server == .memory { return LinkedTier(tier: self.tier, link: link, keepsLoadLocks: keepsLoadLocks) }
-        return SimulatedKeyValueTier(self.items, link: link, clock: self.clock, keepsLoadLocks: keepsLoadLocks)
+        return SimulatedKeyValueTier(
+            self.items,
+            link: link,
+            clock: self.clock,
+            keepsLoadLocks: keepsLoadLocks,
+            keepsTombstones: self.server == .table
+        )
     }
 
     package func row(_ key: String) -> SourceRow? { self.state.withLock { $0.rows[key] } }

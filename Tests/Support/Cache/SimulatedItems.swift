@@ -128,8 +128,13 @@ struct SimulatedKeyValueTier: CacheTier {
     private let tier: KeyValueTier
     let keepsLoadLocks: Bool
 
-    init(_ server: SimulatedItems, link: Link, clock: ManualClock, keepsLoadLocks: Bool) {
-        self.tier = KeyValueTier(LinkedItems(server, link: link), clock: ServerClock(following: clock, pauses: clock))
+    init(_ server: SimulatedItems, link: Link, clock: ManualClock, keepsLoadLocks: Bool, keepsTombstones: Bool = false)
+    {
+        self.tier = KeyValueTier(
+            LinkedItems(server, link: link),
+            clock: ServerClock(following: clock, pauses: clock),
+            keepsTombstones: keepsTombstones
+        )
         self.keepsLoadLocks = keepsLoadLocks
     }
 

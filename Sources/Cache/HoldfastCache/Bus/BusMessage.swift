@@ -65,6 +65,7 @@ package struct BusMessage: Sendable, Hashable {
     /// The encoded message.
     package var encoded: [UInt8] {
         var bytes = Self.magic
+        bytes.reserveCapacity(128)
         bytes.append(self.origin, width: 8)
         bytes.append(self.sequence, width: 8)
         bytes.append(UInt64(self.namespace.utf8.count), width: 1)

@@ -22,13 +22,18 @@ package struct ByteReader {
 
     /// Reads a UTF-8 string of a number of bytes.
     package mutating func text(_ count: Int) -> String? {
-        self.bytes(count).flatMap { String(validating: $0, as: UTF8.self) }
+        guard let bytes = self.bytes(count) else { return nil }
+        // Validation takes ten times as long.
+        return bytes.allSatisfy { $0 < 0x80 }
+            ? String(decoding: bytes, as: UTF8.self) : String(validating: bytes, as: UTF8.self)
     }
 }
 
 extension [UInt8] {
-    /// Appends a big-endian number with a number of bytes.
+    /// Appends a big-endian number of up to 8 bytes.
     package mutating func append(_ number: UInt64, width: Int) {
-        for index in (0..<width).reversed() { self.append(UInt8(truncatingIfNeeded: number >> UInt64(8 * index))) }
+        Swift.withUnsafeBytes(of: number.bigEndian) {
+            self.append(contentsOf: UnsafeRawBufferPointer(rebasing: $0.suffix(width)))
+        }
     }
 }

@@ -102,7 +102,9 @@ package struct Envelope: Sendable, Hashable {
 
     /// The bytes before the id of the key and the payload.
     private func head(form: PackedForm?, isEncrypted: Bool) -> [UInt8] {
-        var bytes = Self.magic + [form == nil ? Self.plainVersion : Self.packedVersion]
+        var bytes = Self.magic
+        bytes.reserveCapacity(256)
+        bytes.append(form == nil ? Self.plainVersion : Self.packedVersion)
         let flags = (self.isNotFound ? Self.nothing : 0) | (isEncrypted ? Self.encrypted : 0)
         bytes += [self.codec, flags]
         for number in [

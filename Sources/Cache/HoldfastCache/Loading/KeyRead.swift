@@ -165,6 +165,7 @@ struct KeyRead: Sendable {
     }
 
     /// Reads the key and registers a load if it needs one, under the lock of its shard.
+    @inline(never)
     private func readMemory(counts: Bool, isFirst: Bool, as id: LoadID, hasLoadSlot: Bool) -> MemoryResult {
         let cache = self.cache
         let now = cache.now

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import HoldfastCore
 import Synchronization
 
@@ -234,10 +235,8 @@ struct LoadResult: Sendable {
     var source = Source.loader
     /// The version in the tier; `nil` for a version of this process.
     var version: UInt64?
-    /// The owner of the lock under which the loader was called; `nil` without a lock.
-    var owner: OwnerID?
-    /// The fencing token of that lock.
-    var token: FencingToken?
+    /// The lock under which the loader was called.
+    var lease: Lease?
     /// The lifetime, if it is known already.
     var lifetime: Lifetime?
     /// Whether the tier has a newer value, or an inherited tag was invalidated, so that this value is not stored.
@@ -257,7 +256,7 @@ struct LoadResult: Sendable {
     }
 
     /// Which process called the loader.
-    var leader: LoadHistory.Leader { self.source == .tier ? .tier : .own(self.owner, self.token) }
+    var leader: LoadHistory.Leader { self.source == .tier ? .tier : .own(self.lease?.owner, self.lease?.fencingToken) }
 
     /// Applies the reply of the tier to the write of the value.
     mutating func note(_ reply: TierWriteReply?, toWriteOf name: String) {

@@ -128,6 +128,7 @@ final class LoadOperation: Sendable {
         await self.run(requests, with: tierClient)
     }
 
+    @inline(never)
     private func run(_ requests: [LoadRequest], with tierClient: TierClient) async {
         let (unshared, named) = self.name(requests, in: tierClient)
         defer {
@@ -153,6 +154,7 @@ final class LoadOperation: Sendable {
     }
 
     /// Ends the load of a key that has a queued write.
+    @inline(never)
     private func endWithQueuedWrite(_ request: LoadRequest) -> Bool {
         guard let content = self.cache.queuedWrite(of: request.key) else { return false }
         self.end(request, with: self.result(.success(content), from: .writeQueue))
@@ -319,53 +321,72 @@ final class LoadOperation: Sendable {
 
     /// Calls the loader once for several keys, and ends their loads.
     private func load(_ items: [Item]) async {
-        guard let first = items.first else { return }
-        // Tokens and stale values are given to loaders of one key only.
-        let only = items.count == 1 ? first : nil
-        let (cache, loads) = (self.cache, items.map(\.request.load))
-        let running = RunningLoader(
-            for: loads,
-            of: cache,
-            options: self.options,
-            stale: only.flatMap { self.stale($0) },
-            fencingToken: only?.lease?.fencingToken
-        )
-        let observer = LockWait.Observer { for load in loads { load.lockWaits.add($0) } }
-        let generation = cache.generations.current
-        for load in loads { load.isCallingLoader.store(true, ordering: .relaxed) }
-        let start = cache.now
+        guard !items.isEmpty else { return }
+        let (cache, running) = (self.cache, self.prepareLoader(for: items))
+        let observer = LockWait.Observer { for load in running.loads { load.lockWaits.add($0) } }
+        let (generation, start) = (cache.generations.current, cache.now)
         let span = cache.begin(.loader, of: items.map(\.request.key))
-        let contents: [Result<BoxedContent, any Error>]
+        let contents: Result<[BoxedContent], any Error>
         do {
-            contents = try await LockWait.$observer.withValue(observer) {
+            let loaded = try await LockWait.$observer.withValue(observer) {
                 try await RunningLoader.$current.withValue(running) { try await self.loader(running) }
-            }.map { .success($0) }
-        } catch is NotFound {
-            contents = items.map { _ in .success(.notFound) }
+            }
+            contents = .success(loaded)
         } catch {
-            contents = items.map { _ in .failure(error) }
+            contents = error is NotFound ? .success(items.map { _ in .notFound }) : .failure(error)
         }
         span?.end()
         cache.countLoader(since: start)
-        var settings = running.close()
-        if loads.allSatisfy(\.isPrefetch) { settings.restrictToGuess() }
-        // The tier may know nothing of an invalidation that this cache has from another one.
-        let isOutdated =
-            !settings.inherited.isEmpty && !cache.generations.admits(generation, tags: settings.options.tags)
-        var results = zip(items, contents).map { item, content in
-            var result = LoadResult(content, settings: settings)
-            result.isOutdated = isOutdated
-            if (try? content.get())?.isNegative == true, self.stale(item) != nil {
-                result.settings.endsStaleValue = true
-            }
-            (result.owner, result.token) = (item.lease?.owner, item.lease?.fencingToken)
-            return result
-        }
+        var results = self.results(contents, of: running, for: items, since: generation)
         if let tierClient = cache.tierClient {
             await self.write(&results, of: items, to: tierClient)
             if self.level == .source { await self.removeUnreplaced(results, of: items, from: tierClient) }
         }
-        for (item, result) in zip(items, results) { self.end(item.request, with: result) }
+        self.end(items, with: results)
+    }
+
+    // This and the next two are not inlined, because a task allocates memory for a frame of more than about 1 KB.
+    @inline(never)
+    private func prepareLoader(for items: [Item]) -> RunningLoader {
+        let loads = items.indices.map { items[$0].request.load }
+        for load in loads { load.isCallingLoader.store(true, ordering: .relaxed) }
+        // Tokens and stale values are given to loaders of one key only.
+        return RunningLoader(
+            for: loads,
+            of: self.cache,
+            options: self.options,
+            stale: items.count == 1 ? self.stale(items[0]) : nil,
+            fencingToken: items.count == 1 ? items[0].lease?.fencingToken : nil
+        )
+    }
+
+    /// The results of a loader that was called in an invalidation generation.
+    @inline(never)
+    private func results(
+        _ contents: Result<[BoxedContent], any Error>,
+        of loader: RunningLoader,
+        for items: [Item],
+        since generation: UInt64
+    ) -> [LoadResult] {
+        var settings = loader.close()
+        if loader.loads.allSatisfy(\.isPrefetch) { settings.restrictToGuess() }
+        // The tier may know nothing of an invalidation that this cache has from another one.
+        let isOutdated =
+            !settings.inherited.isEmpty && !self.cache.generations.admits(generation, tags: settings.options.tags)
+        return items.indices.map { index in
+            var result = LoadResult(contents.map { $0[index] }, settings: settings)
+            result.isOutdated = isOutdated
+            if case .success(let content) = result.content, content.isNegative, self.stale(items[index]) != nil {
+                result.settings.endsStaleValue = true
+            }
+            result.lease = items[index].lease
+            return result
+        }
+    }
+
+    @inline(never)
+    private func end(_ items: [Item], with results: [LoadResult]) {
+        for index in items.indices { self.end(items[index].request, with: results[index]) }
     }
 
     /// Writes loaded values to the tier.
@@ -643,20 +664,21 @@ final class LoadOperation: Sendable {
     private func stale(_ item: Item) -> StaleValue? {
         var inMemory = item.request.stale
         // The lifetime in memory may be shorter than the one that the entry was given.
-        if self.options.memoryTimeToLive != nil, self.cache.tierClient != nil { inMemory?.durations = nil }
+        if self.options.memoryTimeToLive != nil, self.cache.tierClient != nil {
+            inMemory = inMemory?.with(durations: nil)
+        }
         guard case .found(let found)? = item.lookup, found.content.hasValue else { return inMemory }
-        if var stale = inMemory {
+        if let stale = inMemory {
             // The entry in the tier has the original lifetime.
             if stale.version == found.keyState.version, let durations = found.metadata.durations {
-                stale.durations = durations
+                return stale.with(durations: durations)
             }
             return stale
         }
         return StaleValue(
-            content: found.content,
+            found.content,
             age: .nanoseconds(found.age),
-            entityTag: found.metadata.entityTag,
-            tags: found.metadata.tags,
+            labels: (found.metadata.entityTag, found.metadata.tags),
             durations: found.metadata.durations,
             version: found.keyState.version
         )

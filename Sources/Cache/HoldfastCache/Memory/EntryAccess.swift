@@ -19,6 +19,8 @@ struct EntryAccess: ~Copyable {
     var edit: Edit?
     /// A failure that was removed from the ``LoadTable``.
     var forgotten: LoadFailure?
+    /// Keeps the entries that the change has removed, and reports them.
+    var afterUnlock: (() -> Void)?
 
     /// Reads the entry, and records the read for eviction; an entry that has ended is removed.
     ///
@@ -65,10 +67,9 @@ struct FoundEntry: Sendable {
     func asStale(at now: Int64) -> StaleValue? {
         guard self.content.hasValue else { return nil }
         return StaleValue(
-            content: self.content,
+            self.content,
             age: .nanoseconds(now - self.record.storedAt),
-            entityTag: self.record.entityTag,
-            tags: self.record.tags?.names ?? [],
+            labels: (self.record.entityTag, self.record.tags?.names ?? []),
             // The lifetime of an entry from the tier began when another process stored it.
             durations: self.record.origin == .tier ? nil : self.record.lifetime.durations(from: self.record.storedAt),
             version: self.record.version
@@ -77,12 +78,34 @@ struct FoundEntry: Sendable {
 }
 
 /// A value that is not fresh any more.
-struct StaleValue: Sendable {
+final class StaleValue: Sendable {
     let content: BoxedContent
     let age: Duration
     let entityTag: String?
     let tags: [String]
     /// The lifetime that the entry was given; `nil` if unknown.
-    var durations: LifetimeDurations?
+    let durations: LifetimeDurations?
     let version: UInt64
+
+    init(
+        _ content: BoxedContent,
+        age: Duration,
+        labels: (entityTag: String?, tags: [String]),
+        durations: LifetimeDurations?,
+        version: UInt64
+    ) {
+        (self.content, self.age, self.durations, self.version) = (content, age, durations, version)
+        (self.entityTag, self.tags) = labels
+    }
+
+    /// Returns the same value with another lifetime.
+    func with(durations: LifetimeDurations?) -> StaleValue {
+        StaleValue(
+            self.content,
+            age: self.age,
+            labels: (self.entityTag, self.tags),
+            durations: durations,
+            version: self.version
+        )
+    }
 }

@@ -127,18 +127,14 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
     mutating func access(
         _ boxed: BoxedKey,
         by access: inout EntryAccess,
-        removed: inout Removals<Key, Value>,
+        onRemoval: (@Sendable (Key, Value, RemovalCause) -> Void)?,
         body: (inout EntryAccess, inout EntryTable) -> Void
     ) {
-        let key = boxed.unboxed(as: Key.self)
-        let slot = self.slot(of: key, hash: boxed.hash)
+        let slot = self.slot(of: boxed.unboxed(), hash: boxed.hash)
         if slot >= 0 { access.present = self.copy(of: slot) }
         body(&access, &self.table)
-        guard let edit = access.edit else { return }
-        if case .store(let content, let attributes) = edit {
-            self.store(key, hash: boxed.hash, content: Content(content), attributes: attributes, removed: &removed)
-        } else if slot >= 0 {
-            self.apply(edit, to: slot, removed: &removed)
+        if let edit = access.edit.take() {
+            access.afterUnlock = self.apply(edit, to: boxed, in: slot, onRemoval: onRemoval)
         }
     }
 
@@ -156,10 +152,25 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         }
     }
 
+    /// - Returns: What reports and frees the entries that were removed.
     @inline(never)
-    private mutating func apply(_ edit: EntryAccess.Edit, to slot: Int32, removed: inout Removals<Key, Value>) {
+    private mutating func apply(
+        _ edit: EntryAccess.Edit,
+        to key: BoxedKey,
+        in slot: Int32,
+        onRemoval: (@Sendable (Key, Value, RemovalCause) -> Void)?
+    ) -> () -> Void {
+        var removed = Removals<Key, Value>()
         switch edit {
-        case .store: break
+        case .store(let content, let attributes):
+            self.store(
+                key.unboxed(),
+                hash: key.hash,
+                content: Content(content),
+                attributes: attributes,
+                removed: &removed
+            )
+        case _ where slot < 0: break
         case .remove(let event): self.take(slot, event: event, removed: &removed)
         case .confirm(let generation): self.entries[Int(slot)]?.generation = generation
         case .setLifetime(let lifetime):
@@ -167,6 +178,7 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
             let isNothing = self.isOptional && self.entries[Int(slot)]?.content.isNegative ?? false
             self.entries[Int(slot)]?.fastReadUntil = self.usesSlowPathOnly || isNothing ? 0 : until
         }
+        return { if let onRemoval { removed.announce(to: onRemoval) } }
     }
 
     // MARK: - Loads

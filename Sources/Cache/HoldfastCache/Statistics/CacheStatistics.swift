@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCore
+
 /// The statistics of a cache since it was created.
 public struct CacheStatistics: Sendable, Hashable {
     /// Reads that found a fresh value.
@@ -169,8 +171,7 @@ public struct LatencyHistogram: Sendable, Hashable {
     /// Adds a duration.
     public mutating func record(_ duration: Duration) {
         if self.counts.isEmpty { self.counts = Array(repeating: 0, count: Self.buckets) }
-        let (seconds, attoseconds) = duration.components
-        let microseconds = Double(seconds) * 1e6 + Double(attoseconds) * 1e-12
+        let microseconds = Double(duration.nanoseconds) / 1000
         var (bucket, bound) = (0, 1.0)
         while bound < microseconds, bucket < Self.buckets - 1 {
             bound *= 1.25

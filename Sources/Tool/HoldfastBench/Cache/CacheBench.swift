@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
+package import HoldfastCache
+import HoldfastConsole
 package import HoldfastSupport
 import HoldfastSystem
 
-/// Measures a cache in memory: threads read and write the keys of a trace.
+/// Measures a cache: threads read and write the keys of a trace, or load new ones.
 package struct CacheBench: Sendable {
     /// The measurements of one thread.
     private struct Log: Sendable {
@@ -23,8 +24,8 @@ package struct CacheBench: Sendable {
         }
     }
 
-    /// The values of ``CacheWorkload/value100``.
-    private struct Product: Sendable {
+    /// The values of the workloads that call `value(for:)`.
+    private struct Product: Sendable, Codable {
         let id: Int
         let name: String
         let price: Int
@@ -64,13 +65,19 @@ package struct CacheBench: Sendable {
         self.capacity = capacity
     }
 
-    /// Runs the measurement.
+    /// Runs a measurement in memory.
     ///
     /// - Parameter version: The version of the program.
     /// - Returns: A line of JSON.
     /// - Throws: `CacheError` if the capacity is out of its range.
     package func measure(version: String) async throws -> JSONValue {
         if self.workload == .value100 { return try await self.measureValues(version: version) }
+        if self.workload == .miss {
+            return try await withCacheService { service in
+                let cache = try service.cache("bench", configure: self.configure)
+                return try await self.measureMisses(of: cache, version: version)
+            }
+        }
         switch self.peer {
         case .holdfast:
             let cache = try CacheService().cache("bench", of: Int.self, keyedBy: Int.self) { [capacity] in
@@ -79,6 +86,46 @@ package struct CacheBench: Sendable {
             return try await self.measure(HoldfastMemory(cache: cache), version: version)
         case .nodeLRU: return try await self.measure(NodeLRU<Int, Int>(capacity: self.capacity), version: version)
         case .flatLRU: return try await self.measure(FlatLRU(capacity: self.capacity), version: version)
+        }
+    }
+
+    /// Measures ``CacheWorkload/cold`` in a service that runs.
+    ///
+    /// - Throws: `CacheError` or `CommandFailure` if the store fails, because loads without it would look fast.
+    package func measure(in service: CacheService, version: String) async throws -> JSONValue {
+        let cache = try service.sharedCache("bench-cold", configure: self.configure)
+        _ = try await cache.get(0)
+        let figures = try await self.measureMisses(of: cache.memory, version: version)
+        let failures = cache.statistics().tierFailures + cache.statistics().unlockedFills
+        guard failures == 0 else {
+            let cause = service.failures[.tier].map { ": \($0)" } ?? ""
+            throw CommandFailure(ExitStatus.unavailable, message: "\(failures) calls of the store have failed\(cause)")
+        }
+        return figures
+    }
+
+    private func configure(_ configuration: inout CacheConfiguration<Int, Product>) {
+        configuration.capacity = .entries(self.capacity)
+        // Nothing removes the entries from a store.
+        configuration.options.timeToLive = .seconds(10)
+    }
+
+    private func measureMisses(of cache: Cache<Int, Product>, version: String) async throws -> JSONValue {
+        @Sendable func load(_ id: Int) async throws {
+            _ = try await cache.value(for: id) { Product(id: id, name: "a small value", price: 2) }
+        }
+        let first = Int.random(in: 1 << 40..<1 << 49)
+        // Opens the connections.
+        try await load(first - 1)
+        return try await self.measure(version: version) { task, end in
+            var log = Log()
+            while case let began = ContinuousClock.now, began < end {
+                try Task.checkCancellation()
+                try await load(first + log.operations * self.threads + task)
+                log.addSample(since: began)
+                log.operations += 1
+            }
+            return log
         }
     }
 
@@ -147,7 +194,7 @@ package struct CacheBench: Sendable {
             "secs": .decimal(elapsed, places: 2),
             "hit_ratio": .decimal(reads == 0 ? 0 : Double(hits) / Double(reads), places: 4),
         ]
-        if AllocationCount() != nil, self.workload != .value100 {
+        if AllocationCount() != nil, self.workload != .value100, !self.workload.isOfMisses {
             let allocations = logs.reduce(0) { $0 + $1.allocations }
             members["allocations_per_op"] = .decimal(Double(allocations) / Double(max(1, operations)), places: 6)
         }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A workload of `holdfast bench` for caches in memory; the scripts for other caches run the same.
+/// A workload of `holdfast bench` for caches.
 package enum CacheWorkload: String, Sendable, CaseIterable {
     /// Reads only, on a warm cache.
     case read100
@@ -10,6 +10,13 @@ package enum CacheWorkload: String, Sendable, CaseIterable {
     case through
     /// Tasks that await `value(for:)` with strings as keys, structures as values and a time to live; all are hits.
     case value100
+    /// Tasks that await `value(for:)` of new keys in memory, with a loader that returns a structure at once.
+    case miss
+    /// The same in a shared cache.
+    case cold
+
+    /// Whether each key is new, so that there is no trace.
+    package var isOfMisses: Bool { self == .miss || self == .cold }
 
     /// The number of different keys.
     package static let keys = 1_000_000

@@ -58,6 +58,27 @@ struct CacheTests {
     }
     #endif
 
+    @Test func `the write of a load needs no read, and is still refused after a change`() async throws {
+        let server = try await PostgresServer(settings: ["fsync=off", "log_statement=all"])
+        let tiers = try (0..<2).map { _ in PostgresCacheTier(try PostgresPool(url: server.url())) }
+        func statements(about key: String) -> Int { server.log.split(separator: "n.e.\(key)").count - 1 }
+        func load(_ key: String, meanwhile change: () async throws -> Void = {}) async throws -> Bool {
+            let seen = try await tiers[0].read([key], in: "n").entries[0].version
+            try await change()
+            let write = TierWrite(key: key, payload: [1], timeToLive: .seconds(600), condition: .version(seen))
+            return if case .written = try await tiers[0].write([write.expendable], in: "n")[0] { true } else { false }
+        }
+        #expect(try await load("installs"))
+        // First without a row, then over one.
+        for round in 1...2 {
+            #expect(try await load("counted"))
+            #expect(statements(about: "counted") == 2 * round)
+        }
+        for key in ["counted", "new"] {
+            #expect(try await !load(key) { _ = try await tiers[1].remove([key], in: "n", keepFor: .seconds(600)) })
+        }
+    }
+
     @Test func `a key beyond the limit of an index and the largest value are kept, and expired rows go`() async throws {
         let tier = PostgresCacheTier(try PostgresPool(url: await PostgresRoute.direct.url(schema: self.schema)))
         var generator = SeededGenerator(seed: 1)

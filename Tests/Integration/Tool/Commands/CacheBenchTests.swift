@@ -56,6 +56,19 @@ struct CacheBenchTests {
         #expect(result.output.contains(#""capacity":1,"requests":100000,"misses":100000,"hit_ratio":0.00"#))
     }
 
+    @Test("misses are measured in memory and in a shared cache, and not without a tier")
+    func misses() async throws {
+        let directory = try TestDirectory()
+        for (workload, store) in [("miss", "memory:"), ("cold", "memory:")] {
+            let result = try await self.run(directory, "--workload", workload, "--store", store, "--seconds", "0.2")
+            #expect(result.status == 0 && result.output.contains(#""workload":"\#(workload) t2","ops_per_s":"#))
+        }
+        #expect(
+            try await self.run(directory, "--workload", "cold", "--store", "sqlite:\(directory.path)/db").status == 78
+        )
+        #expect(try await self.run(directory, "--workload", "miss", "--peer", "mutex-lru").status == 78)
+    }
+
     @Test("damaged and truncated files are rejected with the cause, for each compression", arguments: ["gzip", "xz"])
     func damaged(program: String) async throws {
         let directory = try TestDirectory()

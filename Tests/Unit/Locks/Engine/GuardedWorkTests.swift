@@ -58,7 +58,7 @@ struct GuardedWorkTests {
                             }
                             result.put(turn)
                         }
-                        try await end
+                        await end
                         let returned = result.take()
                         #expect(returned == turn)
                         #expect(await Self.fill(turn) == turn)

@@ -2,8 +2,10 @@
 
 package import ArgumentParser
 import HoldfastBench
+import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
+import HoldfastKit
 import HoldfastSupport
 import HoldfastSystem
 
@@ -40,8 +42,11 @@ package struct BenchCommand: AsyncParsableCommand {
               r75w25    three reads, one write
               through   reads, and a write after each miss
               value100  await value(for:) with strings, structures and a time to live
+              miss      await value(for:) of new keys, with a loader that returns at once
 
             A cache that processes share:
+              cold      like miss, with the tier, the locks and the bus of --store; its entries
+                        expire after 10 s
               stampede  all getters ask for one key, whose load takes --load-time; once, or
                         again and again with --expiry
 
@@ -72,7 +77,7 @@ package struct BenchCommand: AsyncParsableCommand {
     var scoped = false
     @Flag(name: .long, help: "With --scoped: do not wait for the reply to a release (awaitsRelease = false).")
     var backgroundRelease = false
-    @Option(name: .long, help: ArgumentHelp("Cache workloads: the number of threads.", valueName: "n"))
+    @Option(name: .long, help: ArgumentHelp("Cache workloads: the number of threads or tasks.", valueName: "n"))
     var threads = 2
     @Option(
         name: .long,
@@ -155,17 +160,22 @@ package struct BenchCommand: AsyncParsableCommand {
                 message: "a cache workload takes --threads 1 to 1024, and neither --processes nor --held"
             )
         }
-        guard workload != .value100 || self.peer == .holdfast else {
-            throw CommandFailure(ExitStatus.configuration, message: "value100 cannot be combined with --peer")
+        guard workload != .value100 && !workload.isOfMisses || self.peer == .holdfast else {
+            throw CommandFailure(ExitStatus.configuration, message: "\(workload) cannot be combined with --peer")
+        }
+        guard !workload.isOfMisses || self.keys == nil else {
+            throw CommandFailure(ExitStatus.configuration, message: "\(workload) cannot be combined with --keys")
         }
         let trace =
-            try self.keys.map { try TraceFile.keys(of: $0) }
-            ?? ZipfTrace.make(
-                count: CacheWorkload.requests,
-                keys: CacheWorkload.keys,
-                exponent: CacheWorkload.exponent,
-                seed: 42
-            )
+            try workload.isOfMisses
+            ? []
+            : self.keys.map { try TraceFile.keys(of: $0) }
+                ?? ZipfTrace.make(
+                    count: CacheWorkload.requests,
+                    keys: CacheWorkload.keys,
+                    exponent: CacheWorkload.exponent,
+                    seed: 42
+                )
         let bench = CacheBench(
             workload,
             of: self.peer,
@@ -174,7 +184,27 @@ package struct BenchCommand: AsyncParsableCommand {
             trace: trace,
             capacity: CacheWorkload.capacity
         )
-        try Output.line(try await bench.measure(version: HoldfastProgram.version).text)
+        guard workload == .cold else {
+            return try Output.line(try await bench.measure(version: HoldfastProgram.version).text)
+        }
+        let url = try self.storage.url()
+        try Output.line(try await self.interruptible { try await Self.measure(bench, on: url) }.text)
+    }
+
+    /// Measures a shared cache with the parts that a service has for a URL.
+    private static func measure(_ bench: CacheBench, on url: StoreURL) async throws -> JSONValue {
+        switch url {
+        case .memory, .redis, .directory:
+            return try await withHoldfast(url: url.text) {
+                try await bench.measure(in: $0.caches, version: HoldfastProgram.version)
+            }
+        default:
+            // These tiers keep the locks of loads themselves.
+            let parts = try CacheParts.make(url)
+            return try await withCacheService(tier: parts.tier, bus: parts.bus) {
+                try await bench.measure(in: $0, version: HoldfastProgram.version)
+            }
+        }
     }
 
     private func measureCrowds(on url: StoreURL) async throws {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import HoldfastCore
 import HoldfastTestSupport
 import HoldfastTesting
@@ -62,17 +63,39 @@ struct CommitTests {
             try await cache.set("old", for: "k")
             let hash = Cache<String, String>.hash("k")
             let update = TierUpdate(
-                content: .value("old"),
+                content: cache.memory.box(value: "old"),
                 version: .max - 1,
                 lifetime: Lifetime(),
                 tags: [],
                 generation: 1
             )
-            cache.memory.apply(update, to: "k", watch: KeyWatch())
+            cache.memory.apply(update, to: cache.memory.box("k"), watch: KeyWatch())
             #expect(cache.memory.locked(hash) { $0.peek("k", hash: hash)?.1.version } == UInt64.max - 1)
             try await shared.clock.sleep(for: .milliseconds(1))
             try await cache.set("new", for: "k")
             #expect(try await cache.get("k") == "new")
+        }
+    }
+
+    @Test("a load that one change has superseded also learns of the next one")
+    func twoChanges() throws {
+        try simulateNodes(1, options: CacheOptions()) { shared, nodes in
+            let (cache, gate) = (nodes[0].cache, Gate())
+            let lock = try await nodes[0].locks.acquire(Resource(loadOf: "k", in: "test"))
+            async let first = cache.value(for: "k") {
+                await gate.pass()
+                return "old"
+            }
+            try await shared.clock.settle()
+            // The load gets its lock after this change, so its value is still good for the tier.
+            try await cache.remove("k")
+            await lock.release()
+            await gate.arrived()
+            try await cache.set("new", for: "k")
+            shared.tier.forget()
+            gate.open()
+            #expect(try await first == "old")
+            #expect(try await cache.get("k", consistency: .confirmed) != "old")
         }
     }
 

@@ -1,0 +1,67 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Counts the instructions of a lock cycle, a hit, a write and both misses, and fails at 5 % more than instructions.json has.
+
+The counts are those of the client without the kernel, and vary far less than rates. They hold for one compiler and architecture.
+"""
+
+import argparse
+import json
+import pathlib
+import subprocess
+import sys
+import tempfile
+
+from locks import private_stores
+
+BASELINE = pathlib.Path(__file__).with_suffix(".json")
+TOLERANCE = 1.05
+VALGRIND = ["valgrind", "--tool=cachegrind", "--cache-sim=no", "--fair-sched=yes"]
+# The operation of Tests/Optimised/Operations.swift, its store, and how often it is repeated.
+ROWS = [
+    ("lock", "memory", 10_000),
+    ("lock", "SQLite", 2_000),
+    ("lock", "Redis", 2_000),
+    ("hit", "memory", 400_000),
+    ("write", "memory", 100_000),
+    ("miss", "memory", 10_000),
+    ("cold", "Redis", 1_000),
+]
+
+
+def total(command: list[str]) -> int:
+    with tempfile.NamedTemporaryFile() as file:
+        done = subprocess.run([*VALGRIND, f"--cachegrind-out-file={file.name}", *command], capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            sys.exit(done.stdout + done.stderr)
+        return int(pathlib.Path(file.name).read_bytes().rsplit(b"summary:", 1)[1])
+
+
+def per_call(command: list[str], calls: int) -> int:
+    """Compares a short and a long run, so that the start of the program does not count."""
+    short, long = (total([*command, str(count)]) for count in (calls // 4, calls // 4 + calls))
+    return (long - short) // calls
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program", help="the program of `make optimised`")
+    parser.add_argument("--write", action="store_true", help="make the counts the new baseline")
+    options = parser.parse_args()
+    baseline = json.loads(BASELINE.read_text(encoding="utf-8"))
+    counts: dict[str, int] = {}
+    with private_stores() as stores:
+        # A caller that polls spends instructions on waiting, and under valgrind a first call takes seconds.
+        stores["Redis"] += "?poll=off&timeout=20s"
+        for operation, store, calls in ROWS:
+            name = f"{operation}, {store}"
+            counts[name] = per_call([options.program, stores[store], operation], calls)
+            print(f"{name:16}{counts[name]:10,} ({counts[name] / baseline.get(name, counts[name]):.2f})", flush=True)
+    if options.write:
+        BASELINE.write_text(json.dumps(counts, indent=2) + "\n", encoding="utf-8")
+    elif worse := [name for name, count in counts.items() if count > baseline[name] * TOLERANCE]:
+        sys.exit(f"more than 5 % above the baseline: {'; '.join(worse)}")
+
+
+if __name__ == "__main__":
+    main()

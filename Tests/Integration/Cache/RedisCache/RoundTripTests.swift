@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+import HoldfastCache
+import HoldfastCore
+import HoldfastRedis
+import HoldfastRedisCache
+import HoldfastTestSupport
+import HoldfastTesting
+import RedisTestSupport
+import Testing
+
+@Suite("The round trips of a load on Redis", .timeLimit(.minutes(15)))
+struct RoundTripTests {
+    enum Locks: CaseIterable {
+        case sameServer, inTier, otherDatabase
+    }
+
+    private func withCache(
+        at port: UInt16,
+        locks kind: Locks,
+        _ body: @escaping @Sendable (SharedCache<String, String>) async throws -> Void
+    ) async throws {
+        func url(_ database: Int) -> String { "redis://127.0.0.1:\(port)/\(database)?timeout=60s" }
+        let tier = try RedisCacheTier(RedisCacheConnection(url: url(0)), keepsLoadLocks: kind == .inTier)
+        try await withLockService(store: RedisLockStore(url: url(kind == .otherDatabase ? 1 : 0))) { locks in
+            try await withCacheService(tier: tier, locks: kind == .inTier ? nil : locks) { service in
+                let cache = try service.sharedCache("c", of: String.self, keyedBy: String.self) {
+                    ($0.options.hardTimeout, $0.loadLease) = (.seconds(600), .seconds(600))
+                }
+                _ = try await cache.value(for: SharedServers.uniqueName()) { "loads the scripts" }
+                try await body(cache)
+            }
+        }
+    }
+
+    @Test(arguments: Locks.allCases)
+    func `the second read of a missing, invalidated or removed key goes with the lock`(_ locks: Locks) async throws {
+        let server = try await RedisServer()
+        try await self.withCache(at: server.port, locks: locks) { cache in
+            try await cache.set("old", for: "invalidated")
+            try await cache.invalidateAll()
+            try await cache.remove("removed")
+            for key in ["missing", "invalidated", "removed"] {
+                let before = cache.statistics().tierReadTimes.count
+                #expect(try await cache.value(for: key) { "new" } == "new")
+                #expect(cache.statistics().tierReadTimes.count - before == (locks == .otherDatabase ? 2 : 1))
+                #expect(try await cache.get(key, consistency: .confirmed) == "new")
+            }
+        }
+        withExtendedLifetime(server) {}
+    }
+
+    @Test(arguments: Locks.allCases)
+    func `two processes that miss the same keys at the same time load each once`(_ locks: Locks) async throws {
+        let server = try await RedisServer()
+        try await self.withCache(at: server.port, locks: locks) { one in
+            try await self.withCache(at: server.port, locks: locks) { other in
+                for key in (0..<100).map(String.init) {
+                    async let first = one.value(for: key) { "one" }
+                    // Any step of this load may meet any step of the other one.
+                    for _ in 0..<(Int(key) ?? 0) % 4 { _ = try await other.get("missing") }
+                    let (second, expected) = (try await other.value(for: key) { "other" }, try await first)
+                    #expect(second == expected)
+                }
+                #expect(one.statistics().loads + other.statistics().loads == 102)
+            }
+        }
+    }
+
+    @Test func `a key is reserved although the request for its lock was not sent`() async throws {
+        let server = try await RedisServer()
+        let stopped = try await withLockService(store: MemoryStore()) { $0 }
+        let tier = try CacheEntry.tier("redis://127.0.0.1:\(server.port)?timeout=60s")
+        try await withCacheService(tier: tier, locks: stopped) { service in
+            let cache = try service.sharedCache("c", of: String.self, keyedBy: String.self)
+            _ = try await cache.value(for: "k") {
+                // Another process removes the key, and the server evicts the tombstone.
+                _ = try RedisServer.execute(["DEL", "hfc:c:k"], port: server.port)
+                return "old"
+            }
+            #expect(cache.statistics().unlockedFills == 1)
+            #expect(try await tier.get("k", in: "c").payload == nil)
+        }
+    }
+}
