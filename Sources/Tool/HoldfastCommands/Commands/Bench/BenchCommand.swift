@@ -45,8 +45,8 @@ package struct BenchCommand: AsyncParsableCommand {
               miss      await value(for:) of new keys, with a loader that returns at once
 
             A cache that processes share:
-              cold      like miss, with the tier, the locks and the bus of --store; its entries
-                        expire after 10 s
+              cold      like miss, with the tier, the locks and the bus of --store;
+                        its entries expire after 10 s
               stampede  all getters ask for one key, whose load takes --load-time; once, or
                         again and again with --expiry
 
