@@ -112,6 +112,24 @@ struct Checks {
             if try await cache.value(for: key, loader: { thread() }) == own { same += 1 }
         }
         try self.expect(same, is: 1000, "the number of loads on the thread of their caller")
+
+        // Misses on all threads must leave room for other tasks.
+        let started = Log<Int>()
+        try await withThrowingDiscardingTaskGroup { group in
+            for task in 1...Processor.count + 1 {
+                group.addTask {
+                    started.append(task)
+                    for key in 0..<20_000 where started.items.count <= Processor.count {
+                        _ = try await cache.value(for: task << 32 + key) { "" }
+                    }
+                    try self.expect(
+                        started.items.count,
+                        is: Processor.count + 1,
+                        "the number of tasks that got a thread"
+                    )
+                }
+            }
+        }
     }
 
     private func changes() async throws {

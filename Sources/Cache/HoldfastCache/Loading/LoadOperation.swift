@@ -57,6 +57,9 @@ final class LoadOperation: Sendable {
     /// The shortest interval at which a load that waits for another process reads the tier without a message.
     private static var shortestPoll: Duration { .milliseconds(250) }
 
+    /// A prime, because the ids of the loads of one caller can be any steps apart.
+    private static var loadsPerYield: UInt64 { 61 }
+
     private let cache: any ErasedCache
     private let requests: [LoadRequest]
     private let options: CacheOptions
@@ -100,7 +103,14 @@ final class LoadOperation: Sendable {
 
     /// `@concurrent` keeps the loader off the caller's actor.
     @concurrent
-    private func startOnThisThread() async { self.cache.service.tasks.addImmediately(self.job) }
+    private func startOnThisThread() async {
+        self.cache.service.tasks.addImmediately(self.job)
+        // A caller whose loads end at once would keep its thread for ever. A shared load needs one to release its lock.
+        guard self.awaited.load(ordering: .relaxed) == 0,
+            self.cache.tierClient != nil || self.requests[0].load.id.number.isMultiple(of: Self.loadsPerYield)
+        else { return }
+        await Task.yield()
+    }
 
     private var job: CacheService.Job {
         CacheService.inContext {
