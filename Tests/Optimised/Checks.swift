@@ -119,7 +119,7 @@ struct Checks {
             for task in 1...Processor.count + 1 {
                 group.addTask {
                     started.append(task)
-                    for key in 0..<20_000 where started.items.count <= Processor.count {
+                    for key in 0..<500_000 where started.items.count <= Processor.count {
                         _ = try await cache.value(for: task << 32 + key) { "" }
                     }
                     try self.expect(
