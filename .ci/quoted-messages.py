@@ -29,6 +29,7 @@ EXCEPTIONS = {
 }
 
 BLOCK = re.compile(r"^ *```.*?^ *```", re.MULTILINE | re.DOTALL)
+SYMBOL_LINK = re.compile(r"``[^`\s]+``")  # of DocC
 OUTPUT_LINE = re.compile(r"^ *holdfast: (.*)", re.MULTILINE)
 PHRASE = re.compile(r'`((?:[^`\n]|\n(?!\n))+)`|"((?:[^"`\n]|\n(?!\n))+)"')
 TWO_WORDS = re.compile(r"(?<!\S)[A-Za-z][a-z']* (?:\S+ )*?[a-z][a-z']+[,;:]?(?!\S)")
@@ -68,6 +69,7 @@ def quotes(page: str) -> Iterator[tuple[int, str]]:
         for line in OUTPUT_LINE.finditer(page, block.start(), block.end()):
             yield line.start(), line[1]
     prose = BLOCK.sub(lambda block: "\n" * len(block[0]), page)
+    prose = SYMBOL_LINK.sub(lambda link: " " * len(link[0]), prose)
     for match in PHRASE.finditer(prose):
         phrase = " ".join((match[1] or match[2]).split()).removeprefix("holdfast: ")
         if TWO_WORDS.search(phrase) and not (COMMAND.match(phrase) or CODE.search(phrase) or phrase in EXCEPTIONS):
@@ -143,7 +145,7 @@ def contains(strings: str, fragment: str) -> bool:
 def main() -> int:
     strings = "\0".join(literals(file) for file in (ROOT / "Sources").rglob("*") if file.suffix in OPENINGS)
     is_complete = True
-    for page in [ROOT / "README.md", *sorted((ROOT / "Docs").glob("*.md"))]:
+    for page in [ROOT / "README.md", *sorted((ROOT / "Docs").rglob("*.md"))]:
         text = page.read_text(encoding="utf-8")
         for offset, quote in sorted(quotes(text)):
             line = text.count("\n", 0, offset) + 1

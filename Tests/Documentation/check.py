@@ -2,16 +2,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """Type-checks every Swift sample of README.md and Docs against the compiled modules.
 
-    check.py MODULES [PAGE...]
+    check.py MODULES            the pages for which the modules of `make test` suffice
+    check.py MODULES --traits   the other pages: those that import one of TRAIT_MODULES
+    check.py MODULES PAGE...    these pages
 
-MODULES is the folder of compiled modules, such as .build/debug/Modules. Docs/HTTP.md, Docs/Python.md, Docs/Services.md and
-Docs/Values.md need those that `make traits` compiles, and are checked only when they are named. A sample is a block that begins with ```swift; one that
-begins with ```swift manifest is a part of a Package.swift and is left out. The samples of a page are read in order: an import
-holds for those that follow. Statements become the body of an asynchronous function; a sample with @main or an extension stands
-by itself. Context/Common.swift, and Context/PAGE.swift for one page, declare what samples use without saying where it comes
-from. The pages of Docs/Reference.docc share Context/Reference.swift.
+MODULES is the folder of compiled modules, such as .build/debug/Modules. A sample is a block that begins with ```swift; one
+that begins with ```swift manifest is a part of a Package.swift and is left out. The samples of a page share their imports.
+Statements become the body of an asynchronous function; a sample with @main or an extension stands by itself.
+Context/Common.swift, and Context/PAGE.swift for one page, declare what samples use without saying where it comes from.
+The pages of Docs/Reference.docc share Context/Reference.swift.
 """
 
+import concurrent.futures
+import os
 import pathlib
 import re
 import subprocess
@@ -24,7 +27,12 @@ from modulemaps import module_map_flags
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CONTEXT = pathlib.Path(__file__).with_name("Context")
 REFERENCE = ROOT / "Docs" / "Reference.docc"
-WITH_TRAITS = {ROOT / "Docs" / name for name in ("HTTP.md", "Python.md", "Services.md", "Values.md")}
+# The modules that only `make traits` compiles completely.
+TRAIT_MODULES = {
+    "AsyncHTTPClient", "Configuration", "HoldfastCodec", "HoldfastCompression", "HoldfastEncryption", "HoldfastHTTPClient",
+    "HoldfastHummingbird", "HoldfastMacros", "HoldfastPython", "HoldfastServer", "Hummingbird", "NIOSSL",
+}
+IMPORT = re.compile(r"^(?:public )?import (?:struct |class |enum |protocol )?(\w+)", re.MULTILINE)
 SAMPLE = re.compile(r"^```swift *\n(.*?)^```", re.MULTILINE | re.DOTALL)
 STANDS_ALONE = re.compile(r"^(@main|(public |package |private )?(extension|protocol|actor) )", re.MULTILINE)
 STAND_INS = re.compile(r"^import (Vapor|Fluent|Queues|Jobs)$")  # Context/Vapor.swift declares what samples use of these
@@ -49,35 +57,53 @@ def source(page: pathlib.Path) -> tuple[str, int]:
     return "\n".join(sorted(set(imports)) + parts), len(parts)
 
 
-def check(page: pathlib.Path, modules: str, folder: pathlib.Path) -> bool:
+def context(page: pathlib.Path) -> list[pathlib.Path]:
+    """The files that are compiled with the samples of a page."""
+    subject = REFERENCE.stem if REFERENCE in page.parents else page.stem
+    return [file for file in (CONTEXT / "Common.swift", CONTEXT / f"{subject}.swift") if file.exists()]
+
+
+def needs_traits(page: pathlib.Path) -> bool:
+    texts = [source(page)[0], *(file.read_text(encoding="utf-8") for file in context(page))]
+    return not TRAIT_MODULES.isdisjoint(IMPORT.findall("\n".join(texts)))
+
+
+def compiler(modules: pathlib.Path) -> list[str]:
+    """The command that type-checks files. With -wmo it loads the modules once, not once for each file."""
+    command = ["swiftc", "-typecheck", "-wmo", "-parse-as-library", "-swift-version", "6", "-suppress-warnings"]
+    command += ["-I", str(modules), *module_map_flags(modules.parent)]
+    plugin = modules.with_name("HoldfastMacrosPlugin-tool")
+    if plugin.exists():
+        command += ["-load-plugin-executable", f"{plugin}#HoldfastMacrosPlugin"]
+    return command
+
+
+def check(page: pathlib.Path, command: list[str]) -> bool:
     """Whether all samples of a page pass; prints what the compiler says otherwise."""
     text, count = source(page)
-    file = folder / f"{page.stem}Samples.swift"
-    file.write_text(text, encoding="utf-8")
-    built = pathlib.Path(modules).parent
-    shims = module_map_flags(built)
-    plugin = built / "HoldfastMacrosPlugin-tool"
-    if plugin.exists():
-        shims += ["-load-plugin-executable", f"{plugin}#HoldfastMacrosPlugin"]
-    command = ["swiftc", "-typecheck", "-parse-as-library", "-swift-version", "6", "-suppress-warnings", "-I", modules]
-    subject = REFERENCE.stem if REFERENCE in page.parents else page.stem
-    context = [str(CONTEXT / name) for name in ("Common.swift", f"{subject}.swift") if (CONTEXT / name).exists()]
-    result = subprocess.run([*command, *shims, str(file), *context], capture_output=True, text=True, check=False)
+    with tempfile.TemporaryDirectory() as folder:
+        file = pathlib.Path(folder, f"{page.stem}Samples.swift")
+        file.write_text(text, encoding="utf-8")
+        result = subprocess.run([*command, file, *context(page)], capture_output=True, text=True, check=False)
     errors = [line for line in result.stderr.split("\n") if re.match(r"\S+:\d+:\d+: error: ", line)]
     if result.returncode:
-        print("\n".join(errors) or result.stderr, file=sys.stderr)
-    print(f"{page.relative_to(ROOT)}: {count} samples, {len(errors)} errors")
+        sys.stderr.write(("\n".join(errors) or result.stderr) + "\n")
+    sys.stdout.write(f"{page.relative_to(ROOT)}: {count} samples, {len(errors)} errors\n")
     return result.returncode == 0
 
 
 def main() -> int:
-    modules = sys.argv[1]
-    pages = [pathlib.Path(name).resolve() for name in sys.argv[2:]]
-    pages = pages or [ROOT / "README.md", *sorted(set((ROOT / "Docs").glob("*.md")) - WITH_TRAITS), *sorted(REFERENCE.rglob("*.md"))]
-    with tempfile.TemporaryDirectory() as folder:
-        pages = [page for page in pages if SAMPLE.search(page.read_text(encoding="utf-8"))]
-        results = [check(page, modules, pathlib.Path(folder)) for page in pages]
-    return 0 if all(results) else 1
+    if len(sys.argv) < 2:
+        sys.exit(__doc__)
+    command, names = compiler(pathlib.Path(sys.argv[1])), sys.argv[2:]
+    if names in ([], ["--traits"]):
+        pages = [ROOT / "README.md", *sorted((ROOT / "Docs").rglob("*.md"))]
+        pages = [page for page in pages if needs_traits(page) == bool(names)]
+    else:
+        pages = [pathlib.Path(name).resolve() for name in names]
+    with concurrent.futures.ThreadPoolExecutor(min(os.cpu_count() or 1, 4)) as pool:
+        results = [pool.submit(check, page, command) for page in pages if source(page)[1]]
+    return 0 if all(result.result() for result in results) else 1
 
 
 if __name__ == "__main__":
