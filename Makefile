@@ -113,13 +113,13 @@ server-faults: ## Test the HTTP clients with each store, two servers behind ngin
 	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" python3 -B Tests/Traits/Server/Server/Clients/proxy.py
 	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Tests/Traits/Server/Server/Outage/run
 
-faults: ## Kill, stop and cut off servers, and measure (ONLY=redis,zookeeper,…; WRITE=yes updates Docs/Faults.md)
+faults: ## Kill, stop and cut off servers, and measure (ONLY=redis,zookeeper,…; WRITE=yes updates Docs/Internals/Faults.md)
 	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) $(SERVERS) $(FAULTS)
 	@SWIFT="$(SWIFT)" TRAITS="$(TRAITS)" Tests/Faults/run
 
 # What `make chaos` and `make mutants` need, and where they write their tables.
 CHAOS_SERVERS := redis-server postgresql pgbouncer libzookeeper-java libslf4j-java openjdk-17-jre-headless
-CHAOS_PAGE := $(if $(filter yes,$(WRITE)),Docs/Reliability.md)
+CHAOS_PAGE := $(if $(filter yes,$(WRITE)),Docs/Internals/Testing.md)
 
 # The URL can contain a password, so it is not an argument, and `make` must not expand a `$` in it.
 unexport STORE

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Checks what modules import, and what the folders of the cache name, against the map in Docs/Architecture.md.
+"""Checks what modules import, and what the folders of the cache name, against the map in Docs/Internals/Architecture.md.
 
 Each finding is one line: file:line: rule.
 """
@@ -65,16 +65,16 @@ def code_of(file: pathlib.Path) -> str:
 
 
 def folder_findings() -> list[str]:
-    """Where a folder of HoldfastCache names a type of a later one; the order is that of the table in Docs/Architecture.md."""
-    section = (ROOT / "Docs" / "Architecture.md").read_text(encoding="utf-8").split("## Folders of the cache")[1].split("\n## ")[0]
+    """Where a folder of HoldfastCache names a type of a later one; the order is that of the table in Docs/Internals/Architecture.md."""
+    section = (ROOT / "Docs" / "Internals" / "Architecture.md").read_text(encoding="utf-8").split("## Folders of the cache")[1].split("\n## ")[0]
     order = ["" if name == "*.swift" else name.rstrip("/") for name in re.findall(r"(?m)^\| `(\w+/|\*\.swift)`", section)]
     files = {file: code_of(file) for file in sorted(CACHE.rglob("*.swift"))}
     folders = {file: "" if file.parent == CACHE else file.relative_to(CACHE).parts[0] for file in files}
     if unknown := sorted(set(folders.values()) ^ set(order)):
-        return [f"Docs/Architecture.md:1: the folders of the cache and their table differ in {', '.join(unknown)}"]
+        return [f"Docs/Internals/Architecture.md:1: the folders of the cache and their table differ in {', '.join(unknown)}"]
     homes = {name: folders[file] for file, code in files.items() for name in DECLARATION.findall(code)}
     return [
-        f"{file.relative_to(ROOT)}:{number}: {folders[file]}/ must not name {name}, which comes later in Docs/Architecture.md"
+        f"{file.relative_to(ROOT)}:{number}: {folders[file]}/ must not name {name}, which comes later in Docs/Internals/Architecture.md"
         for file, code in files.items()
         if folders[file]
         for number, line in enumerate(code.split("\n"), start=1)

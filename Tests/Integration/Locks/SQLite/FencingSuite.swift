@@ -79,7 +79,7 @@ struct FencingSuite {
         }
     }
 
-    /// Writes `other` with a token as Docs/Formats.md describes it, and prints whether that was accepted.
+    /// Writes `other` with a token as Docs/Internals/Formats.md describes it, and prints whether that was accepted.
     private static let otherWriter = """
         import fcntl, os, sqlite3, sys
         path, token = sys.argv[1], int(sys.argv[2])

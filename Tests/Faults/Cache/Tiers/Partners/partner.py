@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""partner.py nats|hazelcast|bus PORT: uses a tier as Docs/Formats.md describes it, with the server's own client."""
+"""partner.py nats|hazelcast|bus PORT: uses a tier as Docs/Internals/Formats.md describes it, with the server's own client."""
 
 import asyncio
 import struct
