@@ -18,6 +18,13 @@ public struct LockOptions: Sendable, Hashable {
     ///
     /// With a limit of zero, the request is tried once. Functions that never wait, such as `tryAcquire`, ignore this
     /// setting.
+    ///
+    /// The limit covers the wait behind other tasks of the process, the queue in the store, and retries. If the store
+    /// does not answer, the call throws ``LockError/Code/storeUnavailable`` shortly after the limit: a call to the
+    /// store gets at least 250 ms. A request that is tried once waits for the store's own timeout. The service releases
+    /// a lock that the store grants afterwards.
+    ///
+    /// A request that has not reached the store for 30 s leaves the queue, and rejoins it at the end.
     public var waitLimit: Duration?
     /// How long the lock stays held after its holder died; `nil` for ``LockServiceConfiguration/lease``.
     ///
@@ -28,6 +35,9 @@ public struct LockOptions: Sendable, Hashable {
     /// Functions that never wait ignore this setting.
     public var priority: Int
     /// Whether the request keeps its position in the queue or competes with others for a free lock.
+    ///
+    /// Barging gives short holds a higher throughput. But a waiter can starve, and a waiting writer does not keep new
+    /// readers out.
     ///
     /// Functions that never wait and functions that acquire several locks ignore this setting.
     public var fairness: LockRequest.Fairness
@@ -49,6 +59,7 @@ public struct LockOptions: Sendable, Hashable {
     /// If it is off, the call starts the release and returns, which saves it a round trip. Other processes, and
     /// ``LockService/status(of:)``, can see the lock as held for that much longer. A request of the same service that may
     /// not queue waits for the reply first, and so does ``LockService/run()`` before it returns.
+    /// A release that fails is reported to the observer and retried. Until it succeeds, the lock stays held.
     /// Before macOS 26, and with the clock of a test, the setting has no effect.
     public var awaitsRelease = true
     /// Whether the loss of the lock would only repeat work; see `LockRequest.isExpendable`.

@@ -16,6 +16,7 @@ extension LockService {
     ///
     /// If the lease is lost or cannot be renewed in time, the work is **cancelled before the lock can pass to another
     /// holder**, and then awaited. The calling task is not cancelled, so it can try again.
+    /// A busy actor delays the work and the release, but not the renewals or the cancellation.
     ///
     /// The parameters, re-entry and errors are those of
     /// ``withLock(_:mode:lease:waitingAtMost:priority:fairness:lockDelay:label:_:)``.

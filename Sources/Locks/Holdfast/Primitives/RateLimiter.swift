@@ -25,8 +25,9 @@ import Synchronization
 /// The store does not keep the limit. All users of a name must use the same one. Permits are used up and not released;
 /// ``Semaphore`` limits how much work runs at the same time.
 public final class RateLimiter: Sendable {
-    /// What a limiter does while the store does not answer.
+    /// What a limiter does while the store does not answer, or is read-only or full.
     ///
+    /// Unless the policy is to fail, the limiter probes the store once a second and decides other requests at once.
     /// Other errors of a store, such as a missing permission, are always thrown.
     public enum OutagePolicy: Sendable, Hashable {
         /// Throws ``LockError/Code/storeUnavailable``, so that the limit is never exceeded.

@@ -21,6 +21,10 @@ extension LockService {
     /// processes have died, the run counts as failed. The store keeps one record for the schedule, which
     /// `holdfast jobs` shows.
     ///
+    /// Only the holder of the job's lock can write the record, and each process reads it every 30 s. It keeps the first
+    /// 500 characters of an error, survives a reboot on SQLite, and expires seven days after the next time. A store of
+    /// your own has no such record: there a run is restarted only by a process that has seen it in progress.
+    ///
     /// A job that returns while it holds its lock is completed, even if its task was cancelled. After its first answer,
     /// no error of the store ends the schedule. A ``JobObserver`` receives the outcome of each run.
     ///
