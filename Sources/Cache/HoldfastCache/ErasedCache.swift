@@ -14,7 +14,7 @@ protocol ErasedCache: DependentCache {
     var writesBehind: Bool { get }
     var hasWeigher: Bool { get }
 
-    /// Runs a closure under the lock of the shard of a key; use ``access(_:_:)``.
+    /// Runs a closure under the lock of the shard of a key; use ``access(_:body:)``.
     func access(_ key: BoxedKey, by access: inout EntryAccess, body: (inout EntryAccess, inout EntryTable) -> Void)
     /// Calls the weigher; use ``weight(of:content:)``.
     func weigh(_ key: BoxedKey, content: BoxedContent) -> Int
@@ -38,7 +38,7 @@ extension ErasedCache {
 
     /// Reads and changes the entry and the loads of a key, under the lock of its shard.
     @inline(__always)
-    func access<Result>(_ key: BoxedKey, _ body: (inout EntryAccess, inout EntryTable) -> Result) -> Result {
+    func access<Result>(_ key: BoxedKey, body: (inout EntryAccess, inout EntryTable) -> Result) -> Result {
         EntryAccess.run(body, on: key, in: self)
     }
 }

@@ -23,7 +23,7 @@ package struct ByteReader {
     /// Reads a UTF-8 string of a number of bytes.
     package mutating func text(_ count: Int) -> String? {
         guard let bytes = self.bytes(count) else { return nil }
-        // Validation takes ten times as long.
+        // ASCII needs no validation, which is slow.
         return bytes.allSatisfy { $0 < 0x80 }
             ? String(decoding: bytes, as: UTF8.self) : String(validating: bytes, as: UTF8.self)
     }

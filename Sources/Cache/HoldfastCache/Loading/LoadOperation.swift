@@ -28,9 +28,7 @@ final class LoadOperation: Sendable {
     /// A key and what the steps have found out about it.
     private struct Item: Sendable {
         let request: LoadRequest
-        /// The name of the key in the tier; `nil` when the key cannot be shared.
-        var name: String?
-        /// The entry in the tier.
+        /// The entry in the tier; `nil` before the first read, and for a key that cannot be shared.
         var lookup: TierClient.Lookup?
         /// Receives changes of the key by other processes.
         var watch: KeyWatch?
@@ -40,6 +38,9 @@ final class LoadOperation: Sendable {
         var lease: Lease?
         /// When the lock was requested.
         var lockAskedAt: Int64 = 0
+
+        /// The name of the key in the tier.
+        var name: String { self.request.key.name }
     }
 
     /// Which process loads a key.
@@ -140,10 +141,10 @@ final class LoadOperation: Sendable {
 
     @inline(never)
     private func run(_ requests: [LoadRequest], with tierClient: TierClient) async {
-        let (unshared, named) = self.name(requests, in: tierClient)
+        let (unshared, named) = self.watch(requests, in: tierClient)
         defer {
             for item in named {
-                if let name = item.name, let watch = item.watch { tierClient.watches.end(watch, of: name) }
+                if let watch = item.watch { tierClient.watches.end(watch, of: item.name) }
             }
         }
         let missing = await self.readTier(for: named, in: tierClient, isFirst: true)
@@ -171,17 +172,17 @@ final class LoadOperation: Sendable {
         return true
     }
 
-    /// Determines the names of the keys in the tier, and watches for changes by other processes from now on.
+    /// Watches the keys that can be shared for changes by other processes from now on.
     ///
     /// - Returns: The keys that cannot be shared, and the others.
-    private func name(_ requests: [LoadRequest], in tierClient: TierClient) -> (unshared: [Item], named: [Item]) {
+    private func watch(_ requests: [LoadRequest], in tierClient: TierClient) -> (unshared: [Item], named: [Item]) {
         var (unshared, named): ([Item], [Item]) = ([], [])
         for request in requests {
             let name = request.key.name
             if (try? CacheLimits.check([name], in: tierClient.namespace)) == nil {
                 unshared.append(Item(request: request))
             } else {
-                named.append(Item(request: request, name: name, watch: tierClient.watches.begin(name)))
+                named.append(Item(request: request, watch: tierClient.watches.begin(name)))
             }
         }
         return (unshared, named)
@@ -194,7 +195,7 @@ final class LoadOperation: Sendable {
         guard !items.isEmpty else { return [] }
         let reserves = !isFirst || tierClient.tier.traits.rechecks == nil || self.locks == nil
         let lookups = await tierClient.lookUp(
-            items.compactMap(\.name),
+            items.map(\.name),
             for: .load(timeout: self.options.hardTimeout, reservesMissingKeys: reserves),
             by: self.budget,
             mayUseReplica: isFirst && self.level == .memory && !items.contains { $0.request.isBackground }
@@ -247,7 +248,7 @@ final class LoadOperation: Sendable {
             let span = self.cache.begin(.store, of: [item.request.key])
             defer { span?.end() }
             do {
-                let (resource, recheck) = (tierClient.resource(item.name ?? ""), self.recheck(of: item, in: tierClient))
+                let (resource, recheck) = (tierClient.resource(item.name), self.recheck(of: item, in: tierClient))
                 let lease = try await locks.tryAcquire(
                     resource,
                     options: tierClient.loadLock,
@@ -284,7 +285,7 @@ final class LoadOperation: Sendable {
         guard let seen = item.lookup?.keyState?.version else { return nil }
         let purpose = TierReadPurpose.load(timeout: self.options.hardTimeout)
         return tierClient.tier.traits.rechecks?.recheck(
-            of: item.request.key.name,
+            of: item.name,
             in: tierClient.namespace,
             seen: seen,
             for: purpose
@@ -490,7 +491,7 @@ final class LoadOperation: Sendable {
         return await withTaskGroup(of: LockOutcome?.self) { group in
             group.addTask {
                 do {
-                    let resource = tierClient.resource(item.name ?? "")
+                    let resource = tierClient.resource(item.name)
                     return .lease(try await locks.wait(for: resource, options: tierClient.loadLock, by: budget))
                 } catch {
                     return .unknown(error)
@@ -522,8 +523,8 @@ final class LoadOperation: Sendable {
         with locks: GuardedLocks,
         by lockBudget: TimeoutBudget
     ) async -> LockOutcome? {
-        guard let name = item.name, let watch = item.watch else { return nil }
-        let timers = self.cache.service.timers
+        guard let watch = item.watch else { return nil }
+        let (name, timers) = (item.name, self.cache.service.timers)
         while !Task.isCancelled {
             let next = self.cache.now.after(max(locks.limit, Self.shortestPoll))
             let reasons = await timers.wait(for: watch.slot, until: next)
@@ -696,7 +697,7 @@ final class LoadOperation: Sendable {
 
     /// The write of a loaded value to the tier; `nil` when it must not be written.
     private func tierWrite(of result: inout LoadResult, for item: Item, to tierClient: TierClient) -> TierWrite? {
-        guard let name = item.name, let lookup = item.lookup else { return nil }
+        guard let lookup = item.lookup else { return nil }
         guard let content = try? result.content.get() else {
             result = self.keptResult(for: item, because: .error) ?? result
             return nil
@@ -733,7 +734,7 @@ final class LoadOperation: Sendable {
         if areShareable, tierClient.mayReplace(lookup),
             var write = try? tierClient.write(
                 content,
-                for: name,
+                for: item.name,
                 metadata: metadata,
                 generation: keyState.generation,
                 if: .version(keyState.version)

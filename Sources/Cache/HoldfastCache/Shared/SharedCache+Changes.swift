@@ -31,18 +31,18 @@ extension SharedCache {
     func store(_ content: Content<Value>, for key: Key, options: CacheOptions, purpose: TierWrite.Purpose) async throws
         -> UInt64
     {
-        let name = key.name
+        let boxed = self.memory.box(key)
         // A tier that has switched to another store refuses the write, because that one does not know the generation.
         for _ in 0..<CacheLimits.maximumSwitchAttempts {
             let change = self.beginChange()
-            let generation = try await change.step(for: [self.memory.box(key)]) {
-                try await self.tierClient.read([name]).marks.current
+            let generation = try await change.step(for: [boxed]) {
+                try await self.tierClient.read([boxed.name]).marks.current
             }
             var entry = try self.entry(content, for: key, options: options, generation: generation, by: change)
             entry.write.purpose = purpose
             if case let version?? = try await change.write([entry]).first { return version }
         }
-        return try await self.beginChange().step(for: [self.memory.box(key)]) {
+        return try await self.beginChange().step(for: [boxed]) {
             throw CacheError(.tierUnavailable, "the shared tier switched to another store during each attempt")
         }
     }
@@ -145,13 +145,15 @@ extension SharedCache {
         generation: UInt64,
         by change: TierChange
     ) throws -> TierChange.Entry {
-        let (name, now, content) = (key.name, self.memory.now, content.boxed(isOptional: self.memory.isOptional))
+        let (key, now, content) = (
+            self.memory.box(key), self.memory.now, content.boxed(isOptional: self.memory.isOptional)
+        )
         let lifetime = Lifetime(options, isNegative: content.isNegative, now: now)
         let metadata = EntryMetadata(lifetime, now: now, tags: options.tags)
         guard
             let write = try self.tierClient.write(
                 content,
-                for: name,
+                for: key.name,
                 metadata: metadata,
                 generation: generation,
                 if: .always
@@ -164,7 +166,7 @@ extension SharedCache {
         }
         let inMemory = lifetime.inMemory(for: options.memoryTimeToLive, from: now)
         let update = TierUpdate(content: content, lifetime: inMemory, tags: options.tags, generation: change.generation)
-        return .init(key: self.memory.box(key), write: write, update: update, loadTimeout: options.hardTimeout)
+        return .init(key: key, write: write, update: update, loadTimeout: options.hardTimeout)
     }
 
     func beginChange() -> TierChange { TierChange(self.memory, tierClient: self.tierClient) }
@@ -216,11 +218,11 @@ extension SharedCache {
     /// - Throws: ``CacheError`` with a code of the tier, or ``CacheError/Code/conflict``. In that case the value is
     ///   stale in this process, and the service removes the key from the tier as soon as it can.
     public func expire(_ key: Key) async throws {
-        let (name, change) = (key.name, try await self.beginCallersChange())
-        _ = try await change.step(for: [self.memory.box(key)], isExpiry: true) {
+        let (key, change) = (self.memory.box(key), try await self.beginCallersChange())
+        _ = try await change.step(for: [key], isExpiry: true) {
             try await CacheLimits.pausesBetweenAttempts.untilWritten(on: self.memory.service.clock.sleeper) {
                 () -> UInt64? in
-                let lookup = await self.tierClient.lookUp(name)
+                let lookup = await self.tierClient.lookUp(key.name)
                 if case .unavailable(let error) = lookup, (error as? CacheError)?.code != .invalidArgument {
                     throw error
                 }
@@ -228,13 +230,13 @@ extension SharedCache {
                 guard case .found(let found) = lookup, let metadata = found.metadata.expired(at: found.age),
                     let write = try? self.tierClient.write(
                         found.content,
-                        for: name,
+                        for: key.name,
                         metadata: metadata,
                         generation: found.generation,
                         if: .version(found.keyState.version)
                     )
-                else { return try await change.remove([self.memory.box(key)]).first }
-                return try await change.write([.init(key: self.memory.box(key), write: write, isExpiry: true)]).first
+                else { return try await change.remove([key]).first }
+                return try await change.write([.init(key: key, write: write, isExpiry: true)]).first
                     ?? nil
             }
         }
