@@ -3,6 +3,12 @@
 import HoldfastSystem
 
 /// The configuration of a cache: memory, eviction, options of entries, and the writer of the source.
+///
+/// The weigher, `heapBytes`, loaders, codecs and `onRemoval` run outside of all locks and may use the cache. `==`,
+/// `hash(into:)` and `cacheKey` of a key run under a lock and must not use it.
+///
+/// With a capacity in bytes, each entry is estimated once, when it is stored. The cache adds about 160 bytes for its
+/// tables, and 120 more if the entry expires. The tables do not shrink when entries leave.
 public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// The capacity of the memory.
     ///

@@ -24,6 +24,28 @@ import Tracing
 ///
 /// Loads run in tasks of the service and end with it. They get the tracing context of the caller that begins them, and
 /// none of its other task-local values.
+///
+/// **Loaders.** The task of a load usually begins on the thread of its first caller. Neither a timeout nor a
+/// cancellation frees that caller before the loader first suspends, so begin a long computation with `await
+/// Task.yield()`. The task begins on another thread for a background refresh, with a `softTimeout`, for a caller with
+/// an executor preference, and before macOS 26. It never occupies the actor of a caller.
+///
+/// **A lock inside a load.** If a load has to wait for a lock that one of its callers holds, that caller runs the
+/// loader in its own task and re-enters the lock. The part of the loader before the lock then runs twice. Other loads
+/// wait until the lock is free. If another process is loading the key, the holder checks once a second whether a
+/// request waits for one of its locks, and then loads the key itself.
+///
+/// **Shutdown.** Prefer `shutDown()` to cancellation for a service with shared caches:
+///
+/// | the service ends by | loads | write-behind changes | messages | failed removals |
+/// |---|---|---|---|---|
+/// | `shutDown()`, or its service group | may finish | written | sent | repeated |
+/// | a return in `withCacheService` | cancelled | written | sent | tried once more |
+/// | an error in `withCacheService` | cancelled | kept only by a journal | sent | tried once more |
+/// | cancellation | cancelled | kept only by a journal | lost | lost |
+///
+/// Removals whose failure no caller has seen are repeated in the first three cases. After `drainTimeout`, the service
+/// cancels what is left and reports any loss to the observer. Callers of a cancelled load get `notRunning`.
 public final class CacheService: Sendable {
     enum Phase: Sendable {
         case idle, running, draining, stopped

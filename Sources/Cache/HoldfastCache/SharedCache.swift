@@ -27,6 +27,22 @@ import HoldfastCore
 /// messages may have been lost, entries in memory are checked against the tier before they are served. While the tier,
 /// the lock service or the bus is down, caches work without it; statistics and events report that.
 /// ``CacheOptions/consistency`` makes reads ask the tier or the source instead.
+///
+/// **Loads.** If a loader throws, the callers in its process get the error, and each other process tries until its own
+/// deadline. A background refresh that finds the lock taken leaves the load to the holder.
+///
+/// **Outages.** After a timeout or three failures in a row, the service stops calling the tier and probes it once a
+/// second. A load waits at most 20 ms for a probe. A value that is loaded meanwhile stays in this process, so it cannot
+/// overwrite a newer one. A removal that failed or was cancelled is repeated at least once a second while the process
+/// lives, and the process does not use the old entry meanwhile. More than 10,000 such keys, or 1,024 tags and prefixes,
+/// become one invalidation of everything.
+///
+/// **Late loads.** A removed key leaves a record in the tier for 61 minutes, about 70 bytes in Redis, so that no late
+/// load brings the value back. An entry of `set` or `update` keeps its key for `hardTimeout` + 30 s, even if it expires
+/// sooner. A load that takes longer can store an older value once that entry has expired, so give the cache the longest
+/// `hardTimeout` of any of its loads.
+///
+/// **Write-behind.** A change in a write-behind queue is treated as the value of the source, even after a `set`.
 public final class SharedCache<Key: CacheKey, Value: Sendable>: Sendable {
     /// The memory of this process, which also runs the loads.
     @usableFromInline

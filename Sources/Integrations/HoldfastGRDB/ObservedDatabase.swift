@@ -29,6 +29,19 @@ public import ServiceLifecycle
 /// The observation lasts until the database is closed, even if this object is released earlier.
 ///
 /// A commit that changes the schema invalidates all entries that were loaded from tables.
+///
+/// **Single rows.** With `tablesByRow`, an entry depends on single rows if `fetchOne`, `fetchAll` or `fetchCount`
+/// selects at most 8 rows by integer keys. String keys, self-joins, SQL requests and `read` depend on the whole table.
+/// A commit that changes more than 64 rows or a primary key is treated as a change of the whole table.
+///
+/// **Shared caches.** All processes that write must observe the database. If they do, and every cache that reads it is
+/// shared, leave out `run()`: it would invalidate everything at each commit of another process. Do not build a shared
+/// value on a query in a local `Cache`, because another process can store it again from its old entry.
+///
+/// **Not noticed** are changes that bypass GRDB on the observed connection, such as SQLite's C functions or a restored
+/// backup. Call `invalidateAll()` or GRDB's `notifyChanges(in:)` after them. `ATTACH`, `DETACH` and `VACUUM` are
+/// noticed with the next commit at the latest. Results that depend on more than tables, such as `date('now')` or a
+/// pragma, need a time to live.
 public final class ObservedDatabase: Sendable {
     private let database: any DatabaseWriter
     private let observer: CommitObserver

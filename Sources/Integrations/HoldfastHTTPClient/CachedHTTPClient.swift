@@ -28,6 +28,33 @@ import NIOHTTP1
 ///   `public`.
 ///
 /// The `Cache-Status` header of a response tells whether it came from the cache.
+///
+/// **Responses.** A stored response keeps its version, reason phrase, headers, `history` and `url`, and gains `Age`. A
+/// body that is released unread is stored too. A fresh response answers `If-None-Match`, `If-Modified-Since` and a
+/// single `Range`. Other conditional and range requests bypass the cache, as do requests with a body, a
+/// `tlsConfiguration` or a password in the URL. A request with `no-store`, `no-cache`, `max-age`, `min-fresh` or
+/// `only-if-cached` never gets a stale response.
+///
+/// **Timeouts.** A caller's timeout, cancellation or error never reaches another caller. The timeout includes the wait
+/// for another caller's unanswered request. It begins again after a wait for the tier, for another process, or for a
+/// response that the caller must not use.
+///
+/// **Keys.** A response is selected by the URL, `localAddress`, `Host`, `Origin`, the host, port, scheme and prefix in
+/// `Forwarded` or `X-Forwarded-…`, and the headers that it or a redirect before it names in `Vary`. The key shows the
+/// URL up to its query, and the rest as a SHA-256 hash. A shared cache stores no redirect to a URL with a query.
+///
+/// **Invalidation** covers all users, the URLs in `Location` and `Content-Location` on the same server, and URLs that
+/// redirect to them. It also happens if no response arrives, but not after an error status other than 502 and 504. URLs
+/// share 65,536 tags, so an unrelated URL is occasionally invalidated.
+///
+/// **Left out on purpose:**
+///
+/// - Storing responses with `Set-Cookie` or `Trailer`, event streams, partial responses, responses to `POST`, and
+///   statuses that concern one request, such as 401, 403 and 429.
+/// - Sharing a response to `Authorization` because of `must-revalidate` or `s-maxage`, or any response with a request
+///   that has a `Cookie`.
+/// - Estimating a lifetime from `Last-Modified`, and answering `If-Modified-Since` by `Date`.
+/// - Treating `Accept-Language` in another order as equal.
 public struct CachedHTTPClient: Sendable {
     private let client: HTTPClient
     private let store: ResponseStore

@@ -41,6 +41,12 @@
 /// If several macros replace the body of a function, Swift uses one of them and ignores the others. Therefore the
 /// compiler reports an error if a function has `@Cached` and another attribute that can be such a macro.
 ///
+/// **Equal keys.** An entry carries a fingerprint of its function as its entity tag: of the name, the parameters and
+/// the type on which it is called, so a subclass has another one. A function returns entries with its own fingerprint,
+/// and entries without one, as from `set` or `value(for:)`. For an entry of another function that has loaded values in
+/// this process, it runs uncached and reports a `RejectedValue`. It replaces any other entry, such as one of a function
+/// that was renamed.
+///
 /// - Parameters:
 ///   - key: The key, with parameters in braces, or `nil` to use the only parameter as the key.
 ///   - cache: A ``Cache`` or a ``SharedCache``: a key path of the type that declares the function, or a static or

@@ -31,6 +31,13 @@
 /// If several macros replace the body of a function, Swift uses one of them and ignores the others. Therefore the
 /// compiler reports an error if a function has `@Locked` and another attribute that can be such a macro.
 ///
+/// That is any attribute that is neither defined by Swift nor named like a global actor (`…Actor`). In a type with a
+/// macro that could add macros to its functions, write the function in an extension. Both rules also hold for
+/// `@Cached`.
+///
+/// With both macros, compiler errors, breakpoints and stack traces name the lines of your source. `#function` gives the
+/// name of the generated function, and `#line` the line of the declaration.
+///
 /// - Parameters:
 ///   - name: The name of the lock, with parameters in braces.
 ///   - mode: The mode of the lock.

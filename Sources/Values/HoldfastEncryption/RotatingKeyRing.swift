@@ -11,6 +11,12 @@ import Synchronization
 /// // On SIGHUP, or every few minutes:
 /// try keys.reload()
 /// ```
+///
+/// A running cache encrypts the changes in its journal with a newly promoted key within a second, and a stopped one at
+/// its next start.
+///
+/// When root changes a key file with `holdfast keys`, the file keeps its owner and group, and a symbolic link to it
+/// stays a link. A new file that root creates in the directory of another user belongs to that user.
 public final class RotatingKeyRing: CacheEncryption {
     private let ring: Mutex<KeyRing>
     private let load: @Sendable () throws -> KeyRing

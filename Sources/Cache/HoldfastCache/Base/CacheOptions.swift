@@ -10,6 +10,10 @@ import HoldfastCore
 /// let options = products.options.with { $0.staleIfError = .seconds(3600) }
 /// let product = try await products.value(for: id, options: options) { try await database.product(id) }
 /// ```
+///
+/// The options of the caller that begins a load apply to the entry. `softTimeout`, `hardTimeout` and `abandonment` also
+/// apply to each caller that joins. A caller that joins a load with an earlier deadline does not fail with it. It waits
+/// for the next load, or begins one, if more than 10 % of its own `hardTimeout` is left.
 public struct CacheOptions: Sendable, Hashable {
     /// When an entry is loaded again in the background before it expires.
     public enum RefreshAhead: Sendable, Hashable {
@@ -53,6 +57,31 @@ public struct CacheOptions: Sendable, Hashable {
     /// How new the result of a read has to be.
     ///
     /// Reads at the levels ``confirmed`` and ``source`` never return a stale value.
+    ///
+    /// They never use a load that began before them either. They wait for it, and share the next load with all readers
+    /// that arrived meanwhile, so they can take twice the `hardTimeout`. At `source`, each process calls its own
+    /// loader.
+    ///
+    /// | case | `confirmed` | `source` |
+    /// |---|---|---|
+    /// | the tier is down | throws its error | loads; this process keeps the value until the tier is back |
+    /// | a `FallbackTier` uses its secondary | throws `tierUnavailable` | loads |
+    /// | a negative entry | is confirmed like a value | loads |
+    /// | a load has just failed | throws its error during `errorBackoff` | loads; its errors start no back-off |
+    /// | `get` | asks the tier | throws `invalidArgument` |
+    /// | `cached` and `contains`, at the cache's level | `nil` and `false` | `nil` and `false` |
+    /// | the tier cannot hold the key or value | loads at each read | loads |
+    /// | this process has queued a write-behind change | returns it | returns it |
+    /// | a cache of one process | fresh values are confirmed, also for `cached` | loads |
+    ///
+    /// - `softTimeout` and `refreshAhead` do not apply at these levels.
+    /// - A read at `source` stores its value, and no older load replaces it. If the tier refuses the value, or it is
+    ///   not cacheable, the key is removed. A change of the key during the load wins. With write-behind, a fresh entry
+    ///   of the tier stays, because it may be newer than the source.
+    /// - The level is not inherited: a loader that reads another cache chooses its own. Prefetches use `memory`.
+    /// - A read at `confirmed` misses a change that the tier has lost, including a write-behind change that the source
+    ///   does not have yet. It sees a change in the secondary of a `FallbackTier` once that is replayed to the primary.
+    ///   It sees invalidations by a schedule, a database or another cache once they have reached the tier.
     public enum Consistency: String, Sendable, Hashable, Codable, CaseIterable {
         /// A read sees the changes of its own process at once, and those of others when their message arrives.
         case memory

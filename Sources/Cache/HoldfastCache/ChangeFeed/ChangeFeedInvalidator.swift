@@ -18,6 +18,8 @@ public import ServiceLifecycle
 ///
 /// With `PostgresChangeFeed`, the processes of a shared cache elect one that invalidates for all. It goes on from a stored
 /// position, so such a cache keeps its entries unless changes were lost.
+///
+/// While 128 invalidations of a shared cache wait for its tier, a change of a row invalidates all rows of its table.
 public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
     private let feed: Feed
     private let invalidator: TableInvalidator

@@ -80,6 +80,9 @@ extension EvictionPolicy {
 }
 
 /// An eviction policy by name.
+///
+/// While several processors read a large cache and no entry is added, the policy gets a sample of the hits, down to one
+/// in 128.
 public struct Eviction: Sendable {
     /// The name, such as `adaptive`.
     public let name: String

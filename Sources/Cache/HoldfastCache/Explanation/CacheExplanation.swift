@@ -7,6 +7,8 @@ public import HoldfastCore
 /// Created by ``Cache/explain(_:)`` and ``SharedCache/explain(_:)``, which change nothing and do not count as reads.
 /// The next read may have another result. An explanation contains the key, tags, versions and times, and the type and
 /// code of errors, but never a value.
+///
+/// A cache remembers the last 128 removals and failures and the last 64 loads of each shard.
 public struct CacheExplanation: Sendable, Hashable {
     /// What a read with a loader would return.
     public enum Verdict: String, Sendable, Hashable, CaseIterable {

@@ -40,6 +40,9 @@ import Synchronization
 /// from a tier may be as old as their time to live, or ``secondaryLife`` in the secondary. Loads under a lock are not
 /// recorded: after the outage, an entry from before it may come back until its time to live ends, unless the key was
 /// changed.
+///
+/// The secondary must neither evict nor lose its data, or the removals of a process that has ended are lost with their
+/// records. Each process looks for new records once a second.
 public final class FallbackTier: CacheTier {
     /// Counts since the tier was created.
     public struct Counts: Sendable, Hashable {

@@ -10,6 +10,23 @@ import Foundation
 ///
 /// Every version of the program that shares the tier must be able to read the bytes. Bytes that cannot be read are a
 /// cache miss and not an error.
+///
+/// The included codecs refuse to write what they would read back as another value:
+///
+/// | value | refused by |
+/// |---|---|
+/// | a nested `nil`, such as `Int??.some(nil)` | all, unless the type decodes the difference itself |
+/// | NaN and infinity | JSON |
+/// | `Decimal.nan` | all but property lists |
+/// | a `Date` with a fraction of a nanosecond (within 100 days of 2001-01-01) | MessagePack, YAML, JSON with ISO 8601 |
+/// | a `Duration` with a fraction of a microsecond | pickle |
+/// | more than 128 levels | MessagePack, pickle |
+/// | more than 100 levels | Protocol Buffers |
+/// | a `PythonValue` that would change, such as a tuple | all but pickle |
+/// | the string `$null`; both zeros, or two normal forms of a string, in one value | property lists |
+///
+/// A relative `URL` comes back in its absolute form from JSON, MessagePack and pickles. Pickles round a `Date` to the
+/// microsecond.
 public protocol CacheCodec<Value>: Sendable {
     /// The type of values.
     associatedtype Value: Sendable

@@ -7,6 +7,8 @@ import Synchronization
 ///
 /// It is lost when the process or the cache service ends. Use a time to live for entries that must expire in any case.
 /// Releasing this value does not cancel the invalidation.
+///
+/// If several are scheduled for the same key, tag or prefix, the first one that is due completes them all.
 public final class ScheduledInvalidation: Sendable {
     private let pending: @Sendable () -> Bool
     private let withdraw: @Sendable () -> Bool

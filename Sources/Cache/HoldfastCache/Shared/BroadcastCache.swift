@@ -13,6 +13,13 @@ extension CacheService {
     /// ``CacheServiceConfiguration/sweepInterval`` while the bus is down, and every
     /// ``CacheServiceConfiguration/revalidationInterval``, which limits the effect of a loss that nobody can notice.
     ///
+    /// - A silent server is treated as down after at most 15 s with Redis, and about 10 s with NATS.
+    /// - The cache is emptied when the bus connects, so `warm` waits for that, at most for `startupTimeout`.
+    /// - Nothing orders the `set` calls of different processes. Use `remove` where several change one key.
+    /// - The level `confirmed` and `writing` throw `invalidArgument`.
+    /// - A service without a tier applies all messages on its bus. Applications that share the bus need different names
+    ///   for their caches.
+    ///
     /// - Parameters:
     ///   - name: The name, the same in all processes: 1 to ``CacheLimits/maximumNamespace`` bytes.
     ///   - value: The type of values.

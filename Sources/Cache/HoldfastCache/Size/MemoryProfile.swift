@@ -7,6 +7,11 @@
 /// ```
 ///
 /// Bytes are estimates of keys, values and the tables of the cache; see ``estimatedHeapBytes(of:)``.
+///
+/// A profile measures up to 10,000 entries at random, and fewer if they have many parts. It copies them in steps of 512
+/// and measures them without a lock. A sample can miss a few very large entries, unless the capacity is in bytes. Loads
+/// in flight, queued writes, records of tags and unused room of tables are left out. Beyond 4,096 groups in a sample,
+/// the later ones are added to `other`.
 public struct MemoryProfile: Sendable, Hashable {
     /// The entries of a group of keys.
     public struct Group: Sendable, Hashable {

@@ -3,6 +3,9 @@
 import HoldfastCore
 
 /// The statistics of a cache since it was created.
+///
+/// Unless the capacity is in bytes, `bytes` is estimated from up to 1,000 entries. The cache keeps that sample for 10
+/// s, or until the number of entries has changed by an eighth of its highest value.
 public struct CacheStatistics: Sendable, Hashable {
     /// Reads that found a fresh value.
     public var hits: UInt64 = 0

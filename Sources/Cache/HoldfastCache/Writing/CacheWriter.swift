@@ -57,6 +57,11 @@ public struct CacheChange<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// For write-through under a lock it is the fencing token. Otherwise it is the time in microseconds since 1970, so
     /// it also grows over restarts, and between processes as far as their clocks agree. Store it in 64 bits. With a
     /// ``WriteBehindOptions/firstVersion`` above 1, versions without a lock count up from there instead.
+    ///
+    /// The lock is `cache-write/NAME/KEY`; locks in memory are treated as none. While the lock service is down and
+    /// `lockOutage` is `proceedLocally`, the version is the store's time, estimated from the last token or else from
+    /// this machine's clock. If the store's tokens are not timestamps, the write throws `lockUnavailable` instead.
+    /// A journal keeps versions growing when the clock is set back.
     public let version: UInt64
     /// The number of this attempt, from 1.
     public let attempt: Int

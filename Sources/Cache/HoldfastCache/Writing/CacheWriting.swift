@@ -121,6 +121,15 @@ public struct CacheWriting<Key: Hashable & Sendable, Value: Sendable>: Sendable 
 }
 
 /// Options of write-behind.
+///
+/// A read of a key whose change is not written yet gets the changed value, even if that has left the memory. Between
+/// the start of the service and the opening of the journal, a read can get the value of the source.
+///
+/// **In a shared cache**, other processes see a change at once. If the tier drops the entry or is down, they can load
+/// the old value until the source has the change. The writing process then gives the key a new version in the tier,
+/// which displaces older values everywhere and takes two or three round trips for a batch. A journal keeps the change
+/// until that has succeeded. Without one, a crash can leave a value in the tier that differs from the source until it
+/// expires.
 public struct WriteBehindOptions: Sendable {
     /// What a caller gets when the queue is full.
     public enum Overflow: Sendable, Hashable {

@@ -29,6 +29,36 @@ public import Hummingbird
 /// The remaining request calls the handler and waits for the new response, because Hummingbird lets a middleware call
 /// the next handler only until the middleware returns. In a group that is created with `group(_:cachedBy:)`, no request
 /// waits, because the handler runs in the background.
+///
+/// **Also not stored** are responses with `no-cache`, `max-age=0` or `Vary: *`, statuses that concern one request (401,
+/// 403, 429), and responses to requests with a body, `If-Match`, `If-Unmodified-Since` or `Upgrade`.
+///
+/// **Invalidation** follows any status below 400. It covers all queries and variants of the path, and the paths in
+/// `Location` and `Content-Location` on the same host. It uses one of the 32 tags of an entry. Paths share 65,536 tags,
+/// so a change occasionally invalidates an unrelated page.
+///
+/// **Keys** have the host and the path in clear text, and query items and headers as a hash. They always include
+/// `Origin`, and the host, port, scheme and prefix in `Forwarded` or `X-Forwarded-…`.
+///
+/// **Errors.** With `staleIfError`, an old page replaces thrown errors and statuses from 500 on. A 404 removes the old
+/// page. Without an old page, waiting requests share an error that has no `Set-Cookie`, `private` or `no-store`, if
+/// their headers are equal apart from `User-Agent`, `Referer`, and connection and trace headers. A thrown error is also
+/// used during `errorBackoff`.
+///
+/// - A page without an `ETag` gets one from its bytes. Clients that have the page get a 304.
+/// - If the client whose request renders a page disconnects, the waiting requests still get the page.
+/// - A handler in the background has no task-local values of a request. A request that holds a `RequestLock` always
+///   calls the handler itself.
+/// - `Cache-Control` in requests is ignored, so that a client cannot force a call of the handler.
+/// - No lifetime is estimated from `Last-Modified`. Hummingbird sets a new `Date`; `Age` gives the age of a page.
+///
+/// | `Cache-Status` (RFC 9211) | meaning |
+/// |---|---|
+/// | `holdfast;hit;ttl=40` | a stored page that is fresh for 40 s; below zero, a stale one |
+/// | `holdfast;fwd=miss;stored` | the handler rendered the page, and it is stored |
+/// | `holdfast;fwd=miss;collapsed` | another request rendered the page at the same time |
+/// | `holdfast;fwd=miss;detail=set-cookie` | the page is not stored, and why |
+/// | `holdfast;fwd=bypass`, `fwd=method` | the request does not take part in caching |
 public struct ResponseCache<Context: RequestContext>: RouterMiddleware {
     private let store: ResponseStore
     private let configuration: ResponseCacheConfiguration

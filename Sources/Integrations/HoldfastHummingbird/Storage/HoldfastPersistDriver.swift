@@ -34,6 +34,12 @@ public import Hummingbird
 ///
 /// The driver does not call `run()` of the tier. `RedisCacheTier` does not need it. For a tier that does, run a
 /// `CacheService` that uses the same tier.
+///
+/// After a removal, `set` throws `conflict` until the value would have expired, for at least 10 minutes and at most 30
+/// days. After `removeAll`, it does so for 10 minutes from the first attempt. An expired value is not protected.
+///
+/// Values are JSON of at most 8 MiB, and keys have at most 1,024 bytes. A value without an expiration time is kept for
+/// ten years. Reading a value as another type returns `nil`. A `FallbackTier` is refused.
 public struct HoldfastPersistDriver: PersistDriver {
     /// The maximum time to live of a value, and the default for values without an expiration time: ten years.
     public static let longestLife: Duration = .seconds(10 * 365 * 24 * 60 * 60)

@@ -29,6 +29,8 @@ import NIOPosix
 /// eviction, or by `FLUSHDB`, which `cache.clear()` of Django sends. A value whose note was evicted looks like one of the
 /// partner, so on a server that has evicted keys, the invalidation of a tag also deletes the values of the partner. Without
 /// ``deletesInvalidated``, a server that may evict keys is refused unless `RedisConfiguration/allowsEviction` is set.
+///
+/// Notes are at keys that begin with `hfp:`. Any invalidation removes all negative entries.
 public final class PythonCacheTier: CacheTier {
     /// What a tier guarantees about the changes of a program.
     public struct Guarantees: OptionSet, Sendable, Hashable {

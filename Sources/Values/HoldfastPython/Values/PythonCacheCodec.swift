@@ -7,6 +7,32 @@ import HoldfastPickle
 /// A codec for the values that a cache shares with Python programs by a ``PythonCacheTier``.
 ///
 /// ``PythonPartner/codec()`` creates it. ``PickleEncoder`` lists which types of Swift and Python belong together.
+///
+/// | Swift | JSON | MessagePack |
+/// |---|---|---|
+/// | integers | `int` | `int`; beyond 64 bits a `str` |
+/// | `Double`, `Float` | `float`, without NaN and infinity | `float` |
+/// | arrays, sets | `list` | `list`; `[UInt8]` is `bytes` |
+/// | dictionaries | `dict` with `str` keys, such as `"7"` or `"true"` | as in JSON |
+/// | `Date` | `"2026-02-03T04:05:06.789Z"` | `msgpack.Timestamp` |
+/// | `PythonDate` | `"2026-02-03"` | as in JSON |
+/// | `Duration` | `"P1DT02H03M04S"` | a `list` of two integers, as `Codable` writes it |
+/// | `Decimal`, `UUID` | `"19.99"`, a `str` in lower case | as in JSON |
+/// | `Data` | a `str` in Base64 | `bytes` |
+/// | `PythonValue` | what JSON has; a tuple is an error | what MessagePack has, without extensions |
+///
+/// - In pickles and JSON, a `Date` is rounded to the microsecond, and `Float(0.1)` is `0.1`. A number that `Double`,
+///   `Float` or `Decimal` would round is a miss.
+/// - Properties that are `nil` are left out for a type whose `init(from:)` cannot read `None`.
+/// - Keys that are equal only in Swift make a dictionary or set a miss. Structures and arrays as keys are an error.
+/// - The Swift type decides what is written back. A structure drops unknown keys, an array turns a `tuple` into a
+///   `list`, a `Decimal` drops trailing zeros, and a `Date` its time zone. `PythonValue` keeps all these.
+/// - A pickled `datetime` with `zoneinfo` or `pytz` is read as a `Date`, with the zones of `/usr/share/zoneinfo`
+///   (package `tzdata`). `OrderedDict`, `defaultdict` and `Counter` are read as dictionaries or structures.
+/// - Django's `SafeString` and Flask's `Markup` are read as `String`. A string that Swift writes is not marked as safe.
+/// - A Swift type can have 128 levels. A pickle can have 300,000 values, or one for each of its bytes if that is more.
+///   The limits in `values.decoder.reader.limits` hold for writing too.
+/// - cashews cannot read the negative integers that it writes, and neither can this codec: such a key is loaded again.
 public struct PythonCacheCodec<Value: Codable & Sendable>: CacheCodec {
     /// 8.
     public let id: UInt8 = pythonCodecID

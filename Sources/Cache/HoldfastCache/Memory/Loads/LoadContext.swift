@@ -24,6 +24,13 @@ public import HoldfastCore
 /// to the nearest valid value and counted in ``CacheStatistics/adjustedLoads``. A value with tags that a shared tier
 /// does not accept (more than ``CacheLimits/maximumTags``, an empty one, or one of more than ``CacheLimits/maximumTag``
 /// bytes) stays in the memory of this process and is counted in ``CacheStatistics/unshared``.
+///
+/// Set tags as early as they are known. Otherwise a read after the invalidation of a tag waits for the old load before
+/// it begins a new one. An error that was thrown before such an invalidation is not given to later callers.
+///
+/// Tags are inherited from reads in child tasks and in unstructured tasks, but not from reads in `Task.detached` or on
+/// other threads. An entry with more than 32 tags, inherited ones included, gets the single tag `holdfast:any`, which
+/// the invalidation of any tag invalidates.
 public final class LoadContext<Value: Sendable>: Sendable {
     /// A value that is not fresh any more.
     public struct Stale: Sendable {

@@ -15,6 +15,9 @@ import Synchronization
 ///
 /// File operations run on a dispatch queue of the journal and never block the cooperative thread pool. Records that are
 /// added during a write go to the disk together.
+///
+/// Other users must not be able to write to the directory. The journal holds at most 4 GiB of changes, with keys of
+/// 1,024 bytes and values of 8 MiB. Values are encrypted as in the tier and never compressed. The cache can be renamed.
 public final class FileWriteJournal: WriteJournal {
     /// The failures that a record survives.
     public enum Durability: Sendable, Hashable {
