@@ -22,6 +22,11 @@ import Synchronization
 /// The size is limited by ``FileCacheConfiguration/maximumSize`` and by the disk. Beyond that, the tier removes the entries
 /// that were not read for the longest time. If one of the database's files is deleted, the tier begins empty. It refuses a
 /// directory of another user, and one on a network file system, where processes of different machines could not agree.
+///
+/// Values from 32 KiB are files. If the disk has no space even for a removal, the tier discards the whole cache. A
+/// value whose file was deleted is loaded again. Deleting both `cache.db-wal` and `cache.db-shm` while keeping
+/// `cache.db` undoes the last removals until a process that has the files open uses them, which a bus does every
+/// second.
 public final class FileCacheTier: CacheTier {
     /// What a tier contains.
     public struct Usage: Sendable, Hashable {

@@ -18,6 +18,18 @@ package import HoldfastKeyValue
 /// tombstone that is evicted or lost during the load of a key without an entry no longer refuses the value of that load.
 ///
 /// Give the map split-brain protection: when a cluster that was split merges, removals of one half can be undone.
+///
+/// - Hazelcast cannot replace a value and set its time to live in one step. An entry takes memory for at least 61
+///   minutes, and until it is evicted if its writer dies between the steps. It is never returned after its time to
+///   live. A late second step can end a later entry or tombstone early, after 61 minutes at the soonest.
+/// - After the loss of a member, the cluster can repeat a write. If another client replaces the entry just then, the
+///   write is reported as refused, so an `update` can be applied twice.
+/// - While the owner of a partition does not respond, calls for its keys time out. So do all calls of a cache whose
+///   invalidations are there, and those of new processes if the item `clock` or `comparison` is. A write that has timed
+///   out can still take effect, but only if its item has not changed.
+/// - The client moves to the next listed member if its member fails, shuts down, or is refused by split-brain
+///   protection. It does not learn of other members.
+/// - On early members of version 4, a map with `statistics-enabled=false` is refused.
 public final class HazelcastTier: CacheTier, CountingTier {
     /// The address and options of the cluster.
     public let configuration: HazelcastConfiguration

@@ -33,6 +33,9 @@ import Synchronization
 /// **Other programs** may share the servers. A value that they write at the key of an entry counts as no entry, and the
 /// next load replaces it. Their `delete` invalidates an entry, but does not stop a value that is being loaded to replace
 /// it.
+///
+/// A cache on this tier applies every message on its bus. Applications with caches of the same name need different
+/// buses or subjects, or cause each other additional reads.
 public final class MemcachedTier: CacheTier {
     /// The first part of all keys, after the prefix of the configuration.
     public static let defaultPrefix = "hfc:"

@@ -17,6 +17,9 @@ import Synchronization
 /// NATS does not store messages. A subscriber that is disconnected misses them, and learns this from the events
 /// ``CacheBusEvent/interrupted`` and ``CacheBusEvent/listening``. The bus detects a silent
 /// connection after 10 s, and then uses the next server.
+///
+/// A message beyond the server's `max_payload` is sent as an empty one, after which all processes check each key once.
+/// A user who may subscribe but not publish hears the others, and its own messages fail with `tierRefused`.
 public final class NATSCacheBus: CacheBus {
     private typealias Promise = CheckedContinuation<Result<Void, CacheError>, Never>
     private typealias Session = NATSSession<Promise>

@@ -13,6 +13,12 @@ package import HoldfastKeyValue
 /// A missing bucket is created in the memory of the servers, unless ``NATSConfiguration/storesOnDisk`` is set. When it is
 /// full, it drops the items that were written first, and a value whose load began before those is not stored. The
 /// loss of the bucket costs loads, and never makes a removed or invalidated value valid again.
+///
+/// - To detect an overflow during a load, a process remembers its last 16,384 misses.
+/// - A running process invalidates its caches if, after a new connection, the bucket has fewer messages than it has
+///   seen.
+/// - Servers before 2.11 keep expired entries until the bucket is full. They are never returned.
+/// - `holdfast cache ls` and `stats` read the whole bucket.
 public final class NATSCacheTier: CacheTier, CountingTier {
     /// The address and options of the servers.
     public let configuration: NATSConfiguration

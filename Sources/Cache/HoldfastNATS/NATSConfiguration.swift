@@ -9,6 +9,20 @@ public import NIOCore
 /// The addresses of NATS servers, and the options of a connection.
 ///
 /// The description never contains the password or the token.
+///
+/// **Lists.** A list of complete URLs, such as `nats://a:4222,nats://b:4222`, must have one scheme. The login and the
+/// settings of any of them apply to all. The client begins with a random server. It moves on without a failed call if
+/// that refuses the connection or the login, or does not answer the login; the servers share the ``timeout`` until all
+/// have failed. Calls in flight fail if the server closes the connection, is silent for the timeout, or has no
+/// JetStream.
+///
+/// **Announced servers.** The client keeps up to 32 addresses, and tries two of them in each round beside the listed
+/// ones. A new process needs a listed server. A refusal by an announced server is treated as an outage. A server sends
+/// its first list before TLS begins, so that list is used only with `ca=`. The certificate of an announced server must
+/// be valid for the name of the listed server that led to it, or for its own IP address.
+///
+/// **Credentials.** The client signs a nonce, and never sends the seed. A missing or damaged file is an error when the
+/// tier or bus is created.
 public struct NATSConfiguration: Sendable {
     /// A server.
     public struct Server: Sendable, Hashable, CustomStringConvertible {

@@ -15,6 +15,17 @@ public import HoldfastPostgresClient
 /// Entries are not written to the write-ahead log, and do not reach standbys. A crash or a failover therefore empties
 /// the table, which costs loads and never makes a removed or invalidated value valid again. Above
 /// `PostgresSettings.cacheSize`, the entries that were written first are evicted.
+///
+/// A miss waits for three statements, and for more if its key was loaded in the last minute. It waits for no disk and
+/// no standby. Running cache services share the deletion of entries, in small steps:
+///
+/// - Expired entries go about a minute after their end, and after the timeout of a load that could still replace them.
+/// - A search for invalidated entries begins within about 10 s, and reads at most 1,000 entries a second where it finds
+///   few.
+/// - Eviction ends at 90 % of the limit. A large table is measured by a sample, so a burst can exceed the limit
+///   briefly. A program without `cache_size=` follows the limit that another one has named within the last hour.
+/// - A deleted value leaves a row with its key for up to two minutes, or longer with a longer `hardTimeout`. `remove`
+///   leaves one for an hour. These rows refuse late writes, and do not count towards the limit.
 public final class PostgresCacheTier: CacheTier, CountingTier {
     /// The connections.
     public let pool: PostgresPool

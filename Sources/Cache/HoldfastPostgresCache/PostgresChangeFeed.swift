@@ -14,6 +14,36 @@ import Synchronization
 /// A change names the table without its schema. It names the rows if the primary key is one column of an integer type,
 /// `text`, `varchar` or `uuid`, and a statement has changed at most 64 of them, or 32 with UUIDs, which are reported in
 /// both upper and lower case. A trigger only inserts a row, for which the feed polls every 50 ms, also behind a pooler.
+///
+/// ### Tables
+///
+/// - The feed checks its tables every 5 s. If one lost its triggers or its partitions changed, its entries are
+///   invalidated.
+/// - To add triggers, the feed waits 200 ms for open transactions on the table, which delays its writers. While it
+///   cannot add them, or a table is missing, each check ends in an interruption. The other tables are still followed.
+/// - `TRUNCATE`, and more than 64 rows of a table or 2,000 statements between two reads, are changes of whole tables.
+/// - A partition is named by its root. With `INHERITS`, a change concerns all tables that can share rows.
+/// - Without `watching:`, call `holdfast.watch_table` again after you add a partition or create a table anew.
+///   `holdfast.unwatch_table` removes the triggers.
+/// - Call `watch_table` in the transaction that adds a foreign table as a partition or child: writes to it through the
+///   parent fail until then. Such a parent is reported without rows, and only for statements of this database.
+/// - The feed does not notice `ALTER TABLE`, or changes for which triggers are off, as in logical replication. Without
+///   `watching:`, it does not notice `DROP TABLE` either.
+///
+/// ### Who reads
+///
+/// For a shared cache with a bus, processes elect one reader if their feeds have the same hosts, database, schema and
+/// `watching:`. Another one takes over about a second after the reader has stopped, and about 5 s after it has died or
+/// lost its bus. It continues from a position that the tier keeps for a week, and misses no commit. While the tier is
+/// down, each process reads for its own memory.
+///
+/// For other caches, and on a `FallbackTier`, each process reads. Without a position, a start invalidates all entries
+/// with tags of tables. So does an interruption, which has these further causes:
+///
+/// - `cache_messages` has grown by 8 MB, about 100,000 changes, since a feed last read it. Triggers then insert
+///   nothing, so the table stays bounded while no service runs.
+/// - A reader is 30 to 60 s behind other feeds, or more than 200,000 statements behind.
+/// - The server has crashed or failed over.
 public struct PostgresChangeFeed: ChangeFeed, ResumableChangeFeed {
     /// The connections.
     public let pool: PostgresPool

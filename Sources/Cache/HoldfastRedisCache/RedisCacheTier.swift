@@ -8,7 +8,7 @@ import Synchronization
 /// A cache tier that stores entries in Redis: on one server, a master behind Sentinel, or a cluster.
 ///
 /// An entry is one string key, `<prefix><namespace>:<key>`. Its value is a short head with version and token, followed
-/// by the envelope (see `Docs/Formats.md`). A value of another program at such a key counts as absent, with version 0.
+/// by the envelope (see `Docs/Internals/Formats.md`). A value of another program at such a key counts as absent, with version 0.
 /// Only removals and writes with the condition ``TierWrite/Condition/always`` or `version(0)` overwrite it.
 ///
 /// **Repeated calls.** If a connection fails before the reply arrives, the call is sent again within the configured
@@ -30,6 +30,54 @@ import Synchronization
 /// `tierUnavailable`, although the master has it.
 ///
 /// The Redis user needs only the permissions of ``RedisCachePermissions/rules(prefix:channel:isCluster:)``.
+///
+/// ### How a lost change is detected
+///
+/// A process remembers the replication id and offset after the changes that it has made, or has heard of on a
+/// ``RedisCacheBus`` of the same connection. It compares them with each new master before it uses an entry from there.
+/// An idle process does so within 200 ms after it has lost its connection.
+///
+/// - After a start from an append-only file, entries stay unless the key of one of the last 32 changes is older, or is
+///   missing although this process wrote it. Without `INFO`, only an older key shows a loss or a snapshot.
+/// - A new process recognises a snapshot too, unless the server has since turned on `appendonly` or been replaced.
+/// - Of several shards, only the affected one is loaded again, unless it records the invalidations.
+/// - Values that cannot be loaded again, such as sessions, stay as the server has them.
+/// - Other processes can read the old value until one that knows of the loss reaches the new master. With a bus on
+///   another server, the value then stays in their memory for up to `revalidationInterval`.
+/// - The offset is read up to 200 ms after a change. Until then only its key can show the loss, and not after another
+///   process has written that key on the new master.
+///
+/// ### Confirmed reads
+///
+/// A read at the level `.confirmed` throws `tierUnavailable` if its server may have been replaced.
+///
+/// - Behind Sentinel, most Sentinels of the URL must answer and name that server.
+/// - In a cluster, a master that is cut off stops answering after `cluster-node-timeout`. This does not protect reads
+///   with `cluster-allow-reads-when-down`, nor for that time after a `FORCE` or `TAKEOVER`.
+/// - At one address, `INFO` must show a master that meets its `min-replicas-to-write` and has heard from `replicas=`
+///   replicas in the last 3 s. Without either setting, or without `INFO`, an isolated former master is not recognised.
+///
+/// ### Changes that too few replicas confirm
+///
+/// - The other processes still drop the entry. A call that timed out behind others was not sent, and its message says
+///   so.
+/// - The service repeats a removal or invalidation once, and again if the master changes. After a `set` it removes the
+///   key. An `update` and the commands of operators are not repeated.
+/// - The health check reports `tier` for 10 s, and `invalidation` until the replicas have the change.
+/// - Write-through throws although the source has the change. Its lock is not confirmed either, so `lockOutage`
+///   applies.
+/// - Write-behind returns. The entry stays until the writer has been called for the key, and is then removed.
+/// - Loaded values, load locks, saved keys, usage and reports never wait for replicas.
+///
+/// ### Reads from replicas
+///
+/// A process compares offsets ten times in `replica-lag`. After a change it reads the key on the master until the next
+/// comparison; after the invalidation of a prefix or of everything, all keys. The master also gets refreshes, reads
+/// under a lock, the generations of tags, and all reads while the bus is not connected.
+///
+/// At most 16 replicas are used. One is skipped if it has `replica-announced no`, lags, loads its data, has lost its
+/// master, was promoted, refuses the read, or has not answered within `replica-timeout`. In a cluster, a cache reads
+/// replicas only while the master with its generations has a usable one.
 public final class RedisCacheTier: CacheTier {
     /// The default prefix of keys, after the prefix of the connections.
     public static let defaultPrefix = "hfc:"

@@ -3,6 +3,14 @@
 /// The TLS settings of connections to Memcached, NATS or Hazelcast.
 ///
 /// Connections use TLS 1.2 or later. TLS needs the package trait `TLS`. The files are read again for each connection.
+///
+/// The files must be usable when the tier or bus is created. While one is missing or damaged later, or the key does not
+/// fit the certificate, connections use the last usable files. They may have any line ends and a byte order mark, also
+/// in UTF-16. An IP address, or a name with `_`, must be among the subject alternative names of the server's
+/// certificate.
+///
+/// For keys in memory, use a URL without TLS, and let the configuration's `secure` add an `NIOSSLClientHandler` to
+/// `channel.pipeline.syncOperations`.
 public struct TLSSettings: Sendable, Hashable {
     /// How the certificate of the server is verified.
     public enum Verification: String, Sendable, Hashable {

@@ -11,6 +11,17 @@ public import HoldfastCore
 ///
 /// Connections are opened when they are needed, up to ``PostgresSettings/poolSize``, and closed after 30 s without use.
 /// All pools of a process with the same URL share them. The pool needs no `run()`.
+///
+/// Of three or more connections, one listens. Renewals come first, and caches never get the last connection. When the
+/// server refuses a further connection, calls share the open ones, and the pool tries again after 10 s. If only one is
+/// open, a renewal can wait for one statement of a cache.
+///
+/// The URLs of Vapor's driver work too: `postgres+tcp://`, `postgres+uds://USER@/DIRECTORY/.s.PGSQL.5432#DATABASE`, and
+/// `tlsmode=` or `tls=`. TLS then verifies the host name and the certificate, against the system's roots or
+/// `sslrootcert=`. With several hosts, `prefer` requires TLS.
+///
+/// Connections of another driver can be supplied through ``PostgresSession``. That protocol is tested with libpq only,
+/// and the product links libpq in any case.
 public final class PostgresPool: Sendable, CustomStringConvertible {
     /// How the database is used.
     public let settings: PostgresSettings

@@ -19,6 +19,26 @@ import Synchronization
 ///   Otherwise the lock passes to nobody else before the transaction has ended.
 /// - A failover to an asynchronous standby can lose the most recent grants. Fencing tokens still grow, because they
 ///   follow the clock.
+///
+/// ### The fence
+///
+/// - A rollback to an earlier savepoint undoes the check. A read-only transaction cannot make it.
+/// - The token of a shared lock or a permit keeps that grant alone: compatible holders can still come.
+/// - At `REPEATABLE READ` and `SERIALIZABLE`, the check sees the lease as it was when the transaction began, and can
+///   also fail with `40001`.
+/// - Renewals go on during the transaction. A downgrade is refused until it has ended.
+/// - The first waiter polls for the end of the transaction, every 50 ms at first and every 500 ms after some seconds.
+/// - So that `holdfast why` can name it, a transaction takes a shared advisory lock for each of the first 16 grants
+///   that it checks. One with that many, or from before the migration, is named with "possibly for another lock".
+///
+/// ### Migration
+///
+/// A migration does not queue behind a long transaction that has read `lock_resources`, and waits at most 100 ms for a
+/// short one. A program tries again after 5 s. The SQL of `holdfast sql` tries for about 10 s, or once in a transaction
+/// that has written. What a migration adds gets the owner, the writers and the readers of what was there.
+///
+/// While the server hangs, `withLock` keeps its wait limit. Cancellation, `once` and the end of a program wait for
+/// their statements, which can take several times the `timeout`.
 public final class PostgresLockStore: LockStore {
     /// The abilities of the store: every mode, for all machines that reach the database.
     public let capabilities = StoreCapabilities(

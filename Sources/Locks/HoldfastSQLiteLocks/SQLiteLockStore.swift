@@ -34,6 +34,13 @@ import Foundation
 /// The first command opens the file. If the file is unusable, the command throws, and the next command tries again.
 /// A command on a single lock takes about 30 µs and runs on the thread of its caller. The store has a thread of its own
 /// for everything that takes longer: waiting for other processes, copying the write-ahead log, and lists of locks.
+///
+/// The default file is the same whether or not a session sets `XDG_STATE_HOME`: of `$XDG_STATE_HOME/holdfast` and
+/// `~/.local/state/holdfast`, one is a symbolic link to the other. If both contain a lock file that is in use, the
+/// store grants no locks until the programs that use one of them have ended.
+///
+/// SQLite before 3.51.3 can corrupt a database when one process resets the write-ahead log while another begins to copy
+/// it. With such a library the store uses `SQLITE_CHECKPOINT_FULL`, during which no process writes.
 public final class SQLiteLockStore: LockStore, DetachableStore {
     /// The abilities of the store: every mode, for all processes of one machine.
     public let capabilities = StoreCapabilities(

@@ -99,6 +99,21 @@ extension AccessRefusal: CustomStringConvertible {
 /// let caller = policy.proxies.caller(behind: connection, forwardedFor: headers)
 /// let client = try policy.client(for: .token(token), from: caller)
 /// ```
+///
+/// **The file.** A client's name has 1 to 64 letters, digits, dots, hyphens and underscores. `created` and `expires`
+/// are a time or a day in UTC. Any object can have a `note`. `null` is an error, and an empty list matches nothing.
+/// Commands keep the notes, the order of the clients, and the owner and mode of the file.
+///
+/// **Tokens** have the form `hf_NAME_SECRET`, with 32 characters after the last underscore. The hash covers the whole
+/// token: `printf %s "$TOKEN" | sha256sum`. A request with a token is judged by the token alone.
+///
+/// **Networks.** `::ffff:10.0.0.1` is the same as `10.0.0.1`. `0.0.0.0/0` contains all IPv4 addresses, and `::/0` all
+/// IPv6 addresses. A rule with `from` does not apply to callers on a Unix socket.
+///
+/// **Certificates.** Names are compared exactly; only IP addresses can have any spelling. A name belongs to one client
+/// at most. The first listed name of a certificate decides: its alternative names in their order, then its common name.
+/// In `holdfast serve`, open connections lose their access when the certificate expires or HUP removes its CA. Clients
+/// of an intermediate CA have to connect again when any CA is removed.
 public struct AccessPolicy: Sendable {
     /// The proxies in front of the server.
     public var proxies: TrustedProxies

@@ -27,6 +27,13 @@ import Synchronization
 ///
 /// The Redis user needs only the permissions of ``RedisPermissions/rules(prefix:isCluster:database:)``, which
 /// `holdfast doctor` shows.
+///
+/// **While a slot of a cluster migrates,** held locks are renewed, handed over and released. Requests that need keys on
+/// both nodes wait within their timeout. Waiters poll every 100 ms if the lock had no queue before, and a queue can
+/// lose its order. From Redis 7 on, notifications stay on one shard; older servers pass them to all nodes.
+///
+/// **Keys of other programs.** A request fails if its key contains other data. A forced release deletes a foreign key
+/// only if its value looks like a lock: a random token, or a single word with an expiry.
 public final class RedisLockStore: LockStore {
     /// The address and options of the server.
     public let configuration: RedisConfiguration

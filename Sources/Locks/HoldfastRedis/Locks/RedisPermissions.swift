@@ -1,6 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// The ACL rules that a Redis user needs for locks.
+///
+/// Some permissions are optional:
+///
+/// | Missing | Effect |
+/// |---|---|
+/// | `subscribe` | Waiters poll every 100 ms. |
+/// | `CLIENT ID`, `TRACKING`, `CACHING` | Waiters for a lock of another library poll every 100 ms. |
+/// | `info` | The eviction policy is unknown. With Redlock, the restart guard begins when the program connects. |
+/// | `role` | A replica is noticed only when it refuses a write. |
+/// | `wait` | `replicas=` cannot be used. |
+/// | `scan` | `holdfast ls` fails. |
+/// | `~hf:o:*` | Deadlocks are not found, and each name that was used stays in memory for two days. |
+///
+/// A user of Sentinels needs `SENTINEL MASTER NAME`, `SUBSCRIBE +switch-master` and `PING`.
 public enum RedisPermissions {
     /// The commands: scripts and the commands in them, messages, and the setup of a connection.
     ///

@@ -35,6 +35,19 @@ import Synchronization
 ///
 /// The algorithm is that of the Redis documentation ("Distributed Locks with Redis"), including its delayed restarts.
 /// The second round for tokens is that of `NextId` in pottery, and is left out if all servers gave the same token.
+///
+/// **Votes.** A second name for one server is recognised by its run id and has no vote, except with `guard=off`.
+/// Requests that arrive together can each win a minority. Those that do not wait then try again, and fail with
+/// `storeUnavailable` after ten split votes. Holders that share a lock and ask at the same moment can get the same
+/// token. The store compares the clocks of the servers every two seconds.
+///
+/// **Records** of `once`, and locks kept by `release(after:)`, can last for 24 hours whatever the guard is. Their loss
+/// can repeat a job, but cannot make two runs overlap. A record is written to all servers that answer, and at least to
+/// a majority. A read needs a majority, accepts a copy on any server, and writes it to the servers that lack it. So a
+/// record on three servers without persistence survives two restarts between two reads, or one if a server was down
+/// when it was written. A kept lock is not copied again, and ends once a majority lacks it. The record of a schedule is
+/// written only at the beginning and the end of a run. To remove a record, release it by force while all servers
+/// answer.
 public final class RedisQuorumLockStore: LockStore {
     /// The addresses and options of the servers.
     public let configuration: RedisQuorumConfiguration

@@ -49,6 +49,20 @@ public enum AuditOutcome: Sendable, Hashable {
 /// ```
 ///
 /// Strings can come from clients: they are escaped, and cut when they are too long. Never put secrets into them.
+///
+/// In the entries of `holdfast serve` and of the commands:
+///
+/// - `details` has the `key`, `tag`, `prefix` or `all` of a cache, the `holders` of a lock that a command revokes, and
+///   the `role`, `locks`, `caches`, `from` and `expires` of a new client.
+/// - `cache warm` and `cache train` write one `cache.set` with the detail `command`; `warm` adds `file` and `loaded`.
+/// - The actor of a command is the user of the machine. Under `sudo`, the detail `sudo_user` has `$SUDO_USER`.
+/// - A change that could not be announced on the bus has the outcome `ok` and the detail `notified: false`. After
+///   `failed` with `tierUnavailable` or `storeUnavailable`, or a `change.begin` alone, the change may have been made.
+/// - `access.granted` is recorded once for each client and address, and `access.denied` for each refused request that
+///   has a token or certificate. Its `code` is `unknown`, `expired`, `network`, `forbidden` or `otherSite`. A server
+///   without tokens records `forwarded` and `foreignHost`.
+/// - Renewals are only counted, in the hourly `log.head`.
+/// - A request's id is cut to 8 digits, which cannot release its lock. A token in a reason loses its secret.
 public struct AuditEntry: Sendable, Hashable {
     /// What was done.
     public var action: AuditAction

@@ -17,6 +17,14 @@ import Synchronization
 ///
 /// Nothing waits for the file. When it cannot be written, entries wait in memory, and are dropped when there are too
 /// many; the log then records how many. The file is written on a thread of its own.
+///
+/// - Up to 10,000 entries wait by default, and a quarter of the queue is reserved for changes.
+/// - The file has mode 0600. A full one gets a name such as `audit.log.20260131T140307Z`, and the chain goes on in a
+///   new file with the same owner, group and mode. If `logrotate` moves the file, a new one begins within 5 s; use
+///   `delaycompress`.
+/// - One process writes a file. A second one is refused.
+/// - An incomplete last line after a crash is removed, and `log.repaired` notes it. In a file with `chattr +a` it
+///   stays.
 public final class AuditLog: Sendable {
     /// The time after which a failed write is tried again.
     static let retryInterval: Duration = .seconds(5)
