@@ -16,6 +16,13 @@ import Synchronization
 /// refused because of its own first copy, which it recognises by an id or its fencing token. No copy takes effect after
 /// the call has ended: the server refuses one that is late, and the call lasts until then, also if it is cancelled.
 ///
+/// **Round trips.** A read costs one, and one more if the entry has tags. A load adds two: the lock and the write. It
+/// adds four on a cluster, with several servers, behind another tier, or with locks on another server or database.
+///
+/// **Late commands.** The server refuses a change that arrives more than 500 ms late, and a call that still waits sends
+/// it again with twice that time. This relies on the server's clock not being set back meanwhile. A `set` or `update`
+/// whose reply was lost throws `tierUnavailable` if the entry no longer shows whether it took effect.
+///
 /// **Eviction.** The server may evict any key, under any policy. This costs loads, and never makes a removed or
 /// invalidated value valid again: lost generations are replaced by higher ones, and a loaded value is stored only while
 /// its key has the version that the load has read. A lock service refuses such a server; see

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Five clients share a lock through two servers behind the nginx of Docs/HTTP.md, while each part fails in turn.
+"""Five clients share a lock through two servers behind the nginx of the manual, while each part fails in turn.
 
 It runs in a network namespace of its own, and needs nginx, nft and redis-server. Redis writes each change to disk.
 """
@@ -52,7 +52,7 @@ def prepare():
     for variable in ("SSL_CERT_FILE", "CURL_CA_BUNDLE", "NODE_EXTRA_CA_CERTS"):
         os.environ[variable] = os.path.abspath("tls/holdfast.pem")
     os.environ["HOLDFAST_STORE"] = f"redis://{ADDRESSES['redis']}"
-    printed = re.search(r"```nginx\n(.*?)```", lab.text(lab.PROJECT / "Docs/HTTP.md"), re.DOTALL)[1]
+    printed = re.search(r"```nginx\n(.*?)```", lab.text(lab.PROJECT / "Docs/Operations/Server.md"), re.DOTALL)[1]
     paths = "".join(f"{kind}_temp_path {kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
     pathlib.Path("nginx.conf").write_text(
         f"user root; daemon off; master_process off; pid nginx.pid; events {{}} http {{ access_log off; {paths}\n{printed}}}"

@@ -5,7 +5,7 @@ import CommandTestSupport
 import HoldfastTestSupport
 import Testing
 
-@Suite("The line and the configuration of Docs/HTTP.md")
+@Suite("The line of Docs/HTTP.md and the configuration of Docs/Operations/Server.md")
 struct DocumentedClientTests {
     /// Defines `$line` as it is printed.
     private static let line = #"""
@@ -28,7 +28,7 @@ struct DocumentedClientTests {
                 {
                     echo 'daemon off; master_process off; pid nginx.pid; events {} http { access_log off;'
                     for kind in client_body proxy fastcgi uwsgi scgi; do echo "${kind}_temp_path $kind;"; done
-                    sed -n '/^```nginx/,/^```$/ { /```/d; p }' "$PROJECT/Docs/HTTP.md" | sed \
+                    sed -n '/^```nginx/,/^```$/ { /```/d; p }' "$PROJECT/Docs/Operations/Server.md" | sed \
                         "s|10.0.0.11:8600|127.0.0.1:\#(absent)|; s|10.0.0.12:8600|${U#http://}|; s|listen 443|listen 127.0.0.1:\#(port)|"
                     echo '}'
                 } >nginx.conf

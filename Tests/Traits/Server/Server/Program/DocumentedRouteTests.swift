@@ -7,7 +7,7 @@ import HoldfastAccess
 import HoldfastAudit
 import Testing
 
-@Suite("The tables of Docs/Access.md and Docs/Audit.md beside holdfast-serve")
+@Suite("The tables of Docs/Operations/Access.md beside holdfast-serve")
 struct DocumentedRouteTests {
     /// What a request for a route sends, and its status for a client that may make it. `@` is the name of the client.
     private struct Sample {
@@ -63,8 +63,8 @@ struct DocumentedRouteTests {
         """
 
     /// The rows of the table whose head begins with a text, the head first.
-    private static func table(_ head: String, in page: String) throws -> [[String]] {
-        let lines = try String(contentsOfFile: "\(TestDirectory.project)/Docs/\(page)", encoding: .utf8)
+    private static func table(_ head: String) throws -> [[String]] {
+        let lines = try String(contentsOfFile: "\(TestDirectory.project)/Docs/Operations/Access.md", encoding: .utf8)
             .components(separatedBy: "\n").drop { !$0.hasPrefix(head) }.prefix { $0.hasPrefix("|") }
         try #require(lines.count > 2)
         return lines.filter { !$0.hasPrefix("|--") }.map { line in
@@ -76,8 +76,8 @@ struct DocumentedRouteTests {
 
     @Test("Each role gets an answer from exactly the routes that the tables give it")
     func roles() async throws {
-        let roles = try Self.table("| role |", in: "Access.md")
-        let permissions = try Self.table("| permission |", in: "Access.md").dropFirst()
+        let roles = try Self.table("| role |")
+        let permissions = try Self.table("| permission |").dropFirst()
         let needs = Dictionary(
             uniqueKeysWithValues: permissions.flatMap { row in Self.code(in: row[2]).map { ($0, row[0]) } }
         )
@@ -111,7 +111,7 @@ struct DocumentedRouteTests {
 
     @Test("Each route and command writes exactly the actions that the table gives it")
     func actions() async throws {
-        let rows = try Self.table("| action |", in: "Audit.md").dropFirst()
+        let rows = try Self.table("| action |").dropFirst()
         let commands = [
             "holdfast revoke": ["busy", "busy --force"], "holdfast cache set": ["products 7 1"],
             "holdfast cache rm": ["products 7"], "holdfast cache invalidate": ["products --tag t"],
@@ -161,7 +161,7 @@ struct DocumentedRouteTests {
                 declared.insert(String(match.2))
             }
         }
-        let rows = try Self.table("| action |", in: "Audit.md").dropFirst()
+        let rows = try Self.table("| action |").dropFirst()
         #expect(declared == Set(rows.flatMap { Self.code(in: $0[0]) }))
     }
 }
