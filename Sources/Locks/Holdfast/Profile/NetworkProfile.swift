@@ -4,6 +4,10 @@ import HoldfastCore
 import HoldfastSupport
 
 /// What the clients of a process have exchanged with their servers, for all services of the process together.
+///
+/// The figures of `redis`, `memcached`, `nats` and `hazelcast` are exact. Lock requests that share a Redis script call
+/// are one command. For `zookeeper`, round trips and bytes are computed from the calls, lack handshakes, pings and
+/// watch events, and have a `~` in the table. For `postgres`, the bytes cover statements and rows without the protocol.
 public struct NetworkProfile: Sendable, Hashable, CustomStringConvertible {
     /// The traffic of one kind of client.
     public struct Row: Sendable, Hashable {

@@ -7,6 +7,14 @@ import HoldfastSupport
 ///
 /// The steps of one operation do not overlap. The times of concurrent tasks are added, so a total can exceed the
 /// duration of the profile. The time of a loader includes the locks and caches that it uses.
+///
+/// The group of a lock is its name up to the first `/` or `:`. The group of a key is the result of the cache's `group`,
+/// or else the text before that character, or else `other`. The locks and each cache show the 64 groups with the most
+/// time. The groups of a batch share its time by their numbers of keys. Sets, removals and invalidations are in the
+/// group `(changes)`. Background refreshes are measured; renewals and the work under a lock are not.
+///
+/// A step that outlasts the profile is measured up to the profile's end. A step that began before it is missing, unless
+/// another profile was running. A request that already waits in the store's queue is measured from its next check.
 public struct TimeProfile: Sendable, Hashable, CustomStringConvertible {
     /// What an operation waits for.
     public struct Step: RawRepresentable, Sendable, Hashable {
