@@ -63,7 +63,7 @@ def growth(options, stores):
     figure, (held, waiters, processes) = pyplot.subplots(1, 3, figsize=(11, 3.2), layout="constrained")
     held.set(xlabel="held locks", ylabel="% of a core for renewals", xscale="log", yscale="log")
     waiters.set(xlabel="waiters for one lock", ylabel="µs for one more", xscale="log", yscale="log")
-    processes.set(xlabel="processes of 16 workers on one lock", ylabel="µs for a hand-over")
+    processes.set(xlabel="processes of 16 workers on one lock", ylabel="µs for a hand-over", xticks=[1, 2, 4, 8, 16])
     program = options.programs[:1]
     for number, (name, url) in enumerate(stores.items()):
         style = {"label": name, "marker": "o", "color": f"C{number}"}
