@@ -22,6 +22,8 @@ SECTION = re.compile(r"^## (.*?) *$(.*?)(?=^## |\Z)", re.MULTILINE | re.DOTALL)
 # A dependency on Holdfast by its address, and the first argument after the address.
 DEPENDENCY = re.compile(r'\.package\(\s*url:\s*"([^"]*(?:holdfast|…)[^"]*)"\s*,?\s*([^,)]*)', re.IGNORECASE)
 EXPLANATION = re.compile(r"git[\s/]+(address|URL)", re.IGNORECASE)
+# How the page with the manifest tells its readers to require a version.
+REQUIREMENT = re.compile(rf'`from:\s+"({NUMBER})"`')
 DEBIAN_PACKAGE = re.compile(rf"holdfast_({NUMBER})_")
 
 
@@ -71,10 +73,14 @@ def page_findings(page: str, version: str) -> Iterator[str]:
         return f"{page}:{line}"
 
     for dependency in DEPENDENCY.finditer(text):
-        if (dependency[1], dependency[2].strip()) != ("HOLDFAST_GIT_URL", f'from: "{version}"'):
-            yield f'{location(dependency)}: write url: "HOLDFAST_GIT_URL", from: "{version}"'
+        # A clone can lack the tags, so a manifest names the branch.
+        if (dependency[1], dependency[2].strip()) != ("HOLDFAST_GIT_URL", 'branch: "main"'):
+            yield f'{location(dependency)}: write url: "HOLDFAST_GIT_URL", branch: "main"'
         elif not EXPLANATION.search(text):
             yield f"{location(dependency)}: say that HOLDFAST_GIT_URL stands for the git address of the repository"
+    for requirement in REQUIREMENT.finditer(text):
+        if requirement[1] != version and DEPENDENCY.search(text):
+            yield f'{location(requirement)}: write from: "{version}"'
     for package in DEBIAN_PACKAGE.finditer(text):
         if package[1] != version:
             yield f"{location(package)}: write holdfast_{version}_ in the name of the Debian package"

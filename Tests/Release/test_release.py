@@ -23,6 +23,7 @@ while [ "$1" != -o ]; do shift; done
 cp {MODULE} "$2"
 """
 HINT = "HOLDFAST_GIT_URL is the git address of the repository.\n"
+MANIFEST = '.package(url: "HOLDFAST_GIT_URL", branch: "main", traits: []),\n'
 
 
 def source(*types):
@@ -50,7 +51,7 @@ class ReleaseTests(unittest.TestCase):
             "Package.swift": 'let libraries = ["Holdfast"]\n',
             "Tests/API/Holdfast.txt": "struct Lease\n",
             "CHANGELOG.md": "# Changelog\n\n## 1.10.0\n\nLeases.\n\n## 1.9.0\n\nholdfast_1.9.0_amd64.deb\n",
-            "README.md": HINT + '.package(url: "HOLDFAST_GIT_URL", from: "1.10.0", traits: []),\nholdfast_1.10.0_amd64.deb\n',
+            "README.md": HINT + MANIFEST + '`from: "1.10.0"`\nholdfast_1.10.0_amd64.deb\n',
         })
 
     def shell(self, line, succeeds=True):
@@ -104,12 +105,13 @@ class ReleaseTests(unittest.TestCase):
         self.shell(".ci/release.py")
         self.refuses("'## Unreleased' stands above")
 
-    def test_refuses_docs_that_name_another_version_or_no_address(self):
+    def test_refuses_docs_that_name_a_tag_another_version_or_no_address(self):
         for text, message in {
             HINT + '.package(\n    url: "HOLDFAST_GIT_URL",\n    from: "1.9.0"\n)': "Docs/Page.md:2: write url:",
-            HINT + '.package(url: "HOLDFAST_GIT_URL", branch: "main")': "Docs/Page.md:2: write url:",
-            HINT + '.package(url: "https://example.org/holdfast.git", from: "1.10.0")': "Docs/Page.md:2: write url:",
-            '.package(url: "HOLDFAST_GIT_URL", from: "1.10.0")': "Docs/Page.md:1: say that HOLDFAST_GIT_URL",
+            HINT + '.package(url: "HOLDFAST_GIT_URL", from: "1.10.0")': "Docs/Page.md:2: write url:",
+            HINT + MANIFEST + '`from: "1.9.0"`': 'Docs/Page.md:3: write from: "1.10.0"',
+            HINT + '.package(url: "https://example.org/holdfast.git", branch: "main")': "Docs/Page.md:2: write url:",
+            MANIFEST: "Docs/Page.md:1: say that HOLDFAST_GIT_URL",
             "./holdfast_1.9.0_amd64.deb": "Docs/Page.md:1: write holdfast_1.10.0_",
         }.items():
             self.commit({"Docs/Page.md": text})
