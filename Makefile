@@ -54,7 +54,7 @@ COMPRESSIONS := liblz4-dev libsnappy-dev libzstd-dev
 SERVERS := less tmux xz-utils redis-server postgresql pgbouncer memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples test traits optimised conformance server-faults faults chaos mutants fuzz sanitize lint api release portability docs check-docs format bench instructions command program install install-server package clean
+.PHONY: help demo examples check-examples test traits optimised conformance server-faults faults chaos mutants fuzz sanitize lint api release portability docs check-docs check-manifests format bench instructions command program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -185,6 +185,10 @@ docs: ## Build the API reference of all libraries in .build-docs (it compiles th
 
 check-docs: ## Build the API reference without compiling, directly after `make traits` (20 seconds)
 	@.ci/docs.py "$(TRAITS_BUILD)/debug" .build-docs
+
+check-manifests: ## Build and run the README's sample with the manifest of the docs, from a clone without tags (RESOLVE_ONLY=yes compiles nothing)
+	@.ci/bootstrap python3 libhiredis-dev libpq-dev libsqlite3-dev
+	@$(COMPILE) python3 -B Tests/Documentation/manifests.py $(if $(filter yes,$(RESOLVE_ONLY)),--resolve-only)
 
 format: ## Format the sources in place
 	@$(SWIFT) format --in-place --parallel --recursive Sources Tests Package.swift Examples/Sources Examples/Package.swift
