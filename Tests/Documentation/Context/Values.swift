@@ -2,20 +2,8 @@
 
 import HoldfastCache
 
-struct Product: Codable, Sendable {
-    var name: String
-    var price: Double
-}
+struct Product: Codable, Sendable {}
+struct Session: Codable, Sendable {}
+enum PriceError: Error { case notPositive }
 
-let caches: CacheService = placeholder()
-let tier: any CacheTier = placeholder()
-
-struct Session: Codable, Sendable {
-    var user: String
-}
-
-enum PriceError: Error {
-    case notPositive
-}
-
-let samples: [[UInt8]] = []
+let holdfast: HoldfastService = placeholder()

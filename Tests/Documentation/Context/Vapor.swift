@@ -5,6 +5,7 @@
 
 import Foundation
 import HoldfastKit
+import Logging
 
 // MARK: Vapor
 
@@ -12,6 +13,7 @@ final class Application: Sendable {
     struct Lifecycle { mutating func use(_ handler: any LifecycleHandler) {} }
 
     var environment: Environment { placeholder() }
+    var logger: Logger { placeholder() }
     var server: any Server { placeholder() }
     var storage: Storage {
         get { placeholder() }
@@ -37,8 +39,8 @@ final class Application: Sendable {
     ) {}
 }
 
-struct Environment: Equatable {
-    static var testing: Environment { placeholder() }
+struct Environment {
+    static func get(_ name: String) -> String? { placeholder() }
     var arguments: [String]
 }
 
@@ -50,7 +52,6 @@ struct Storage {
 }
 
 final class Request: Sendable {
-    var application: Application { placeholder() }
     var logger: Logger { placeholder() }
     var parameters: Parameters { placeholder() }
 }
@@ -58,7 +59,6 @@ final class Request: Sendable {
 enum HTTPStatus: AsyncResponseEncodable { case noContent, notFound, serviceUnavailable }
 final class Response: Sendable {}
 struct Abort: Error { init(_ status: HTTPStatus, headers: KeyValuePairs<String, String> = [:]) {} }
-struct Logger { func warning(_ message: @autoclosure () -> String) {} }
 struct Middlewares { mutating func use(_ middleware: any AsyncMiddleware) {} }
 struct Parameters {
     func require<Value: LosslessStringConvertible>(_ name: String, as type: Value.Type) throws -> Value {
@@ -76,6 +76,12 @@ protocol LifecycleHandler: Sendable { func shutdownAsync(_ application: Applicat
 protocol Server: Sendable { func shutdown() async }
 protocol StorageKey { associatedtype Value: Sendable }
 
+// swift-format-ignore: AvoidRetroactiveConformances
+extension UUID: @retroactive LosslessStringConvertible {
+    /// Lets a route parameter be a UUID.
+    public init?(_ text: String) { nil }
+}
+
 // MARK: Fluent
 
 protocol Database: Sendable {
@@ -86,47 +92,48 @@ protocol Database: Sendable {
 
 extension Application {
     var db: any Database { placeholder() }
+    var databases: Databases { placeholder() }
     func autoMigrate() async throws {}
 }
 
 extension Request { var db: any Database { placeholder() } }
 
-// MARK: swift-jobs
+final class Databases: Sendable { func use(_ factory: DatabaseConfigurationFactory, as id: DatabaseID) {} }
+struct DatabaseConfigurationFactory { static func postgres(url: String) throws -> Self { placeholder() } }
+enum DatabaseID { case psql }
 
-protocol JobParameters: Codable, Sendable { static var jobName: String { get } }
-struct JobExecutionContext: Sendable {}
+// MARK: SQLKit and PostgresNIO, which FluentPostgresDriver exports
 
-struct JobQueue: Sendable {
-    func registerJob<Job: JobParameters>(
-        parameters: Job.Type,
-        execute: @escaping @Sendable (Job, JobExecutionContext) async throws -> Void
-    ) {}
+protocol SQLDatabase: Sendable { func raw(_ query: SQLQueryString) -> SQLRawBuilder }
+final class SQLRawBuilder { func run() async throws {} }
+
+struct SQLQueryString: ExpressibleByStringInterpolation {
+    struct StringInterpolation: StringInterpolationProtocol {
+        init(literalCapacity: Int, interpolationCount: Int) {}
+        mutating func appendLiteral(_ text: String) {}
+        mutating func appendInterpolation(bind: any Encodable & Sendable) {}
+    }
+
+    init(stringLiteral: String) {}
+    init(stringInterpolation: StringInterpolation) {}
+}
+
+struct PSQLError: Error {
+    struct ServerInfo {
+        enum Field { case sqlState }
+        subscript(name: Field) -> String? { placeholder() }
+    }
+
+    var serverInfo: ServerInfo? { placeholder() }
 }
 
 // MARK: The reader's program
 
 struct ProductDTO: Content {}
 
-struct SendInvoice: JobParameters {
-    static let jobName = "send-invoice"
-    let invoiceID: Int
-}
-
-struct Message: Sendable {
-    let id: String
-    let account: Int
-
-    func acknowledge() async throws {}
-}
-
 let app: Application = placeholder()
-let holdfast: HoldfastService = placeholder()
-let jobQueue: JobQueue = placeholder()
-let messages: AsyncThrowingStream<Message, any Error> = placeholder()
+let url: String = placeholder()
 
-func report(for time: Date, fencedBy token: FencingToken) async throws {}
-func pay(order: Int, on database: any Database, fencedBy token: FencingToken) async throws {}
-func findProduct(_ id: Int, on database: any Database) async throws -> ProductDTO? { nil }
-func send(_ job: SendInvoice) async throws {}
-func book(_ message: Message, fencedBy token: FencingToken) async throws {}
-func raisePrices(on database: any Database) async throws {}
+func findProduct(_ id: UUID, on database: any Database) async throws -> ProductDTO? { nil }
+func payIfUnpaid(order: UUID, on database: any Database) async throws {}
+func writeReport(for time: Date, on database: any Database) async throws {}

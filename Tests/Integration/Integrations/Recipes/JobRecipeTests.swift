@@ -10,7 +10,7 @@ import FoundationEssentials
 import Foundation
 #endif
 
-/// Holdfast's part of the recipes for scheduled jobs, swift-jobs and consumers in Docs/Vapor.md.
+/// Holdfast's part of the recipes for scheduled jobs, swift-jobs and consumers in Docs/Locks/Jobs.md.
 @Suite struct JobRecipeTests {
     private static func consume(
         _ id: String,

@@ -6,7 +6,7 @@ import HoldfastTesting
 import RedisTestSupport
 import Testing
 
-/// Holdfast's part of "Start and shut down" and "One migration at a time" in Docs/Vapor.md.
+/// Holdfast's part of "Start and shut down" and "One migration at a time" in Docs/Frameworks/Vapor.md.
 @Suite struct LifecycleRecipeTests {
     private static let options = LockOptions(lease: .seconds(60))
 

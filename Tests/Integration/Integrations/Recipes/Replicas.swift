@@ -7,7 +7,7 @@ import RedisTestSupport
 import Synchronization
 import Testing
 
-/// Two replicas of a program on one store, started and shut down by their handles as in Docs/Vapor.md.
+/// Two replicas of a program on one store, started and shut down by their handles as in Docs/Frameworks/Vapor.md.
 struct Replicas: Sendable {
     enum Store: CaseIterable {
         case directory, redis

@@ -4,7 +4,7 @@ import HoldfastKit
 import HoldfastTestSupport
 import Testing
 
-/// Holdfast's part of "A lock for a route" and "A cached answer" in Docs/Vapor.md.
+/// Holdfast's part of the locked route and the cached route in Docs/Frameworks/Vapor.md.
 @Suite struct RouteRecipeTests {
     private static func products(of holdfast: HoldfastService) throws -> SharedCache<Int, String?> {
         try holdfast.caches.sharedCache("products", of: String?.self, keyedBy: Int.self) {

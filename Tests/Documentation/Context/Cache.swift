@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCache
+
+struct Product: Codable, Sendable { var name = "" }
+
+struct Response: Sendable {
+    var status = 200
+    var maxAge: Duration?
+    var entityTag: String?
+    var body = ""
+}
+
+struct Client: Sendable {
+    func get(_ path: String, ifNoneMatch entityTag: String?) async throws -> Response { placeholder() }
+}
+
+struct Source: Sendable {
+    func product(_ id: Int) async throws -> Product { placeholder() }
+    func products(_ ids: [Int]) async throws -> [Int: Product] { placeholder() }
+}
+
+let database = Source()
+let client = Client()
+let holdfast: HoldfastService = placeholder()
+let pages: SharedCache<String, String> = placeholder()
+let products: SharedCache<Int, Product> = placeholder()

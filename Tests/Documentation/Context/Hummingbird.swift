@@ -1,0 +1,15 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import HoldfastCache
+import HoldfastCore
+import Hummingbird
+
+let holdfast: HoldfastService = placeholder()
+var router: Router<BasicRequestContext> { placeholder() }
+
+func changeStock(_ request: Request, _ context: some RequestContext) async throws -> HTTPResponse.Status { .ok }
+func pay(_ request: Request, _ context: some RequestContext) async throws -> HTTPResponse.Status { .ok }
+func accountID(of request: Request) throws -> String { "" }
+func render(_ request: Request, _ context: some RequestContext) async throws -> String { placeholder() }
+func report(for time: Date, fencedBy token: FencingToken) async throws {}

@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import GRDB
+import HoldfastCache
+
+struct Product: Codable, Sendable { var name = "" }
+
+struct Article: Codable, Identifiable, FetchableRecord, PersistableRecord {
+    var id: Int64
+    var title: String
+}
+
+struct Source: Sendable {
+    func product(_ id: Int) async throws -> Product { placeholder() }
+    func raisePrices(inShop id: Int) async throws {}
+}
+
+let database = Source()
+let holdfast: HoldfastService = placeholder()
+let pages: SharedCache<String, String> = placeholder()
+let products: SharedCache<Int, Product> = placeholder()

@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCache
+
+struct Template: Sendable {}
+
+struct Source: Sendable {
+    func price(_ name: String) async throws -> Int { placeholder() }
+}
+
+let database = Source()
+let holdfast: HoldfastService = placeholder()
+let prices: SharedCache<String, Int> = placeholder()

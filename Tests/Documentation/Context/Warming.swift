@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCache
+
+struct Product: Codable, Sendable { var name = "" }
+
+struct Source: Sendable {
+    func products(_ ids: [Int]) async throws -> [Int: Product] { placeholder() }
+}
+
+let database = Source()
+let holdfast: HoldfastService = placeholder()
+let products: SharedCache<Int, Product> = placeholder()

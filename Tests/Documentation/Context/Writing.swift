@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCache
+
+struct Order: Codable, Sendable {}
+
+struct OrderWriter: CacheWriter {
+    func write(_ changes: [CacheChange<Int, Order>]) async throws {}
+}
+
+struct Source: Sendable {
+    func upsert(_ id: Int, _ order: Order, ifOlderThan version: UInt64) async throws {}
+    func delete(_ id: Int, ifOlderThan version: UInt64) async throws {}
+}
+
+let database = Source()
+let holdfast: HoldfastService = placeholder()
+let order = Order()
+let orders: SharedCache<Int, Order> = placeholder()
