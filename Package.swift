@@ -194,7 +194,7 @@ area("Integrations") {
 area("Server") {
     module("HoldfastAccess", uses: crypto)
     module("HoldfastAudit", uses: crypto)
-    module("HoldfastViews", uses: locks)
+    module("HoldfastViews", uses: cache + ["HoldfastAlerts"])
     module("HoldfastServer", uses: cache + operations + ["HoldfastHTTP"] + hummingbird, embeds: "Page")
 }
 area("Tool", if: isLinux) {
@@ -213,9 +213,10 @@ area("Tool", if: isLinux) {
 }
 package.targets.append(module("HoldfastTesting", uses: cache))
 
-// MARK: Tests, in Tests/KIND/AREA/SUBJECT. HOLDFAST_TESTS chooses the kinds, HOLDFAST_ONLY the subjects.
+// MARK: Tests, in Tests/KIND/AREA/SUBJECT. HOLDFAST_TESTS narrows the kinds, HOLDFAST_ONLY the subjects.
 
-let (kinds, subjects) = (words("HOLDFAST_TESTS", otherwise: "unit,integration"), words("HOLDFAST_ONLY"))
+let allKinds = "unit,integration" + (isLinux ? ",trait,fault,optimised,fuzz" : "")
+let (kinds, subjects) = (words("HOLDFAST_TESTS", otherwise: allKinds), words("HOLDFAST_ONLY"))
 let recorders =
     use("InMemoryLogging", from: "swift-log", if: "Logging")
     + use("MetricsTestKit", from: "swift-metrics", if: "Metrics")
@@ -225,6 +226,7 @@ let commands: Uses = ["CommandTestSupport", "HoldfastPrometheus", "HoldfastTool"
 let server: Uses = ["HoldfastServer", "WebTestSupport"]
 let web = hummingbird + httpClient + use("HummingbirdTesting", from: "hummingbird", if: "Hummingbird")
 
+package.targets.append(.target(name: "CHoldfastTestDefaults", path: "Tests/Support/Defaults", publicHeadersPath: "."))
 support("HoldfastTestSupport", in: "Common")
 support("CacheTestSupport", in: "Cache", uses: ["HoldfastKeyValue"])
 support("RedisTestSupport", in: "Redis", uses: ["HoldfastTestSupport"] + redis)
@@ -271,7 +273,7 @@ tests("Integrations/HTTPClient", .trait, uses: ["HoldfastHTTPClient"])
 tests("Integrations/Hummingbird", .trait, uses: ["WebTestSupport", "HoldfastGRDB", "HoldfastMacros"] + redis)
 tests("Server/Access", .unit, uses: ["HoldfastAccess"])
 tests("Server/Audit", .unit, uses: ["HoldfastAudit"])
-tests("Server/Server", .unit, uses: ["HoldfastServer"])
+tests("Server/Server", .unit, uses: ["HoldfastServer", "HoldfastViews"])
 if isLinux {
     support("CommandTestSupport", in: "Command", uses: ["PostgresTestSupport", "HoldfastCommands"])
     let servers: Uses = ["RedisTestSupport", "PostgresTestSupport"]
@@ -280,7 +282,8 @@ if isLinux {
     tests("Locks/SQLite", .fault, uses: ["HoldfastSQLite"] + commands)
     tests("Cache/Tiers", .integration, uses: ["TierTestSupport"] + commands + nio)
     tests("Cache/Tiers", .trait, uses: ["TierTestSupport"])
-    tests("Cache/Tiers", .fault, uses: ["TierTestSupport", "CacheWorker"] + commands, scripts: ["Partners"])
+    let workers: Uses = ["TierTestSupport", "CacheTestSupport", "CacheWorker"]
+    tests("Cache/Tiers", .fault, uses: workers + commands, scripts: ["Partners"])
     tests("Values/Values", .trait, uses: values + commands)
     tests("Server/Server", .trait, uses: server + commands, scripts: ["Clients", "Conformance", "Load", "Outage"])
     tests("Tool/Commands", .unit, .integration, .fault, uses: commands + ["RedisTestSupport"])
@@ -306,7 +309,7 @@ if kinds.contains("fuzzer") || kinds.contains("fuzz") {
     if kinds.contains("fuzzer") { fuzzers.swiftSettings?.append(.unsafeFlags(["-parse-as-library"])) }
     package.targets.append(fuzzers)
 }
-// Examples that are compiled with the modules of the tests: `make check-examples` and `make traits`.
+// The examples are targets of Examples/Package.swift. `make check-examples` and `make traits` borrow them, to save a build.
 if kinds.contains("example") {
     example("QuickStart", uses: ["HoldfastSQLiteLocks"])
     example("FencedStorage", uses: ["HoldfastSQLiteLocks"])
@@ -315,7 +318,7 @@ if kinds.contains("example") {
     example("SharedCache", uses: ["HoldfastKit"])
     example("MixedLanguages", uses: ["HoldfastKit"], exclude: ["demo.sh", "letters.py"])
 }
-if kinds.contains("trait") {
+if words("HOLDFAST_TESTS").contains("trait") {
     example("CacheGuard", uses: ["HoldfastCache"] + hummingbird)
     let shop: Uses = ["HoldfastKit", "HoldfastHummingbird", "HoldfastPrometheus"]
     example("Shop", uses: shop + hummingbird + logging, exclude: ["demo.sh"])
@@ -384,7 +387,7 @@ func use(_ names: String..., from package: String? = nil, if traits: String...) 
         let name = "\(folder.split(separator: "/")[1])\(kind.rawValue)Tests"
         guard subjects.isEmpty || subjects.contains(where: name.lowercased().contains) else { continue }
         let path = "Tests/\(kind.rawValue)\([.fault, .trait].contains(kind) ? "s" : "")/\(folder)"
-        let uses = base + ["HoldfastTesting", "HoldfastTestSupport"] + uses
+        let uses = base + ["HoldfastTesting", "HoldfastTestSupport", "CHoldfastTestDefaults"] + uses
         let target = Target.testTarget(name: name, dependencies: uses, path: path, swiftSettings: strict())
         target.exclude = scripts
         package.targets.append(target)

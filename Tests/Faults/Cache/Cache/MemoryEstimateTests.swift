@@ -3,10 +3,11 @@
 import Foundation
 import HoldfastCache
 import HoldfastSupport
+import HoldfastTestSupport
 import Testing
 
 /// Fills a cache in a process of its own, and compares the estimate with the growth of the resident memory.
-@Suite("The estimate of memory beside the growth of the process", .timeLimit(.minutes(15)), .serialized)
+@Suite("The estimate of memory beside the growth of the process", .fault, .timeLimit(.minutes(15)), .serialized)
 struct MemoryEstimateTests {
     enum Shape: String, CaseIterable, Codable, Sendable {
         case numbers, expiring, tagged, strings, data, records, dictionaries, objects, trees, largeArrays, byteCapacity

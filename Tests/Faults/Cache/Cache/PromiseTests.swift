@@ -5,7 +5,7 @@ import HoldfastSystem
 import HoldfastTestSupport
 import Testing
 
-@Suite("The promises of shared caches in the simulation", .timeLimit(.minutes(55)))
+@Suite("The promises of shared caches in the simulation", .fault, .timeLimit(.minutes(55)))
 struct PromiseTests {
     /// `HOLDFAST_SEEDS` sets another number of seeds, and `HOLDFAST_SEED` a single one.
     private static var seeds: Range<UInt64> {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastTestSupport
 import Testing
 
 /// A trace, with the best hit ratio of LRU, ARC, S3-FIFO, W-TinyLFU, LIRS and Caffeine at 1 %, 5 % and 20 % of its
@@ -13,7 +14,7 @@ struct GateRow: Sendable, CustomTestStringConvertible {
     var testDescription: String { self.file }
 }
 
-@Suite("Eviction policies on public traces")
+@Suite("Eviction policies on public traces", .fault)
 struct PublicTraceTests {
     /// The traces that are fast in a debug build.
     static let rows = [

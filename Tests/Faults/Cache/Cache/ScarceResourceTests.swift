@@ -10,7 +10,7 @@ import Testing
 private struct LimitFailure: Error {}
 
 /// Runs each test in a process of its own, whose memory or file size is limited.
-@Suite("Limited memory and a full disk", .timeLimit(.minutes(5)))
+@Suite("Limited memory and a full disk", .fault, .timeLimit(.minutes(5)))
 struct ScarceResourceTests {
     /// The maximum memory of this process since ``forgetHighWater()``, in bytes.
     private static var highWater: Int {

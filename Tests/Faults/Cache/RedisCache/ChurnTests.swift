@@ -7,7 +7,7 @@ import RedisTestSupport
 import Testing
 
 /// Keeps the machine busy for a while.
-@Suite("Continuous writes to a cache on Redis", .timeLimit(.minutes(5)))
+@Suite("Continuous writes to a cache on Redis", .fault, .timeLimit(.minutes(5)))
 struct ChurnTests {
     @Test
     func `100,000 expiring entries with tags leave nothing behind (laravel 43850)`() async throws {

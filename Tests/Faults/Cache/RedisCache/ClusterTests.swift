@@ -10,7 +10,7 @@ import Synchronization
 import Testing
 
 /// On a cluster: real nodes, real failovers, slots that move.
-@Suite("A cache on a cluster", .timeLimit(.minutes(5)), .serialized)
+@Suite("A cache on a cluster", .fault, .timeLimit(.minutes(5)), .serialized)
 struct ClusterCacheTests {
     @Test
     func `foreign data reads as absent, also in a batch, and is overwritten only on request`() async throws {

@@ -10,7 +10,7 @@ import RedisTestSupport
 import Testing
 
 /// What a cache costs its server, on one that nobody else asks.
-@Suite("Cost of a cache on Redis", .timeLimit(.minutes(5)), .serialized)
+@Suite("Cost of a cache on Redis", .fault, .timeLimit(.minutes(5)), .serialized)
 struct CommandCountTests {
     @Test(.row("C1"))
     func `an entry above the size limit is rejected or reads as absent, and breaks no connection`() async throws {

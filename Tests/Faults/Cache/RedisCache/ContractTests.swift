@@ -8,7 +8,7 @@ import HoldfastTesting
 import RedisTestSupport
 import Testing
 
-@Suite("RedisCacheTier keeps the contract behind Sentinel", .timeLimit(.minutes(5)))
+@Suite("RedisCacheTier keeps the contract behind Sentinel", .fault, .timeLimit(.minutes(5)))
 struct SentinelCacheTierContractTests {
     @Test(arguments: TierContract.cases)
     func keeps(_ promise: TierContract.Case) async throws {
@@ -23,7 +23,7 @@ struct SentinelCacheTierContractTests {
     }
 }
 
-@Suite("RedisCacheTier keeps the contract on a cluster", .timeLimit(.minutes(5)))
+@Suite("RedisCacheTier keeps the contract on a cluster", .fault, .timeLimit(.minutes(5)))
 struct ClusterCacheTierContractTests {
     @Test(arguments: TierContract.cases)
     func keeps(_ promise: TierContract.Case) async throws {

@@ -10,7 +10,7 @@ import RedisTestSupport
 import Synchronization
 import Testing
 
-@Suite("A cache on a Redis that evicts", .timeLimit(.minutes(5)), .serialized)
+@Suite("A cache on a Redis that evicts", .fault, .timeLimit(.minutes(5)), .serialized)
 struct EvictionTests {
     private final class Loads: Sendable { let count = Atomic(0) }
 

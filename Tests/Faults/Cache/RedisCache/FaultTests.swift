@@ -10,7 +10,7 @@ import RedisTestSupport
 import Testing
 
 /// Servers that go away, replies that do not come.
-@Suite("Faults of a cache server", .timeLimit(.minutes(5)), .serialized)
+@Suite("Faults of a cache server", .fault, .timeLimit(.minutes(5)), .serialized)
 struct FaultTests {
     /// A server, and a way to it on which replies can be lost.
     private struct LossyWay {

@@ -11,7 +11,7 @@ import RedisTestSupport
 import Testing
 
 /// Real failovers to replicas that lack the last changes.
-@Suite("Caches and the replicas of Sentinel and Cluster", .timeLimit(.minutes(10)), .serialized)
+@Suite("Caches and the replicas of Sentinel and Cluster", .fault, .timeLimit(.minutes(10)), .serialized)
 struct ReplicaFailoverTests {
     enum Kind: CaseIterable {
         case sentinel, cluster

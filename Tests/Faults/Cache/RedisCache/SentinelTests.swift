@@ -8,7 +8,7 @@ import HoldfastTesting
 import RedisTestSupport
 import Testing
 
-@Suite("A cache behind Sentinel", .timeLimit(.minutes(5)))
+@Suite("A cache behind Sentinel", .fault, .timeLimit(.minutes(5)))
 struct SentinelCacheTests {
     @Test(.row("R8"))
     func `after a failover, the cache tier and the bus use the new master, and versions still increase`() async throws {

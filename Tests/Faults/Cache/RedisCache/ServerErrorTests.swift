@@ -10,7 +10,7 @@ import HoldfastTesting
 import RedisTestSupport
 import Testing
 
-@Suite("A cache on a Redis that answers with errors", .timeLimit(.minutes(5)), .serialized)
+@Suite("A cache on a Redis that answers with errors", .fault, .timeLimit(.minutes(5)), .serialized)
 struct ServerErrorTests {
     @Test(.row("R14"), arguments: [false, true])
     func `a cache server without free memory forgets old values, and the bus tells the others`(

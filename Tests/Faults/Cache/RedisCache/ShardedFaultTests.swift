@@ -8,7 +8,7 @@ import RedisTestSupport
 import Testing
 
 /// One cache on three real servers, some of which fail.
-@Suite("Faults of a cache on several servers", .timeLimit(.minutes(5)), .serialized)
+@Suite("Faults of a cache on several servers", .fault, .timeLimit(.minutes(5)), .serialized)
 struct ShardedFaultTests {
     private let keys = (0..<60).map { "k\($0)" }
 

@@ -13,7 +13,7 @@ import Synchronization
 import Testing
 
 /// Caches, locks and bus on one real server that fails.
-@Suite("Faults of a shared cache", .timeLimit(.minutes(5)), .serialized)
+@Suite("Faults of a shared cache", .fault, .timeLimit(.minutes(5)), .serialized)
 struct SharedCacheFaultTests {
     private typealias Texts = SharedCache<String, String>
 

@@ -6,7 +6,7 @@ import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 
-@Suite("A cache on a Redis that restarts with older data", .timeLimit(.minutes(5)))
+@Suite("A cache on a Redis that restarts with older data", .fault, .timeLimit(.minutes(5)))
 struct SnapshotTests {
     @Test(
         "what was removed after the last snapshot stays removed after a crash",

@@ -11,7 +11,7 @@ import Testing
 
 #if RedisTLS
 /// Encrypted ways to a cache.
-@Suite("A cache over TLS", .timeLimit(.minutes(5)))
+@Suite("A cache over TLS", .fault, .timeLimit(.minutes(5)))
 struct CacheTLSTests {
     @Test
     func `a cache connects with TLS, a password, a database number or a Unix socket`() async throws {

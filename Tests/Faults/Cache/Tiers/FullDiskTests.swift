@@ -8,7 +8,12 @@ import HoldfastSystem
 import HoldfastTestSupport
 import Testing
 
-@Suite("A cache directory on a full disk", .enabled(if: geteuid() == 0, "only root can mount"), .timeLimit(.minutes(5)))
+@Suite(
+    "A cache directory on a full disk",
+    .fault,
+    .enabled(if: geteuid() == 0, "only root can mount"),
+    .timeLimit(.minutes(5))
+)
 struct FullDiskTests {
     private let directory: TestDirectory
     private var volume: String { self.directory.path + "/volume" }

@@ -2,6 +2,7 @@
 
 import CommandTestSupport
 import HoldfastSystem
+import HoldfastTestSupport
 import NIOCore
 import Testing
 
@@ -11,6 +12,7 @@ import Testing
 ///
 /// They have every message of the protocol, with the same value for all parameters of a type.
 @Suite(
+    .fault,
     .enabled(
         if: getenv("HOLDFAST_HAZELCAST_FILES") != nil,
         "set HOLDFAST_HAZELCAST_FILES to the directory of the files"

@@ -15,7 +15,7 @@ enum Partners {
     static let newerNATS = "\(TierKind.root)/.build/partners/nats-server/bin/nats-server"
 }
 
-@Suite("Tiers beside other clients and on other versions", .timeLimit(.minutes(10)))
+@Suite("Tiers beside other clients and on other versions", .fault, .timeLimit(.minutes(10)))
 struct PartnerTests {
     private static let newer = SharedResource {
         try await TestServer.nats(["--jetstream"], program: Partners.newerNATS)

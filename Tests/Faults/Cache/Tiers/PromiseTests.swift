@@ -11,7 +11,7 @@ import PostgresTestSupport
 import Testing
 import TierTestSupport
 
-@Suite("The promises of shared caches with real processes", .timeLimit(.minutes(10)))
+@Suite("The promises of shared caches with real processes", .fault, .timeLimit(.minutes(10)))
 struct PromiseTests {
     @Test(
         "three processes keep the promises of caches on each tier under outages, evictions, restarts and kills",

@@ -8,7 +8,7 @@ import HoldfastTesting
 import Testing
 import TierTestSupport
 
-@Suite("Faults of Memcached, NATS and the scripted Hazelcast member", .timeLimit(.minutes(10)))
+@Suite("Faults of Memcached, NATS and the scripted Hazelcast member", .fault, .timeLimit(.minutes(10)))
 struct ServerFaultTests {
     private let clock = ContinuousClock()
 

@@ -7,7 +7,7 @@ import HoldfastTesting
 import Testing
 import TierTestSupport
 
-@Suite("Tiers over TLS", .timeLimit(.minutes(5)))
+@Suite("Tiers over TLS", .fault, .timeLimit(.minutes(5)))
 struct TierTLSTests {
     @Test(arguments: TierKind.allCases)
     func `entries are written and read, but not with an unknown authority`(_ kind: TierKind) async throws {

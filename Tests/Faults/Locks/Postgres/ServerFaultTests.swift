@@ -12,7 +12,7 @@ import Synchronization
 import Testing
 
 /// Names in brackets are public reports about other libraries.
-@Suite("Faults of PostgreSQL", .timeLimit(.minutes(10)))
+@Suite("Faults of PostgreSQL", .fault, .timeLimit(.minutes(10)))
 struct ServerFaultTests {
     private final class Leaders: Sendable { let state = Mutex((now: 0, terms: 0)) }
 

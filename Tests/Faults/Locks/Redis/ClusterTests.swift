@@ -10,7 +10,7 @@ import Synchronization
 import Testing
 
 /// On a cluster: real nodes, real failovers, slots that move.
-@Suite("Cluster", .timeLimit(.minutes(5)), .serialized)
+@Suite("Cluster", .fault, .timeLimit(.minutes(5)), .serialized)
 struct ClusterTests {
     private func store(_ servers: RedisClusterServers, _ settings: String = "") throws -> RedisLockStore {
         try RedisLockStore(url: "\(servers.url)?timeout=3s&\(settings)")

@@ -10,7 +10,7 @@ import Synchronization
 import Testing
 
 /// How many commands locks take, on servers that nobody else asks.
-@Suite("Number of Redis commands", .timeLimit(.minutes(5)), .serialized)
+@Suite("Number of Redis commands", .fault, .timeLimit(.minutes(5)), .serialized)
 struct CommandCountTests {
     @Test
     func `a release hands the lock to the next waiter for a full lease, with one script and no message`() async throws {

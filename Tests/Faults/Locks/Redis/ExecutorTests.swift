@@ -10,7 +10,7 @@ import RedisTestSupport
 import Testing
 
 /// Callers on the thread of the store's connections.
-@Suite("Executor", .timeLimit(.minutes(5)))
+@Suite("Executor", .fault, .timeLimit(.minutes(5)))
 struct ExecutorTests {
     @Test
     func `work that blocks the event loop of the connections loses no lease`() async throws {

@@ -9,7 +9,7 @@ import RedisTestSupport
 import Testing
 
 /// Foreign holders, while those who wait for them go, or lose connections.
-@Suite("Failures while waiting for a foreign lock", .timeLimit(.minutes(5)), .serialized)
+@Suite("Failures while waiting for a foreign lock", .fault, .timeLimit(.minutes(5)), .serialized)
 struct ForeignLossTests {
     /// The connections by which the server was asked to tell of keys.
     private func tracked(_ server: RedisServer) throws -> [String] {

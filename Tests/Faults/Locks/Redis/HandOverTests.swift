@@ -10,7 +10,7 @@ import Synchronization
 import Testing
 
 /// Handing over within one store when answers are lost, or when others have a say.
-@Suite("Hand-overs with lost replies", .timeLimit(.minutes(5)), .serialized)
+@Suite("Hand-overs with lost replies", .fault, .timeLimit(.minutes(5)), .serialized)
 struct HandOverFaultTests {
     /// Has a store connected, and the server know the scripts, so that the next release is one command.
     private func warm(_ store: any LockStore) async throws {

@@ -9,7 +9,7 @@ import RedisTestSupport
 import Testing
 
 /// Requests that arrive after their sender gave up: on one server, and on a majority of three.
-@Suite("Requests that arrive late", .timeLimit(.minutes(5)), .serialized)
+@Suite("Requests that arrive late", .fault, .timeLimit(.minutes(5)), .serialized)
 struct LateRequestTests {
     /// A store whose connections are made and whose scripts are known, so that the next request is one script on each.
     private func warm(_ way: ProxiedServers) async throws -> any LockStore {

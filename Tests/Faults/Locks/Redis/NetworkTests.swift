@@ -10,7 +10,7 @@ import Synchronization
 import Testing
 
 /// A majority of three behind a network that is cut, slow, or loses what it carries.
-@Suite("A majority of Redis servers on an unreliable network", .timeLimit(.minutes(5)), .serialized)
+@Suite("A majority of Redis servers on an unreliable network", .fault, .timeLimit(.minutes(5)), .serialized)
 struct NetworkTests {
     /// One way of being slow, and a lease.
     struct Slowness: Sendable, CustomTestStringConvertible {

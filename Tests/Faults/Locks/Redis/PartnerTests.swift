@@ -9,7 +9,7 @@ import RedisTestSupport
 import Testing
 
 /// Real users of redis-py's lock on the same names as ours.
-@Suite("Locks shared with redis-py", .timeLimit(.minutes(5)))
+@Suite("Locks shared with redis-py", .fault, .timeLimit(.minutes(5)))
 struct PartnerTests {
     private static let rounds = 150
 

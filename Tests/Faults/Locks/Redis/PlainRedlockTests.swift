@@ -47,6 +47,7 @@ private enum Redlock: String, CaseIterable, Sendable {
 /// Real users of other libraries' Redlock on the same names as ours, on one server and on a majority of three.
 @Suite(
     "Locks shared with plain Redlock libraries",
+    .fault,
     .enabled(if: Redlock.areInstalled, "not all are in .build/partners; run `.ci/partners` with a way to PyPI"),
     .timeLimit(.minutes(5))
 )

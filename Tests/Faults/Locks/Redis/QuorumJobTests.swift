@@ -9,7 +9,7 @@ import RedisTestSupport
 import Testing
 
 /// Records of completed work and requests that do not wait, on a majority of real servers.
-@Suite("Jobs on a majority of Redis servers", .timeLimit(.minutes(5)), .serialized)
+@Suite("Jobs on a majority of Redis servers", .fault, .timeLimit(.minutes(5)), .serialized)
 struct QuorumJobTests {
     private func servers(_ count: Int) async throws -> [RedisServer] {
         var servers: [RedisServer] = []

@@ -8,7 +8,7 @@ import RedisTestSupport
 import Testing
 
 /// What a majority stands, in numbers: how fast it decides and comes back, and what clocks can do to it.
-@Suite("Response times of a majority", .timeLimit(.minutes(5)), .serialized)
+@Suite("Response times of a majority", .fault, .timeLimit(.minutes(5)), .serialized)
 struct QuorumRowTests {
     private func store(_ servers: [RedisServer], timeout: Duration = .seconds(1)) throws -> RedisQuorumLockStore {
         var configuration = RedisQuorumConfiguration(

@@ -8,7 +8,7 @@ import RedisTestSupport
 import Testing
 
 /// Tokens of a majority of which one server's clock is far ahead.
-@Suite("Fencing tokens of a majority", .timeLimit(.minutes(5)), .serialized)
+@Suite("Fencing tokens of a majority", .fault, .timeLimit(.minutes(5)), .serialized)
 struct QuorumTokenTests {
     @Test(.row("R6"))
     func `a server whose clock is far ahead issues no fencing token that later tokens could fall below`() async throws {

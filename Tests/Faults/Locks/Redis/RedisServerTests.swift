@@ -5,7 +5,7 @@ import HoldfastTesting
 import RedisTestSupport
 import Testing
 
-@Suite(.timeLimit(.minutes(5)))
+@Suite(.fault, .timeLimit(.minutes(5)))
 struct RedisServerTests {
     @Test
     func `a server starts, responds, restarts empty on its port, and stops`() async throws {

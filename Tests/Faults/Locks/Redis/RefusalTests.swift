@@ -10,7 +10,7 @@ import RedisTestSupport
 import Testing
 
 /// What real servers answer when they cannot or will not, and what callers get of it.
-@Suite("Redis servers that reject requests", .timeLimit(.minutes(5)))
+@Suite("Redis servers that reject requests", .fault, .timeLimit(.minutes(5)))
 struct RefusalTests {
     private func refusal(_ server: RedisServer, _ settings: String = "") async throws -> LockError? {
         let store = try RedisLockStore(url: "\(server.url)?timeout=500ms&\(settings)")

@@ -8,7 +8,7 @@ import RedisTestSupport
 import Testing
 
 /// Servers that restart under a holder and whose wall clocks jump ahead: what they say of their age is wrong.
-@Suite("Clock jumps of servers that restart", .timeLimit(.minutes(5)), .serialized)
+@Suite("Clock jumps of servers that restart", .fault, .timeLimit(.minutes(5)), .serialized)
 struct RestartGuardClockTests {
     private static let lease: Duration = .seconds(3)
 

@@ -8,7 +8,7 @@ import RedisTestSupport
 import Testing
 
 /// A holder's bare majority, of which one server restarts empty: what keeps the next majority from forming meanwhile.
-@Suite("Servers of a majority that restart", .timeLimit(.minutes(5)), .serialized)
+@Suite("Servers of a majority that restart", .fault, .timeLimit(.minutes(5)), .serialized)
 struct RestartGuardTests {
     private static let lease: Duration = .seconds(2)
 

@@ -10,7 +10,7 @@ import Synchronization
 import Testing
 
 /// One server that is killed and keeps what its persistence keeps, blocks, or cuts messages off.
-@Suite("Repeated faults of one Redis server", .timeLimit(.minutes(5)), .serialized)
+@Suite("Repeated faults of one Redis server", .fault, .timeLimit(.minutes(5)), .serialized)
 struct RestartTests {
     /// How a server keeps its data.
     enum Persistence: String, Sendable, CaseIterable {

@@ -10,7 +10,7 @@ import Synchronization
 import Testing
 
 /// Behind Sentinel: what is confirmed, what is tried again, and who the master has to be.
-@Suite("Limits of Sentinel", .timeLimit(.minutes(5)), .serialized)
+@Suite("Limits of Sentinel", .fault, .timeLimit(.minutes(5)), .serialized)
 struct SentinelLimitTests {
     @Test(.row("R14"))
     func `a master that is a replica for a moment is found again, and no request fails`() async throws {

@@ -9,7 +9,7 @@ import Synchronization
 import Testing
 
 /// A store has two connections to its master, and each asks Sentinel by itself where that is.
-@Suite("Switches of the master by Sentinel", .timeLimit(.minutes(5)))
+@Suite("Switches of the master by Sentinel", .fault, .timeLimit(.minutes(5)))
 struct SentinelSwitchTests {
     /// Says which server is the master, and tells nobody of a switch.
     private static func report(_ port: UInt16) -> String {

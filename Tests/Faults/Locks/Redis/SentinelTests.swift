@@ -10,7 +10,7 @@ import Synchronization
 import Testing
 
 /// Behind Sentinel: real servers, real failovers.
-@Suite("Sentinel", .timeLimit(.minutes(5)), .serialized)
+@Suite("Sentinel", .fault, .timeLimit(.minutes(5)), .serialized)
 struct SentinelTests {
     /// Waits until another server is the master for the Sentinels.
     private func failover(from old: RedisServer, _ servers: RedisSentinelServers) async throws -> RedisServer {

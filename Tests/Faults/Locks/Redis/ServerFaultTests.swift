@@ -12,7 +12,7 @@ import RedisTestSupport
 import Testing
 
 /// One server that dies, hangs, forgets, refuses or is none.
-@Suite("One Redis server that fails", .timeLimit(.minutes(5)), .serialized)
+@Suite("One Redis server that fails", .fault, .timeLimit(.minutes(5)), .serialized)
 struct ServerFaultTests {
     private func code(_ body: () async throws -> Void) async -> LockError.Code? {
         do {

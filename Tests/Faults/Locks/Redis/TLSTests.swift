@@ -10,7 +10,7 @@ import Testing
 
 #if RedisTLS
 /// Encrypted ways to a server.
-@Suite("Locks over TLS", .timeLimit(.minutes(5)))
+@Suite("Locks over TLS", .fault, .timeLimit(.minutes(5)))
 struct LockTLSTests {
     private func refusal(_ url: String) async throws -> LockError? {
         let store = try RedisLockStore(url: url)

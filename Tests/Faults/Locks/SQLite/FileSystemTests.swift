@@ -9,7 +9,7 @@ import HoldfastTesting
 import Testing
 
 /// The embedded store on file systems that are read-only or full; mounted for the test, and only by root.
-@Suite("File systems that reject writes", .serialized, .timeLimit(.minutes(5)))
+@Suite("File systems that reject writes", .fault, .serialized, .timeLimit(.minutes(5)))
 struct FileSystemTests {
     private let directory: TestDirectory
 

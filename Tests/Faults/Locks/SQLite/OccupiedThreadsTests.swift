@@ -11,7 +11,7 @@ import Synchronization
 import Testing
 
 /// Leases are renewed by threads of their own, whatever programs do with the pool that runs their tasks.
-@Suite("Programs that block all threads of the pool", .serialized, .timeLimit(.minutes(5)))
+@Suite("Programs that block all threads of the pool", .fault, .serialized, .timeLimit(.minutes(5)))
 struct OccupiedThreadsTests {
     /// Occupies every thread that Swift runs tasks on, until an instant.
     private func occupyThePool(until end: ContinuousClock.Instant) async {

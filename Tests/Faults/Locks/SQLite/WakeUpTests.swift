@@ -8,7 +8,7 @@ import HoldfastTestSupport
 import Testing
 
 /// How soon waiters of the embedded store hear that it is their turn.
-@Suite("Wake-ups of the SQLite store", .serialized, .timeLimit(.minutes(5)))
+@Suite("Wake-ups of the SQLite store", .fault, .serialized, .timeLimit(.minutes(5)))
 struct WakeUpTests {
     private let directory: TestDirectory
     private let store: SQLiteLockStore

@@ -19,7 +19,7 @@ import Testing
 /// Uses many names once each, and prints what the store contains meanwhile and afterwards, as rows for `Testing.md`.
 ///
 /// `HOLDFAST_NAMES` is the number of names.
-@Suite("Names that are used once", .timeLimit(.minutes(60)))
+@Suite("Names that are used once", .fault, .timeLimit(.minutes(60)))
 struct GrowthTests {
     /// The keys, rows or nodes of a store, and its size in bytes.
     private typealias Usage = (entries: Int, bytes: Int)

@@ -11,7 +11,7 @@ import PostgresTestSupport
 import Testing
 
 /// Leases of four seconds in real time, beside a model that knows exactly when they end.
-@Suite("Random commands get the replies of LockTable while leases run out", .timeLimit(.minutes(5)))
+@Suite("Random commands get the replies of LockTable while leases run out", .fault, .timeLimit(.minutes(5)))
 struct LeaseModelTests {
     @Test("SQLite", arguments: 0..<8 as Range<UInt64>)
     func sqlite(seed: UInt64) async throws {

@@ -8,7 +8,7 @@ import HoldfastTesting
 import RedisTestSupport
 import Testing
 
-@Suite("Rate limits on several Redis servers", .timeLimit(.minutes(5)))
+@Suite("Rate limits on several Redis servers", .fault, .timeLimit(.minutes(5)))
 struct RateLimitTests {
     @Test("On a cluster, they keep the contract", arguments: StoreContract.rateLimitCases)
     func cluster(_ promise: StoreContract.Case) async throws {

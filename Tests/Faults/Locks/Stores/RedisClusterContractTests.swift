@@ -7,7 +7,7 @@ import HoldfastTesting
 import RedisTestSupport
 import Testing
 
-@Suite("RedisLockStore keeps the contract on a cluster", .timeLimit(.minutes(5)))
+@Suite("RedisLockStore keeps the contract on a cluster", .fault, .timeLimit(.minutes(5)))
 struct RedisClusterStoreContractTests {
     @Test(arguments: StoreContract.cases)
     func keeps(_ promise: StoreContract.Case) async throws {
@@ -45,7 +45,7 @@ struct RedisClusterStoreContractTests {
     }
 }
 
-@Suite("Primitives and deadlocks on a cluster", .timeLimit(.minutes(5)), .serialized)
+@Suite("Primitives and deadlocks on a cluster", .fault, .timeLimit(.minutes(5)), .serialized)
 struct RedisClusterPrimitivesTests {
     @Test("Primitives")
     func primitives() async throws {

@@ -7,7 +7,7 @@ import HoldfastTesting
 import RedisTestSupport
 import Testing
 
-@Suite("RedisQuorumLockStore keeps the contract", .timeLimit(.minutes(5)))
+@Suite("RedisQuorumLockStore keeps the contract", .fault, .timeLimit(.minutes(5)))
 struct RedisQuorumStoreContractTests {
     @Test("On three servers", arguments: StoreContract.cases)
     func keeps(_ promise: StoreContract.Case) async throws {

@@ -7,7 +7,7 @@ import HoldfastTesting
 import RedisTestSupport
 import Testing
 
-@Suite("RedisLockStore keeps the contract behind Sentinel", .timeLimit(.minutes(5)))
+@Suite("RedisLockStore keeps the contract behind Sentinel", .fault, .timeLimit(.minutes(5)))
 struct RedisSentinelStoreContractTests {
     @Test(arguments: StoreContract.cases)
     func keeps(_ promise: StoreContract.Case) async throws {

@@ -8,7 +8,7 @@ import RedisTestSupport
 import Testing
 
 #if RedisTLS
-@Suite("RedisLockStore keeps the contract over TLS, with the minimum permissions", .timeLimit(.minutes(5)))
+@Suite("RedisLockStore keeps the contract over TLS, with the minimum permissions", .fault, .timeLimit(.minutes(5)))
 struct RedisTLSStoreContractTests {
     @Test(arguments: StoreContract.cases)
     func keeps(_ promise: StoreContract.Case) async throws {

@@ -14,7 +14,7 @@ import Logging
 #endif
 
 /// The lines of the client library, of which there is one stream for the process.
-@Suite("Log of the ZooKeeper client", .timeLimit(.minutes(5)), .serialized)
+@Suite("Log of the ZooKeeper client", .fault, .timeLimit(.minutes(5)), .serialized)
 struct ClientLogTests {
     #if Logging
     @Test("forwarded log lines keep their level, name their component, and hide possible credentials")

@@ -7,7 +7,7 @@ import HoldfastZooKeeper
 import Testing
 import ZooKeeperTestSupport
 
-@Suite("Closing ZooKeeper sessions", .timeLimit(.minutes(5)), .serialized)
+@Suite("Closing ZooKeeper sessions", .fault, .timeLimit(.minutes(5)), .serialized)
 struct CloseTests {
     @Test("200 pending calls all end when their session is closed, in 100 rounds")
     func inFlight() async throws {

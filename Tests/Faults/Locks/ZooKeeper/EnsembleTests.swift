@@ -9,7 +9,7 @@ import Testing
 import ZooKeeperTestSupport
 
 /// Three servers, of which some fail.
-@Suite("A ZooKeeper ensemble", .timeLimit(.minutes(15)), .serialized)
+@Suite("A ZooKeeper ensemble", .fault, .timeLimit(.minutes(15)), .serialized)
 struct EnsembleTests {
     /// With a session that outlives an election on a busy machine, unless a test waits for its end.
     private static func url(_ ensemble: ZooKeeperEnsemble, session: String = "20s") -> String {

@@ -8,7 +8,7 @@ import Testing
 import ZooKeeperTestSupport
 
 /// A client that talks to a follower: the leader, which ends sessions, hears of it only now and then.
-@Suite("A ZooKeeper follower that stops", .timeLimit(.minutes(5)), .serialized)
+@Suite("A ZooKeeper follower that stops", .fault, .timeLimit(.minutes(5)), .serialized)
 struct FollowerTests {
     @Test(
         "after a renewal through a follower that then hangs, no other client gets the lock within the lease",

@@ -9,7 +9,7 @@ import Testing
 import ZooKeeperTestSupport
 
 /// Real Curator and real kazoo on the same locks as ours.
-@Suite("Locks shared with Curator and kazoo", .timeLimit(.minutes(5)), .serialized)
+@Suite("Locks shared with Curator and kazoo", .fault, .timeLimit(.minutes(5)), .serialized)
 struct ForeignPartnerTests {
     /// Who takes part, and how.
     struct Mixture: Sendable, CustomStringConvertible {

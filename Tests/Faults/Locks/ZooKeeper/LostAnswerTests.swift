@@ -11,7 +11,7 @@ import ZooKeeperTestSupport
 @testable import HoldfastZooKeeper
 
 /// Requests whose answers are lost: what was done stays unknown until it is looked up.
-@Suite("Lost ZooKeeper replies", .timeLimit(.minutes(5)), .serialized)
+@Suite("Lost ZooKeeper replies", .fault, .timeLimit(.minutes(5)), .serialized)
 struct LostAnswerTests {
     /// How an answer gets lost.
     enum Loss: String, Sendable, CaseIterable, CustomTestStringConvertible {

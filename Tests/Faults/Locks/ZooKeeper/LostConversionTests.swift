@@ -10,7 +10,7 @@ import ZooKeeperTestSupport
 @testable import HoldfastZooKeeper
 
 /// Changes of a lock's mode of which the store hears nothing more.
-@Suite("Mode changes of ZooKeeper locks with lost replies", .timeLimit(.minutes(5)), .serialized)
+@Suite("Mode changes of ZooKeeper locks with lost replies", .fault, .timeLimit(.minutes(5)), .serialized)
 struct LostConversionTests {
     /// A store whose session outlives every fault here.
     private static func store(_ proxy: FaultProxy) throws -> ZooKeeperLockStore {

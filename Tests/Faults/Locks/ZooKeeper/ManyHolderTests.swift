@@ -9,7 +9,7 @@ import ZooKeeperTestSupport
 @testable import HoldfastZooKeeper
 
 /// Thousands of locks of one store, and thousands of holders of one lock.
-@Suite("Many holders in ZooKeeper", .timeLimit(.minutes(5)), .serialized)
+@Suite("Many holders in ZooKeeper", .fault, .timeLimit(.minutes(5)), .serialized)
 struct ManyHolderTests {
     @Test("a lost connection costs no lock, even with more watches than the client can restore in one packet")
     func watches() async throws {

@@ -10,7 +10,7 @@ import ZooKeeperTestSupport
 @testable import HoldfastZooKeeper
 
 /// How many requests, connections and log lines a store may cause.
-@Suite("Load on ZooKeeper servers", .timeLimit(.minutes(5)), .serialized)
+@Suite("Load on ZooKeeper servers", .fault, .timeLimit(.minutes(5)), .serialized)
 struct ServerLoadTests {
     @Test("a release wakes one of 200 waiters", .row("Z8"))
     func oneWaiter() async throws {

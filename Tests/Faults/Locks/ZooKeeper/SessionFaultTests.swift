@@ -10,7 +10,7 @@ import ZooKeeperTestSupport
 @testable import HoldfastZooKeeper
 
 /// What becomes of locks when sessions end, or may have: real servers, real faults.
-@Suite("ZooKeeper sessions that end", .timeLimit(.minutes(15)), .serialized)
+@Suite("ZooKeeper sessions that end", .fault, .timeLimit(.minutes(15)), .serialized)
 struct SessionFaultTests {
     @Test(
         "a session that expires loses its locks: all holders are notified together, and none is acquired again",

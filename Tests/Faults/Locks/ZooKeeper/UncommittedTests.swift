@@ -8,7 +8,7 @@ import Testing
 import ZooKeeperTestSupport
 
 /// A create that the leader has proposed, and that is committed only after its client has looked for it elsewhere.
-@Suite("ZooKeeper creates that are committed late", .timeLimit(.minutes(5)), .serialized)
+@Suite("ZooKeeper creates that are committed late", .fault, .timeLimit(.minutes(5)), .serialized)
 struct UncommittedTests {
     /// What a client does after the answer is lost.
     enum Sequel: Sendable, CaseIterable {

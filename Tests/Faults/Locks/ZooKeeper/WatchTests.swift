@@ -9,7 +9,7 @@ import ZooKeeperTestSupport
 @testable import HoldfastZooKeeper
 
 /// Waiters whose watch comes too late, or is lost with a connection.
-@Suite("ZooKeeper watches", .timeLimit(.minutes(5)), .serialized)
+@Suite("ZooKeeper watches", .fault, .timeLimit(.minutes(5)), .serialized)
 struct WatchTests {
     @Test("none of 1,000 waiters misses a release, even if its connection is cut at that moment", .row("Z7"))
     func thousand() async throws {

@@ -9,7 +9,7 @@ import HoldfastTesting
 import Testing
 
 /// `holdfast cache` on all kinds of Redis servers, on slow ones, and with many entries.
-@Suite("Cache commands with each kind of server", .serialized, .timeLimit(.minutes(5)))
+@Suite("Cache commands with each kind of server", .fault, .serialized, .timeLimit(.minutes(5)))
 struct CacheServerKindTests {
     /// The commands that work on every kind of server.
     private static func works(_ stage: CacheStage, _ url: String) async throws {

@@ -9,7 +9,7 @@ import HoldfastTesting
 import Testing
 
 /// Processes without enough CPU time, with a wall clock that jumps, and with clocks that differ between processes.
-@Suite(.timeLimit(.minutes(5)), .serialized)
+@Suite(.fault, .timeLimit(.minutes(5)), .serialized)
 struct ClockAndStarvationTests {
     private let directory: TestDirectory
 

@@ -8,7 +8,7 @@ import HoldfastTesting
 import Testing
 
 /// `holdfast demo`, which kills one of its workers and stops another.
-@Suite(.serialized, .timeLimit(.minutes(5)))
+@Suite(.fault, .serialized, .timeLimit(.minutes(5)))
 struct DemoTests {
     private let directory: TestDirectory
 

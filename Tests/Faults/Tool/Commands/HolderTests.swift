@@ -12,7 +12,7 @@ import HoldfastTesting
 import Testing
 
 /// Holders and waiters of `holdfast run` that are killed, stopped or delayed, on SQLite and on Redis.
-@Suite("Holders and waiters that fail", .serialized, .timeLimit(.minutes(15)))
+@Suite("Holders and waiters that fail", .fault, .serialized, .timeLimit(.minutes(15)))
 struct HolderTests {
     private let directory: TestDirectory
 

@@ -8,7 +8,7 @@ import HoldfastTesting
 import Testing
 
 /// `holdfast run` in terminals, scripts and services, where it must behave like `flock`.
-@Suite(.timeLimit(.minutes(5)))
+@Suite(.fault, .timeLimit(.minutes(5)))
 struct JobControlTests {
     private let directory: TestDirectory
 

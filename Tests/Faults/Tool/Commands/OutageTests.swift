@@ -7,7 +7,7 @@ import HoldfastTesting
 import Testing
 
 /// Candidates of `holdfast elect` during an outage of their server.
-@Suite("Leader elections during an outage", .serialized, .timeLimit(.minutes(5)))
+@Suite("Leader elections during an outage", .fault, .serialized, .timeLimit(.minutes(5)))
 struct OutageTests {
     private let directory: TestDirectory
 

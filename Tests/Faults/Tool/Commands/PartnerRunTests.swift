@@ -7,7 +7,7 @@ import HoldfastTesting
 import Testing
 
 /// `holdfast` together with scripts that use the locks of redis-py and kazoo with the same names.
-@Suite("Commands that share locks with Python libraries", .serialized, .timeLimit(.minutes(5)))
+@Suite("Commands that share locks with Python libraries", .fault, .serialized, .timeLimit(.minutes(5)))
 struct PartnerRunTests {
     /// Debian's Python, which has Debian's redis-py and kazoo.
     private static let python = "/usr/bin/python3"

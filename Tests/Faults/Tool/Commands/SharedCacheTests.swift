@@ -14,7 +14,7 @@ import RedisTestSupport
 import Testing
 
 /// Processes that share a cache on a Redis server.
-@Suite("Processes that share a cache", .serialized, .timeLimit(.minutes(5)))
+@Suite("Processes that share a cache", .fault, .serialized, .timeLimit(.minutes(5)))
 struct SharedCacheTests {
     private let directory: TestDirectory
     private let server: RedisServer

@@ -7,7 +7,7 @@ import HoldfastTesting
 import Testing
 
 /// Holders of `holdfast run --store zookeeper://…` that lose their server or their session, or are killed.
-@Suite("Holders on ZooKeeper that fail", .serialized, .timeLimit(.minutes(5)))
+@Suite("Holders on ZooKeeper that fail", .fault, .serialized, .timeLimit(.minutes(5)))
 struct ZooKeeperHolderTests {
     private let directory: TestDirectory
 

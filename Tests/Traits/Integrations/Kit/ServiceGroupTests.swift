@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+#if Configuration && Logging && ServiceLifecycle
 import Configuration
 import HoldfastKit
 import Logging
@@ -47,3 +48,4 @@ struct ServiceGroupTests {
         #expect(throws: (any Error).self) { try HoldfastService(config: reader([:])) }
     }
 }
+#endif

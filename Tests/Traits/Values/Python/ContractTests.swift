@@ -10,7 +10,7 @@ import RedisTestSupport
 import Testing
 
 /// Among Holdfast processes the plain layout keeps all guarantees of a tier.
-@Suite("PythonCacheTier keeps the contract", .timeLimit(.minutes(15)))
+@Suite("PythonCacheTier keeps the contract", .withPartners, .timeLimit(.minutes(15)))
 struct PythonTierContractTests {
     @Test(arguments: TierContract.cases)
     func keeps(_ promise: TierContract.Case) async throws {

@@ -11,7 +11,11 @@ import HoldfastTesting
 import Testing
 
 /// Values of each kind, written by Python's libraries and read by Swift, and the other way round.
-@Suite("Python's cache libraries", .enabled(if: Python.isInstalled, "run Tests/Traits/Values/Python/Partners/install"))
+@Suite(
+    "Python's cache libraries",
+    .withPartners,
+    .enabled(if: Python.isInstalled, "run Tests/Traits/Values/Python/Partners/install")
+)
 struct LibraryTests {
     /// A library, as the script calls it, and how it stores values.
     struct Library: Sendable, CustomStringConvertible {

@@ -4,6 +4,7 @@ import Foundation
 import HoldfastCache
 import HoldfastCodec
 import HoldfastPython
+import HoldfastTestSupport
 import Testing
 
 #if Protobuf
@@ -11,7 +12,7 @@ import SwiftProtobuf
 #endif
 
 /// What a codec encodes decodes to the same value, or encoding throws.
-@Suite("Round trips through every codec")
+@Suite("Round trips through every codec", .withPartners)
 struct RoundTripTests {
     enum Codec: CaseIterable {
         case json, propertyList, messagePack, pickle, pickleTwo, django, djangoJSON, djangoMessagePack, flask, cashews

@@ -11,7 +11,7 @@ import Synchronization
 import Testing
 
 /// Shared caches whose entries another program reads and changes, here by plain commands.
-@Suite("Caches shared with Python", .timeLimit(.minutes(5)))
+@Suite("Caches shared with Python", .withPartners, .timeLimit(.minutes(5)))
 struct SharingTests {
     /// A tier and two caches of one name, as if each were in a process of its own.
     private struct Bench {

@@ -1,0 +1,8 @@
+// SPDX-License-Identifier: Apache-2.0
+#include <stdlib.h>
+
+// A plain `swift test`, as editors run it, would start all tests at once. They would hold each other up for longer than
+// the limits that end a test that hangs.
+__attribute__((constructor)) static void limit_width(void) {
+    setenv("SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH", "6", 0);
+}
