@@ -409,7 +409,7 @@ protocol ServedCache: AnyObject, Sendable {
     /// The statistics since the cache was created.
     func statistics() -> CacheStatistics
     /// The state for a report to operators; hot keys are counted from the first call on.
-    func stateForOperators() -> ProcessReport.CacheState
+    func stateForOperators(withKeys: Bool) -> ProcessReport.CacheState
     /// Stops counting hot keys.
     func endHotKeys()
     /// Explains the key with a string form; `nil` if there is none.
@@ -468,7 +468,10 @@ extension CacheService {
                 group.addTask { await self.tasks.run() }
                 group.addTask { await self.timers.run() }
                 group.addTask { try await self.sweep(from: start) }
-                group.addTask { await self.awaitStop() }
+                group.addTask {
+                    await self.awaitStop()
+                    await self.responder?.signOff(self)
+                }
                 group.addTask { _ = await self.abortRequest.wait() }
                 group.addTask { try await self.awaitFailure() }
                 if let tier = self.tier {

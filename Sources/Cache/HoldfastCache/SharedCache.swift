@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSupport
 
 /// A cache that several processes share: memory in each process, in front of a shared tier.
 ///
@@ -179,7 +180,7 @@ extension CacheService {
         guard let tier = self.tier else {
             throw CacheError(
                 .invalidArgument,
-                "a shared cache needs a tier: CacheService(tier:bus:locks:), or a URL with redis:, postgres:, file: or memory:"
+                "a shared cache needs a tier: CacheService(tier:bus:locks:), or the URL memory:, \(StoreKind.with(.caches, .service).forms)"
             )
         }
         guard codec.id > 0 else { throw CacheError(.invalidArgument, "a codec's id must be 1 to 255") }

@@ -249,13 +249,33 @@ struct CacheTransaction {
     /// - Returns: The ids of the entries that were removed.
     /// - Throws: An error of the database.
     func evict(downTo limit: Int64, atMost count: Int) throws -> Outcome<Int64> {
-        var outcome = Outcome<Int64>(replies: [])
         let size = try self.database.integer("SELECT size FROM meta") ?? 0
+        let oldest = try self.database.rows("\(Self.values) ORDER BY used LIMIT \(count)") { self.value(in: $0) }
+        return try self.free(oldest, bytes: size - limit)
+    }
+
+    /// Frees the entries that were written before the last invalidation of all; versions and generations share a counter.
+    func discardInvalid(among keys: [String], in namespace: [UInt8]) throws -> Outcome<Int64> {
+        let generation = Int64(bitPattern: try self.generations(of: namespace).all)
+        let query = "\(Self.values) AND namespace = ? AND key = ? AND version < ?"
+        let invalid = try keys.compactMap { key in
+            try self.database.first(query, binding: [namespace, Array(key.utf8), generation]) { self.value(in: $0) }
+        }
+        return try self.free(invalid, bytes: .max)
+    }
+
+    private typealias StoredValue = (id: Int64, size: Int64, file: String?, isBlocked: Bool)
+    private static let values = "SELECT id, size, file, blocked FROM entries WHERE size > 0"
+
+    private func value(in row: SQLiteRow) -> StoredValue {
+        (row.integer(0), row.integer(1), row.optionalText(2), row.integer(3) > self.now)
+    }
+
+    /// Frees values in order until some bytes are free, and keeps the tombstones below them.
+    private func free(_ values: [StoredValue], bytes: Int64) throws -> Outcome<Int64> {
+        var outcome = Outcome<Int64>(replies: [])
         var freed: Int64 = 0
-        let oldest = try self.database.rows(
-            "SELECT id, size, file, blocked FROM entries WHERE size > 0 ORDER BY used LIMIT \(count)"
-        ) { (id: $0.integer(0), size: $0.integer(1), file: $0.optionalText(2), isBlocked: $0.integer(3) > self.now) }
-        for entry in oldest where size - freed > limit {
+        for entry in values where freed < bytes {
             let statement =
                 entry.isBlocked
                 ? "UPDATE entries SET token = 0, ground = NULL, ends = 0, size = 0, file = NULL, payload = NULL WHERE id = ?"

@@ -9,9 +9,34 @@ extension FileCacheTier: CountingTier {
         let counts = try await self.reader.read { try $0.counts() }
         return KeyCountPage(counts: counts.filter { namespace?.utf8.elementsEqual($0.key) ?? true }, next: nil)
     }
+
+    /// Adds up the sizes that the rows have.
+    package func sizes(of namespace: String) async throws -> TierSizes? {
+        try await self.reader.read { try $0.sizes(of: namespace) }
+    }
+
+    /// Frees the entries among a page of keys that were written before the last invalidation of all.
+    package func discard(_ entries: InvalidEntries, after cursor: String?) async throws -> (count: Int, next: String?) {
+        let page = try await self.keys(in: entries.namespace, prefix: "", after: cursor)
+        let (space, keys) = (Array(entries.namespace.utf8), page.keys.filter { $0 != entries.spared })
+        let outcome = try await self.writer.withRoom {
+            try await self.change(space, isShort: false) { try $0.discardInvalid(among: keys, in: space) }
+        }
+        return (self.finish(outcome).count, page.next)
+    }
 }
 
 extension CacheTransaction {
+    fileprivate func sizes(of namespace: String) throws -> TierSizes {
+        var sizes = TierSizes(cache: namespace)
+        let query = "SELECT key, size FROM entries WHERE namespace = ? AND ends > ? AND size > 0"
+        try self.database.forEachRow(of: query, binding: [Array(namespace.utf8), self.now]) { row in
+            sizes.add(String(decoding: row.optionalBytes(0) ?? [], as: UTF8.self), bytes: Int(row.integer(1)))
+            return true
+        }
+        return sizes
+    }
+
     /// Counts the rows of each namespace that have not ended.
     fileprivate func counts() throws -> [[UInt8]: KeyCounts] {
         var counts: [[UInt8]: KeyCounts] = [:]

@@ -67,7 +67,7 @@ public final class FileCacheTier: CacheTier {
 
     /// Reads do not wait for writes.
     let reader: CacheDatabase
-    private let writer: CacheDatabase
+    let writer: CacheDatabase
     private var files: ValueFiles { self.writer.files }
     /// The database file in which this process has last used each namespace.
     private let lastFiles = Mutex<[[UInt8]: FileIdentity]>([:])
@@ -289,7 +289,7 @@ public final class FileCacheTier: CacheTier {
     /// Changes a namespace, and first invalidates it if this process has used it in another database.
     ///
     /// The removals and invalidations of that one are lost, and loads that began before them may still be running.
-    private func change<Result: Sendable>(
+    func change<Result: Sendable>(
         _ space: [UInt8],
         isShort: Bool = true,
         work: @escaping @Sendable (CacheTransaction) throws -> Result
@@ -328,7 +328,7 @@ public final class FileCacheTier: CacheTier {
     private var limit: Int { min(self.configuration.maximumSize, self.writer.capacity) }
 
     /// Removes the files that a transaction has made superfluous, and makes room if the tier is too large.
-    private func finish<Reply>(_ outcome: CacheTransaction.Outcome<Reply>) -> [Reply] {
+    func finish<Reply>(_ outcome: CacheTransaction.Outcome<Reply>) -> [Reply] {
         self.files.remove(outcome.unused)
         if outcome.size > self.limit, !self.isMakingRoom.exchange(true, ordering: .acquiring) {
             self.makeRoom()

@@ -108,8 +108,14 @@ struct HazelcastMap: KeyValueStore {
         }
     }
 
-    /// Goes through the partitions; the cursor is a partition and its iteration pointers, with commas between them.
     func scan(prefix: String, after cursor: String?) async throws -> (items: [KeyValueItem], next: String?) {
+        let page = try await self.names(prefix: prefix, after: cursor)
+        let items = try await self.get(page.names)
+        return (items, page.next)
+    }
+
+    /// Goes through the partitions; the cursor is a partition and its iteration pointers, with commas between them.
+    func names(prefix: String, after cursor: String?) async throws -> (names: [String], next: String?) {
         var (partition, pointers) = try cursor.map(Self.position) ?? (0, Self.firstPointers)
         var (names, seen, isAtEnd) = ([String](), 0, false)
         while seen < Self.keysPerPage, !isAtEnd {
@@ -126,8 +132,7 @@ struct HazelcastMap: KeyValueStore {
             }
             isAtEnd = partition >= reply.partitions
         }
-        let items = try await self.get(names)
-        return (items, isAtEnd ? nil : ([partition] + pointers).map(String.init).joined(separator: ","))
+        return (names, isAtEnd ? nil : ([partition] + pointers).map(String.init).joined(separator: ","))
     }
 
     private static func position(of cursor: String) throws -> (partition: Int32, pointers: [Int32]) {

@@ -33,6 +33,7 @@ package import HoldfastKeyValue
 public final class HazelcastTier: CacheTier, CountingTier {
     /// The address and options of the cluster.
     public let configuration: HazelcastConfiguration
+    private let map: HazelcastMap
     private let tier: KeyValueTier
 
     /// `hazelcast`.
@@ -66,7 +67,8 @@ public final class HazelcastTier: CacheTier, CountingTier {
     package init(_ configuration: HazelcastConfiguration, clock: ServerClock) throws(CacheError) {
         try configuration.check()
         self.configuration = configuration
-        self.tier = KeyValueTier(try HazelcastMap(configuration), clock: clock)
+        self.map = try HazelcastMap(configuration)
+        self.tier = KeyValueTier(self.map, clock: clock)
     }
 
     /// Checks once whether the servers accept this client, and returns.
@@ -107,5 +109,14 @@ public final class HazelcastTier: CacheTier, CountingTier {
 
     package func countKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage {
         try await self.tier.countKeys(of: namespace, after: cursor)
+    }
+
+    package func surveyKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage {
+        let page = try await self.map.names(prefix: ItemName.start(of: namespace), after: cursor)
+        return KeyValueTier.count(names: page.names, next: page.next)
+    }
+
+    package func discard(_ entries: InvalidEntries, after cursor: String?) async throws -> (count: Int, next: String?) {
+        try await self.tier.discard(entries, after: cursor)
     }
 }

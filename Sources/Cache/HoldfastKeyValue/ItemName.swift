@@ -6,7 +6,7 @@ import HoldfastSupport
 ///
 /// Bytes other than letters, digits and `-_/` are written as `=` and two hexadecimal digits, and an empty key as `=`.
 /// The names are therefore valid keys of NATS, the strictest of the servers.
-struct ItemName: Sendable {
+package struct ItemName: Sendable {
     enum Kind: Sendable, Equatable {
         case entry(key: String)
         /// The generation table.
@@ -16,7 +16,10 @@ struct ItemName: Sendable {
     }
 
     let kind: Kind
-    let namespace: String
+    package let namespace: String
+
+    /// The key, if the item is an entry.
+    package var key: String? { if case .entry(let key) = self.kind { key } else { nil } }
 
     init(_ kind: Kind, in namespace: String) {
         self.kind = kind
@@ -24,7 +27,7 @@ struct ItemName: Sendable {
     }
 
     /// Parses a name; `nil` for that of another program.
-    init?(text: String) {
+    package init?(text: String) {
         let parts = text.split(separator: ".", omittingEmptySubsequences: false)
         guard parts.count >= 2, let namespace = Self.unescaped(parts[0]) else { return nil }
         switch (parts[1], parts.count) {
@@ -45,9 +48,10 @@ struct ItemName: Sendable {
         }
     }
 
-    /// Returns the start of the names of a namespace, or of those of its entries whose keys have a prefix.
-    static func start(of namespace: String, keyPrefix: String? = nil) -> String {
-        self.escaped(namespace) + "." + (keyPrefix.map { "e." + self.escaped($0) } ?? "")
+    /// Returns the start of the names of all namespaces, of one, or of those of its entries whose keys have a prefix.
+    package static func start(of namespace: String?, keyPrefix: String? = nil) -> String {
+        guard let namespace else { return "" }
+        return self.escaped(namespace) + "." + (keyPrefix.map { "e." + self.escaped($0) } ?? "")
     }
 
     private static func escaped(_ text: String) -> String {

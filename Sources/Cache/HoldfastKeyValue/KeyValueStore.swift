@@ -46,6 +46,8 @@ package protocol KeyValueStore: Sendable {
 
     /// Reads a part of the items whose names begin with a prefix.
     ///
+    /// A store that counts by itself may return only the first bytes of each value.
+    ///
     /// - Parameters:
     ///   - prefix: The prefix.
     ///   - cursor: `nil` for the first page, then the cursor of the page before.

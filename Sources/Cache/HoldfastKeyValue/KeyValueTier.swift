@@ -208,11 +208,40 @@ package struct KeyValueTier: Sendable {
         return TierKeyPage(keys: keys, next: page.next)
     }
 
+    package func discard(_ entries: InvalidEntries, after cursor: String?) async throws -> (count: Int, next: String?) {
+        let page = try await self.store.scan(
+            prefix: ItemName.start(of: entries.namespace, keyPrefix: ""),
+            after: cursor
+        )
+        let invalid = page.items.filter {
+            entries.contains(ItemName(text: $0.name)?.key, envelope: EntryRecord($0.value)?.payload ?? [])
+        }
+        try await self.discard(invalid)
+        return (invalid.count, page.next)
+    }
+
+    /// Counts the keys among names of items, for a server that tells no more without the values.
+    package static func count(names: [String], next: String?) -> KeyCountPage {
+        var page = KeyCountPage(counts: [:], next: next)
+        page.hasOnlyNames = true
+        for name in names.compactMap(ItemName.init(text:)) {
+            guard let key = name.key else { continue }
+            page.counts[Array(name.namespace.utf8), default: KeyCounts()].entries += 1
+            page.sizes.append((key, nil))
+        }
+        return page
+    }
+
     package func countKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage {
-        let page = try await self.store.scan(prefix: namespace.map { ItemName.start(of: $0) } ?? "", after: cursor)
+        let page = try await self.store.scan(prefix: ItemName.start(of: namespace), after: cursor)
+        return KeyCountPage(counts: try await self.count(page.items), next: page.next)
+    }
+
+    /// Counts items by namespace.
+    package func count(_ items: [KeyValueItem]) async throws -> [[UInt8]: KeyCounts] {
         let now = try await self.now()
         var counts: [[UInt8]: KeyCounts] = [:]
-        for item in page.items where !item.value.isEmpty {
+        for item in items where !item.value.isEmpty {
             guard let name = ItemName(text: item.name) else { continue }
             var one = KeyCounts()
             if let record = EntryRecord(item.value) {
@@ -228,6 +257,6 @@ package struct KeyValueTier: Sendable {
             }
             counts[Array(name.namespace.utf8), default: KeyCounts()].add(one)
         }
-        return KeyCountPage(counts: counts, next: page.next)
+        return counts
     }
 }

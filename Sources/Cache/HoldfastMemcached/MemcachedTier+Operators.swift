@@ -41,31 +41,53 @@ extension MemcachedTier: CountingTier {
         return TierKeyPage(keys: keys.filter { $0.utf8.starts(with: prefix.utf8) }, next: page.next)
     }
 
-    /// Counts a part of the items, which it has to read.
+    /// Counts a part of the items; it reads the values only of generations.
     package func countKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage {
         let names = namespace.map { self.names($0) }
         let page = try await self.page(after: cursor) { name in
             name == names?.table || name.utf8.starts(with: (names?.start ?? self.prefix).utf8)
         }
-        var counts: [[UInt8]: KeyCounts] = [:]
-        try await self.read(page.names.map { MetaGet($0) }) { name, reply in
-            guard let value = reply.value, let owner = ItemNames.namespace(of: name, prefix: self.prefix) else {
-                return
-            }
+        var counted = KeyCountPage(counts: [:], next: page.next)
+        let reads = page.names.map { name in
+            var read = MetaGet(name, returnsValue: ItemNames.namespace(of: name, prefix: self.prefix)?.isTable == true)
+            read.returnsSize = true
+            return read
+        }
+        try await self.read(reads) { name, reply in
+            guard let size = reply.size, let owner = ItemNames.namespace(of: name, prefix: self.prefix) else { return }
             var one = KeyCounts()
-            if owner.isTable {
+            if let value = reply.value {
                 one.marks = Int64(GenerationTable(ArraySlice(value.readableBytesView), age: 0, now: .now)?.count ?? 0)
             } else {
                 switch StoredItem(reply).kind {
                 case .nothing: return
                 case .foreign: one.foreign = 1
                 case .tombstone: one.tombstones = 1
-                case .entry: (one.entries, one.bytes) = (1, Int64(value.readableBytes))
+                case .entry:
+                    (one.entries, one.bytes) = (1, Int64(size))
+                    if let found = names?.key(of: name) { counted.sizes.append((found.key ?? name, size)) }
                 }
             }
-            counts[Array((namespace ?? owner.name).utf8), default: KeyCounts()].add(one)
+            counted.counts[Array((namespace ?? owner.name).utf8), default: KeyCounts()].add(one)
         }
-        return KeyCountPage(counts: counts, next: page.next)
+        return counted
+    }
+
+    /// Deletes the invalid entries among a part of the items, which it has to read.
+    package func discard(_ entries: InvalidEntries, after cursor: String?) async throws -> (count: Int, next: String?) {
+        let names = self.names(entries.namespace)
+        let page = try await self.page(after: cursor) { names.key(of: $0) != nil }
+        var deletions: [(name: String, command: MemcachedCommand)] = []
+        try await self.read(page.names.map { MetaGet($0) }) { name, reply in
+            let item = StoredItem(reply)
+            guard let envelope = item.payload?.readableBytesView,
+                entries.contains(names.key(of: name)?.key ?? item.longKey, envelope: envelope)
+            else { return }
+            deletions.append((name, .delete(MetaDelete(name, cas: item.cas))))
+        }
+        var count = 0
+        try await self.send(deletions) { _, reply in count += reply.status == .done ? 1 : 0 }
+        return (count, page.next)
     }
 
     /// Lists the names of items on all servers.
@@ -86,12 +108,18 @@ extension MemcachedTier: CountingTier {
 
     /// Reads items from their servers, and passes on each name with its answer.
     private func read(_ items: [MetaGet], receive: (String, MemcachedReply) -> Void) async throws(CacheError) {
-        for (server, items) in Dictionary(grouping: items, by: { self.client.ring.index(of: $0.key) }) {
+        try await self.send(items.map { ($0.key, .get($0)) }, receive: receive)
+    }
+
+    private func send(_ items: [(name: String, command: MemcachedCommand)], receive: (String, MemcachedReply) -> Void)
+        async throws(CacheError)
+    {
+        for (server, items) in Dictionary(grouping: items, by: { self.client.ring.index(of: $0.name) }) {
             for batch in items.chunked(by: Self.valuesPerCall) {
                 let answer = try await CacheFailure.converted { () async throws(MemcachedError) in
-                    try await self.client.pools[server].send(batch.map { .get($0) })
+                    try await self.client.pools[server].send(batch.map(\.command))
                 }
-                for (item, reply) in zip(batch, answer.replies) { receive(item.key, reply) }
+                for (item, reply) in zip(batch, answer.replies) { receive(item.name, reply) }
             }
         }
     }

@@ -69,7 +69,7 @@ struct StoredItem: Sendable {
         self.exists = reply.status == .done
         guard self.exists else { return }
         guard let marker = Marker(rawValue: reply.clientFlags >> 24) else {
-            self.kind = reply.clientFlags == 0 && reply.value?.readableBytes == 0 ? .nothing : .foreign
+            self.kind = reply.clientFlags == 0 && reply.size ?? reply.value?.readableBytes == 0 ? .nothing : .foreign
             return
         }
         let (left, gap) = (reply.secondsLeft ?? MetaSet.Life.longest, reply.clientFlags & 0xFF_FFFF)

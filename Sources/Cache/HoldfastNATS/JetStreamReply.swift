@@ -76,11 +76,16 @@ struct JetStreamReply: Decodable {
         enum CodingKeys: String, CodingKey {
             case lastSequence = "last_seq"
             case firstTime = "first_ts"
+            case subjectCount = "num_subjects"
+            case subjects
         }
 
         let lastSequence: UInt64
         /// When the oldest message was stored.
         let firstTime: String?
+        let subjectCount: Int?
+        /// The number of messages by subject, if that was asked for.
+        let subjects: [String: Int]?
     }
 
     let error: Failure?

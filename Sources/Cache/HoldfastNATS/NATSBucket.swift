@@ -31,6 +31,8 @@ final class NATSBucket: KeyValueStore {
     /// The number of messages that a page of a scan looks at, and that it asks for at once.
     private static let messagesPerPage = 512
     private static let messagesPerCall = 32
+    /// The server lists names in one reply, for which it sorts them all.
+    private static let mostListed = 50_000
 
     private let configuration: NATSConfiguration
     private let client: RequestClient<NATSRequests>
@@ -122,6 +124,18 @@ final class NATSBucket: KeyValueStore {
             (seen, width) = (seen + found, min(2 * found, Self.messagesPerCall))
         }
         return (items, next <= last ? "\(next):\(last)" : nil)
+    }
+
+    /// Lists the names that begin with a prefix, which is empty or ends in a dot.
+    func names(prefix: String) async throws -> [String] {
+        guard try await self.open().subjectCount ?? 0 <= Self.mostListed else {
+            throw CacheError(.tierRefused, "the bucket has over \(Self.mostListed) keys; use `holdfast cache stats`")
+        }
+        let reply = try await self.send([
+            self.request("INFO", json: #"{"subjects_filter":"\#(self.start)\#(prefix)>"}"#)
+        ])[0]
+        try self.check(reply)
+        return reply.state?.subjects?.keys.map { String($0.dropFirst(self.start.count)) } ?? []
     }
 
     // MARK: - Messages

@@ -22,6 +22,7 @@ package import HoldfastKeyValue
 public final class NATSCacheTier: CacheTier, CountingTier {
     /// The address and options of the servers.
     public let configuration: NATSConfiguration
+    private let bucket: NATSBucket
     private let tier: KeyValueTier
 
     /// `nats`.
@@ -53,7 +54,8 @@ public final class NATSCacheTier: CacheTier, CountingTier {
     package init(_ configuration: NATSConfiguration, clock: ServerClock) throws(CacheError) {
         try configuration.check()
         self.configuration = configuration
-        self.tier = KeyValueTier(try NATSBucket(configuration), clock: clock)
+        self.bucket = try NATSBucket(configuration)
+        self.tier = KeyValueTier(self.bucket, clock: clock)
     }
 
     /// Checks once whether the servers accept this client, and returns.
@@ -94,5 +96,13 @@ public final class NATSCacheTier: CacheTier, CountingTier {
 
     package func countKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage {
         try await self.tier.countKeys(of: namespace, after: cursor)
+    }
+
+    package func surveyKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage {
+        KeyValueTier.count(names: try await self.bucket.names(prefix: ItemName.start(of: namespace)), next: nil)
+    }
+
+    package func discard(_ entries: InvalidEntries, after cursor: String?) async throws -> (count: Int, next: String?) {
+        try await self.tier.discard(entries, after: cursor)
     }
 }

@@ -72,14 +72,8 @@ struct EntryTable: KeyValueStore {
 
     func reserve(_ placeholders: [KeyValueSwap]) -> [KeyValueItem?] { placeholders.map(\.item) }
 
-    /// The cursor is `>` and the last key of a page.
     func scan(prefix: String, after cursor: String?) async throws -> (items: [KeyValueItem], next: String?) {
-        let cursor = cursor ?? ">"
-        guard cursor.hasPrefix(">"), cursor.withoutControls == cursor else {
-            throw CacheError(.invalidArgument, "the cursor is not a position in the list of keys of the postgres tier")
-        }
-        let lines = try await self.read(["scan\t\(prefix)\t\(cursor.dropFirst())"])[0].parts(between: "\n")
-        return (try lines.dropFirst().map(Self.item), lines[0].isEmpty ? nil : ">" + lines[0])
+        try await EntryInventory(pool: self.pool).heads(prefix: prefix, after: cursor)
     }
 
     /// Removes some expired items, and returns whether there are more.

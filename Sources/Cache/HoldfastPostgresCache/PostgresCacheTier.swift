@@ -112,6 +112,28 @@ public final class PostgresCacheTier: CacheTier, CountingTier {
     }
 
     package func countKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage {
-        try await self.tier.countKeys(of: namespace, after: cursor)
+        var (page, others) = try await EntryInventory(pool: self.pool).count(namespace, after: cursor)
+        for (name, counts) in try await self.tier.count(others) { page.counts[name, default: KeyCounts()].add(counts) }
+        return page
+    }
+
+    package func sizes(of namespace: String) async throws -> TierSizes? {
+        try await EntryInventory(pool: self.pool).sizes(of: namespace)
+    }
+
+    package func discard(_ entries: InvalidEntries, after cursor: String?) async throws -> (count: Int, next: String?) {
+        try await self.tier.discard(entries, after: cursor)
+    }
+
+    package func exists() async throws -> Bool {
+        try await self.pool.reporting {
+            do throws(PostgresFailure) {
+                _ = try await self.pool.installation(of: CacheSchema.script, installs: false)
+                return true
+            } catch {
+                guard error.isNotInstalled else { throw error }
+                return false
+            }
+        }
     }
 }

@@ -29,6 +29,7 @@ package enum CacheScripts {
 
     static let write = RedisScript(change + entry + text(PackageResources.write_lua), keys: 1, arguments: 10)
     static let remove = RedisScript(change + entry + text(PackageResources.remove_lua), keys: 1, arguments: 3)
+    static let discard = RedisScript(common + text(PackageResources.discard_lua), keys: 1, arguments: 1)
     static let peek = RedisScript(common + entry + text(PackageResources.peek_lua), keys: 1, arguments: 3)
     static let invalidate = RedisScript(
         change + generations + text(PackageResources.invalidate_lua),

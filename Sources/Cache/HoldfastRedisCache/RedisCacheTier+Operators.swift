@@ -79,6 +79,40 @@ extension RedisCacheTier: CountingTier {
     /// - Returns: A page. It can be empty although more pages follow.
     /// - Throws: `CacheError`.
     package func countKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage {
+        let (items, next) = try await self.scan(namespace, after: cursor)
+        let counted = try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
+            try await self.client.atOnce(items) { item throws(LockError) in
+                try await self.count(item.item, at: item.key)
+            }
+        }
+        var page = KeyCountPage(counts: [:], next: next)
+        let names = namespace.map { self.keys($0) }
+        for (item, counts) in zip(items, counted) {
+            page.counts[Array(CacheKeys.unescaped(item.name).utf8), default: KeyCounts()].add(counts)
+            if counts.entries > 0, let key = names?.key(from: Array(item.key.utf8)) {
+                page.sizes.append((key, Int(counts.bytes)))
+            }
+        }
+        return page
+    }
+
+    /// Deletes the invalid entries among a page of keys, also on a server without free memory.
+    package func discard(_ entries: InvalidEntries, after cursor: String?) async throws -> (count: Int, next: String?) {
+        let (items, next) = try await self.scan(entries.namespace, after: cursor)
+        let spared = entries.spared.map { self.keys(entries.namespace).entry($0) }
+        let keys = items.filter { $0.item == .entry && $0.key != spared }.map(\.key)
+        let replies = try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
+            try await self.client.atOnce(keys) { key throws(LockError) in
+                try await self.client.run(CacheScripts.discard, keys: [key], arguments: [String(entries.generation)])
+            }
+        }
+        return (replies.count { $0.number == 1 }, next)
+    }
+
+    private typealias ScannedKey = (name: String, key: String, item: CacheKeys.Item)
+
+    /// Lists a page of the keys of one cache, or of all.
+    private func scan(_ namespace: String?, after cursor: String?) async throws -> ([ScannedKey], next: String?) {
         let parts = (cursor ?? "0:0").split(separator: ":", omittingEmptySubsequences: false)
         guard parts.count == 2, let number = Int(parts[0]), number >= 0, let position = UInt64(parts[1]) else {
             throw CacheError(.invalidArgument, "the cursor is not one of the redis tier")
@@ -88,7 +122,7 @@ extension RedisCacheTier: CountingTier {
         let inner = name.map { CacheKeys.literal($0) + "*" } ?? ""
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             let masters = try await self.masters()
-            guard number < masters.count else { return KeyCountPage(counts: [:], next: nil) }
+            guard number < masters.count else { return ([], nil) }
             let scan = [
                 "SCAN", String(position), "MATCH", CacheKeys.literal(self.prefix) + "*" + inner, "COUNT",
                 String(Self.keysPerScan),
@@ -96,7 +130,7 @@ extension RedisCacheTier: CountingTier {
             guard let page = try await self.client.run(scan, on: .master(masters[number])).elements, page.count == 2,
                 let next = page[0].text.flatMap({ UInt64($0) }), let found = page[1].elements
             else { throw CacheFailure.unreadable }
-            var items: [(name: String, key: String, item: CacheKeys.Item)] = []
+            var items: [ScannedKey] = []
             for case .string(let bytes) in Set(found) {
                 guard let key = String(validating: bytes, as: UTF8.self),
                     let (owner, item) = CacheKeys.item(at: key, prefix: self.prefix),
@@ -104,17 +138,9 @@ extension RedisCacheTier: CountingTier {
                 else { continue }
                 items.append((owner, key, item))
             }
-            let counted = try await self.client.atOnce(items) { item throws(LockError) in
-                try await self.count(item.item, at: item.key)
-            }
-            var counts: [[UInt8]: KeyCounts] = [:]
-            for (item, keyCounts) in zip(items, counted) {
-                counts[Array(CacheKeys.unescaped(item.name).utf8), default: KeyCounts()].add(keyCounts)
-            }
             let isLast = next == 0 && number + 1 == masters.count
-            return KeyCountPage(
-                counts: counts,
-                next: isLast ? nil : next == 0 ? "\(number + 1):0" : "\(number):\(next)"
+            return (
+                items, isLast ? nil : next == 0 ? "\(number + 1):0" : "\(number):\(next)"
             )
         }
     }

@@ -29,6 +29,11 @@ extension HoldfastService {
     ///
     /// On a Redis that evicts keys, caches work. Calls of `locks` throw `storeRefused` there, unless the URL has
     /// `eviction=allow`.
+    /// Without that setting, load locks use separate connections, and `lockObserver` does not see them.
+    ///
+    /// With several Redis hosts, locks use Redlock and entries are spread over the servers. The first server carries
+    /// the bus, so name the same one first everywhere. The path of `file:` is not percent-decoded. `memory:` encodes
+    /// values, evicts beyond 256 MiB, and can need about twice that memory.
     ///
     /// - Parameters:
     ///   - url: The URL, as `holdfast --store` takes it.

@@ -3,10 +3,7 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
-import HoldfastFileCache
-import HoldfastRedis
-import HoldfastRedisCache
-import HoldfastSQLiteLocks
+import HoldfastSupport
 
 #if Postgres
 import HoldfastPostgres
@@ -16,8 +13,7 @@ import HoldfastPostgresCache
 /// The store, the tier and the bus that a URL stands for.
 struct ServiceParts {
     /// The forms of a URL, for error messages.
-    private static let forms =
-        "redis://HOST:PORT/DATABASE, postgres://USER@HOST/DATABASE, file:/DIRECTORY, sqlite:PATH or memory:"
+    private static let forms = StoreKind.with(.service).forms
 
     /// The store of the user's locks.
     var store: any LockStore
@@ -31,26 +27,25 @@ struct ServiceParts {
 
     /// Creates the parts; nothing is sent yet.
     static func make(_ url: String, clock: any LeaseClock = ContinuousClock()) throws -> ServiceParts {
-        switch try Self.read(url) {
-        case .memory: return ServiceParts(store: MemoryStore(clock: clock), tier: MemoryTier(clock: clock))
+        let url = try Self.read(url)
+        switch url {
+        case .memory: break
         case _ where !(clock is ContinuousClock):
             throw LockError(.invalidArgument, "only the URL memory: follows another clock; other stores have their own")
-        case .sqlite(let path): return ServiceParts(store: SQLiteLockStore(path: path))
-        case .directory(let path):
-            return ServiceParts(
-                store: SQLiteLockStore(path: ServiceURL.lockFile(in: path)),
-                tier: try FileCacheTier(directory: path),
-                bus: try FileCacheBus(directory: path)
-            )
-        case .redis(let url) where RedisQuorumConfiguration.names(severalIn: url):
-            return try Self.make(RedisQuorumConfiguration(url: url))
-        case .redis(let url): return try Self.make(RedisConfiguration(url: url))
         case .postgres(let url): return try Self.make(postgres: url)
         case .other(let url, let scheme):
             let problem = ServiceURL.unknown(url, scheme: scheme, forms: Self.forms)
-            let hint = "; HoldfastService(locks:caches:) takes other stores, such as ZooKeeper, Memcached and NATS"
-            throw LockError(.invalidArgument, problem.description + hint)
+            let others = StoreKind.all.filter { !$0.abilities.contains(.service) }.names
+            throw LockError(.invalidArgument, "\(problem); HoldfastService(locks:caches:) also takes \(others)")
+        case .sqlite, .directory, .redis: break
         }
+        guard let store = try url.lockStore(clock: clock) else {
+            throw LockError(.invalidArgument, "use \(Self.forms)")
+        }
+        var parts = ServiceParts(store: store, loadStore: try url.lockStore(forLoads: true))
+        if let shared = try url.sharedTier() { (parts.tier, parts.bus) = (shared.tier, shared.bus) }
+        if case .memory = url { parts.tier = MemoryTier(clock: clock) }
+        return parts
     }
 
     private static func read(_ url: String) throws(LockError) -> ServiceURL {
@@ -73,27 +68,4 @@ struct ServiceParts {
         #endif
     }
 
-    private static func make(_ server: RedisConfiguration) throws -> ServiceParts {
-        var evicting = server
-        evicting.allowsEviction = true
-        let connection = try RedisCacheConnection(configuration: server)
-        return ServiceParts(
-            store: try RedisLockStore(configuration: server),
-            loadStore: evicting == server ? nil : try RedisLockStore(configuration: evicting),
-            tier: try RedisCacheTier(connection),
-            bus: RedisCacheBus(connection)
-        )
-    }
-
-    private static func make(_ quorum: RedisQuorumConfiguration) throws -> ServiceParts {
-        var evicting = quorum
-        for index in evicting.servers.indices { evicting.servers[index].allowsEviction = true }
-        let connections = try quorum.servers.map { try RedisCacheConnection(configuration: $0) }
-        return ServiceParts(
-            store: try RedisQuorumLockStore(configuration: quorum),
-            loadStore: evicting == quorum ? nil : try RedisQuorumLockStore(configuration: evicting),
-            tier: try ShardedTier(try connections.map { try ShardedTier.Shard($0) }),
-            bus: connections.first.map { RedisCacheBus($0) }
-        )
-    }
 }

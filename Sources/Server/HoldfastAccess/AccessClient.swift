@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
+import HoldfastSupport
 
 /// A client that the server has recognised, with the rules that apply to it.
 ///
@@ -29,12 +30,17 @@ public struct AccessClient: Sendable, Hashable {
 
     /// Returns whether the client may do something with a lock.
     ///
+    /// The locks `cache/NAME/KEY` and `cache-write/NAME/KEY` are visible only to a client that may also see that cache.
+    ///
     /// - Parameters:
     ///   - permission: What it wants to do.
     ///   - lock: The name of the lock.
     /// - Returns: Whether one of the rules allows it.
     public func allows(_ permission: AccessPermission, lock: Resource) -> Bool {
-        self.rules(for: permission).contains { $0.applies(to: lock.name, patterns: $0.locks) }
+        let rules = self.rules(for: permission)
+        guard rules.contains(where: { $0.applies(to: lock.name, patterns: $0.locks) }) else { return false }
+        guard permission == .seeNames, let path = lock.cachePath else { return true }
+        return rules.contains { $0.applies(toCacheAt: path) }
     }
 
     /// Returns whether the client may do something with a cache.

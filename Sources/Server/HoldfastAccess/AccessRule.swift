@@ -49,6 +49,15 @@ public struct AccessRule: Sendable, Hashable {
         self.appliesToAllNames || patterns?.contains { $0.matches(text: name) } ?? false
     }
 
+    /// Whether the rule applies to the cache of a lock, whose name and key can both contain slashes.
+    func applies(toCacheAt path: [String]) -> Bool {
+        self.appliesToAllNames
+            || (self.caches ?? []).contains { pattern in
+                let parts = pattern.description.utf8.count { $0 == UInt8(ascii: "/") } + 1
+                return parts < path.count && pattern.matches(text: path.prefix(parts).joined(separator: "/"))
+            }
+    }
+
     /// Whether the rule applies to a caller.
     ///
     /// A caller without an address uses a Unix socket. Only rules for any address apply to it.

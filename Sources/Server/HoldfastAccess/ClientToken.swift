@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Crypto
+import HoldfastCore
+import HoldfastSupport
 
 /// The secret with which a client proves its name: `hf_NAME_SECRET`, with 160 random bits.
 ///
@@ -110,5 +112,21 @@ package enum ConstantTime {
         var difference: UInt8 = first.count == second.count ? 0 : 1
         for (one, other) in zip(first, second) { difference |= one ^ other }
         return difference == 0
+    }
+}
+
+extension ClientToken {
+    /// Reads how long a token lasts, for commands and routes alike.
+    package static func lifetime(_ text: String) throws(AccessPolicyError) -> Duration {
+        let text = URLText.trimmed(text)
+        guard !DurationText.looksLikeDate(text) else {
+            throw AccessPolicyError(
+                "\(text) looks like a date; write how long the token lasts, such as 90d or \(text)s"
+            )
+        }
+        let lifetime: Duration
+        do { lifetime = try DurationText.parse(text) } catch { throw AccessPolicyError(error.description) }
+        guard lifetime > .zero else { throw AccessPolicyError("a token needs some time; write 90d") }
+        return lifetime
     }
 }

@@ -30,6 +30,16 @@ package enum JobView {
         return table
     }
 
+    /// The numbers of schedules and the first of them, failed and overdue ones first.
+    package static func summary(of jobs: [JobStatus], limit: Int) -> JSONObject {
+        let isUrgent: (JobStatus) -> Bool = { $0.hasFailed || $0.isOverdue || $0.isRunningAfterFailure }
+        return [
+            "count": .integer(Int64(jobs.count)), "failed": .integer(Int64(jobs.count(where: \.hasFailed))),
+            "overdue": .integer(Int64(jobs.count(where: \.isOverdue))),
+            "rows": .array((jobs.filter(isUrgent) + jobs.filter { !isUrgent($0) }).prefix(limit).map(Self.json)),
+        ]
+    }
+
     /// A schedule as JSON.
     package static func json(_ job: JobStatus) -> JSONValue {
         let record = job.record

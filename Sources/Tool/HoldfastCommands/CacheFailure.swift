@@ -14,7 +14,7 @@ extension CommandFailure {
         // The message can contain advice for programmers, which is removed.
         let message = TerminalText.escaped(error.message.replacing(" (\(CacheAdvice.permissions))", with: ""))
         switch error.code {
-        case .invalidArgument: self.init(ExitStatus.configuration, message: message)
+        case .invalidArgument, .unknownCache: self.init(ExitStatus.configuration, message: message)
         case .tierUnavailable, .tierRefused:
             self.init(Self.status(ofStoreBecause: error.underlying), message: "\(message) (see `holdfast doctor`)")
         case .conflict: self.init(ExitStatus.failure, message: "\(message); try again")

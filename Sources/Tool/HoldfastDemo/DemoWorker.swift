@@ -4,6 +4,7 @@ import Holdfast
 import HoldfastCache
 import HoldfastConsole
 package import HoldfastCore
+import HoldfastSupport
 import HoldfastSystem
 
 /// One worker of the demo: serves requests from a shared cache, whose engine rebuilds a stale value under a lock.

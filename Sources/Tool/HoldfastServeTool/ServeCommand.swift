@@ -37,6 +37,7 @@ struct ServeCommand: AsyncParsableCommand {
             Routes:
               /         the page
               /v1       locks, caches, profiles and tokens; /v1/openapi.yaml describes them
+              /health   the verdict on health, with its problems and the jobs
               /metrics  the state of the store, its locks and its caches, for Prometheus
               /livez    200 while the process handles requests
               /readyz   200 while the store grants locks, else 503
@@ -100,7 +101,7 @@ struct ServeCommand: AsyncParsableCommand {
         let caches = try ServedCacheOptions.open(settings, beside: storage, locks: locks)
         let current = CurrentAlerts()
         let hasTokens = settings["access"] != nil
-        let offers = LockDashboard.Server(store: shown, api: "v1", hasCaches: caches != nil, hasTokens: hasTokens)
+        let offers = LockDashboard.Server(store: shown, api: "v1", caches: caches, hasTokens: hasTokens)
         let dashboard = LockDashboard(locks: locks, interval: interval, alerts: current, server: offers)
         let exposition = Exposition(dashboard: dashboard, store: name, caches: caches, metrics: metrics)
 

@@ -21,7 +21,7 @@ struct ServedCacheOptions: ParsableArguments {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "The NATS or Redis server on which services learn of changes, if that is not the store of the caches (default: $HOLDFAST_BUS).",
+            "Where services learn of changes, if that is not the store of the caches: \(StoreKind.with(.bus).names) (default: $HOLDFAST_BUS).",
             valueName: "url"
         )
     )
@@ -59,7 +59,7 @@ struct ServedCacheOptions: ParsableArguments {
         guard bus == nil, url == nil || url == "none" else {
             throw CommandFailure(
                 setting: "\(origins[origins.count - 1]) has no effect without a store that keeps caches; "
-                    + "set caches.store to Redis, Memcached, NATS, Hazelcast or a directory"
+                    + "set caches.store to \(StoreKind.with(.caches).names)"
             )
         }
         return nil

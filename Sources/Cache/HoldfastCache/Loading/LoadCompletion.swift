@@ -155,7 +155,7 @@ struct LoadCompletion {
         let isLoaded = self.result.source == .loader
         self.cache.counts.withLock { counts in
             counts.ended(self.load, wasAbandoned: wasAbandoned)
-            if isLoaded { counts.loadFailures &+= 1 }
+            if isLoaded { counts.loadFailed(with: ErrorLabel.of(error), at: self.now) }
         }
         if isLoaded { self.cache.groups?.count(self.key) { $0.loadFailures &+= 1 } }
         self.load.complete(.failure(error))

@@ -3,6 +3,7 @@
 import Holdfast
 import HoldfastCore
 package import HoldfastSupport
+import Synchronization
 
 /// Reading and changing the entries of one cache.
 ///
@@ -10,10 +11,8 @@ package import HoldfastSupport
 extension CacheOperator {
     /// The most entries in a page.
     private static let largestPage = 1000
-    /// The limits of a measurement of sizes, which has to read the entries.
-    private static let mostMeasured = 10_000
+    /// The bytes of entries after which a page ends.
     private static let mostBytesRead = 64 << 20
-    private static let measuringTime: Duration = .seconds(2)
 
     /// Lists entries in no particular order; those that change meanwhile can be missing or appear twice.
     package func entries(of cache: String, prefix: String, after cursor: String?, limit: Int) async throws -> EntryPage
@@ -23,23 +22,24 @@ extension CacheOperator {
         }
         try CacheLimits.check([prefix], in: cache)
         var entries: [JSONValue] = []
-        let walk = EntryWalk(prefix: prefix, limit: limit, time: Self.searchTime)
-        let next = try await self.walk(walk, through: try await self.open(cache), after: cursor) {
+        let next = try await self.walk(try await self.open(cache), prefix: prefix, limit: limit, after: cursor) {
             entries.append(CacheEntryView($0, formats: self.formats).json())
         }
-        return EntryPage(entries: entries, next: next)
+        return EntryPage(entries: entries, next: next, isWhole: cursor == nil && next == nil)
     }
 
     /// Measures the entries in the tier by key group, and finds the largest ones.
     package func sizes(of cache: String) async throws -> TierSizes {
-        let inspector = try await self.open(cache)
-        return try await self.sizes.value(for: Array(cache.utf8)) {
+        _ = try await self.open(cache)
+        var (sizes, time) = try await self.sizes.value(for: Array(cache.utf8)) {
             var sizes = TierSizes(cache: cache)
-            let walk = EntryWalk(prefix: "", limit: Self.mostMeasured, time: Self.measuringTime)
-            let next = try await self.walk(walk, through: inspector, after: nil) { sizes.add($0.key, bytes: $0.size) }
-            sizes.isComplete = next == nil
-            return sizes
+            for server in self.tier.traits.servers {
+                sizes.add(try await SizeMeasurement(cache: cache, server: server, clock: self.clock).sizes())
+            }
+            return (sizes, self.clock.now)
         }
+        sizes.coverage.age = .nanoseconds(self.clock.now - time)
+        return sizes
     }
 
     /// Explains whether services can use the entry of a key, and who loads it.
@@ -84,15 +84,46 @@ extension CacheOperator {
     }
 
     /// Invalidates a tag, a prefix or everything, and returns the new generation.
+    ///
+    /// After everything, it begins to free the memory; see ``continuePurges()``.
     package func invalidate(_ scope: InvalidationScope, in cache: String) async throws -> UInt64 {
         guard scope != .tag(""), scope != .prefix("") else {
             throw CacheError(.invalidArgument, "a tag or a prefix must not be empty")
         }
         try CacheLimits.check(scope, in: cache)
+        let inspector = try await self.open(cache)
         // A new editor is a new sender on the bus, so that processes that have started since the last change notice no gap.
-        return try await TierEditor(try await self.open(cache), bus: self.bus, clock: self.clock.sleeper).invalidate(
-            scope
-        )
+        let editor = TierEditor(inspector, bus: self.bus, clock: self.clock.sleeper)
+        let (generation, untold) = try await editor.setGeneration(of: scope)
+        if scope == .all {
+            self.purges.withLock { $0[cache] = TierPurge(of: inspector, below: generation) }
+            await self.continuePurges()
+        }
+        if let untold { throw untold }
+        return generation
+    }
+
+    /// How far the memory of a cache is freed since it was last invalidated as a whole.
+    package func purge(of cache: String) -> TierPurge? { self.purges.withLock { $0[cache] } }
+
+    /// Frees entries of invalidated caches for up to a second each; each overview does so too.
+    ///
+    /// - Returns: Whether more can be freed at once.
+    @discardableResult
+    package func continuePurges() async -> Bool {
+        let hasMore = try? await self.purging.value(for: 0) {
+            var hasMore = false
+            for (cache, start) in self.purges.withLock({ $0 }) where !start.isDone {
+                var purge = start
+                let end = self.clock.now.after(Self.searchTime)
+                // The purge keeps its error, which operators see.
+                while !purge.isDone, self.clock.now < end, (try? await purge.step()) != nil {}
+                hasMore = hasMore || !purge.isDone && purge.problem == nil
+                self.purges.withLock { [purge] in if $0[cache]?.generation == start.generation { $0[cache] = purge } }
+            }
+            return hasMore
+        }
+        return hasMore == true
     }
 
     private static func find(_ key: String, in inspector: TierInspector) async throws -> TierInspector.Inspection {
@@ -102,21 +133,15 @@ extension CacheOperator {
         return found
     }
 
-    private struct EntryWalk {
-        let prefix: String
-        /// The most keys.
-        let limit: Int
-        let time: Duration
-    }
-
     /// Reads entries until a limit is reached.
     ///
     /// A page of the tier can have more keys than the limit, so a cursor is `SKIPPED` or `SKIPPED:CURSOR OF THE TIER`.
     ///
     /// - Returns: The cursor of the next entry; `nil` after the last one.
     private func walk(
-        _ walk: EntryWalk,
-        through inspector: TierInspector,
+        _ inspector: TierInspector,
+        prefix: String,
+        limit: Int,
         after cursor: String?,
         visit: (TierInspector.Inspection) -> Void
     ) async throws -> String? {
@@ -125,11 +150,11 @@ extension CacheOperator {
             throw CacheError(.invalidArgument, "the cursor is not a position in a list of entries")
         }
         var start = parts.count == 2 ? String(parts[1]) : nil
-        var (left, bytes, batch) = (walk.limit, 0, TierInspector.Batch())
-        let end = self.clock.now.after(walk.time)
+        var (left, bytes, batch) = (limit, 0, TierInspector.Batch())
+        let end = self.clock.now.after(Self.searchTime)
         var isOver: Bool { left == 0 || bytes >= Self.mostBytesRead || self.clock.now >= end }
         repeat {
-            let page = try await self.tier.keys(in: inspector.namespace, prefix: walk.prefix, after: start)
+            let page = try await self.tier.keys(in: inspector.namespace, prefix: prefix, after: start)
             let keys = page.keys.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
             while skipped < keys.count {
                 let some = Array(keys[skipped...].prefix(min(batch.size, left)))
@@ -156,48 +181,12 @@ package struct EntryPage: Sendable {
     ///
     /// A page can be empty although more follow.
     package let next: String?
+    /// Whether there is no other page.
+    let isWhole: Bool
 
     /// The page for scripts.
-    package var json: JSONValue { .object(["entries": .array(self.entries), "next": .optional(self.next)]) }
-}
-
-/// The bytes of a cache in its tier.
-package struct TierSizes: Sendable {
-    private static let maximumLargest = 10
-
-    /// The name of the cache.
-    package let cache: String
-    /// Whether all entries were measured.
-    package var isComplete = false
-    /// The number of entries that were measured.
-    package private(set) var entries = 0
-    /// Their bytes.
-    package private(set) var bytes = 0
-    /// The largest ones, the largest first.
-    package private(set) var largest: [MemoryProfile.Entry] = []
-    private var sizes = GroupSizes()
-
-    init(cache: String) { self.cache = cache }
-
-    /// The key groups, the one with most bytes first.
-    package var groups: [MemoryProfile.Group] { self.sizes.groups }
-
-    mutating func add(_ key: String, bytes: Int) {
-        self.entries += 1
-        self.bytes += bytes
-        self.sizes.add(KeyGroup.name(of: key), bytes: bytes)
-        let index = self.largest.firstIndex { $0.bytes < bytes } ?? self.largest.count
-        self.largest.insert(MemoryProfile.Entry(key: key, bytes: bytes), at: index)
-        if self.largest.count > Self.maximumLargest { self.largest.removeLast() }
-    }
-
-    /// The sizes for scripts.
     package var json: JSONValue {
-        .object([
-            "cache": .string(self.cache), "entries": .integer(Int64(self.entries)),
-            "bytes": .integer(Int64(self.bytes)),
-            "complete": .bool(self.isComplete), "groups": .array(self.groups.map(\.json)),
-            "largest": .array(self.largest.map(\.json)),
-        ])
+        let coverage = Coverage(self.isWhole ? .complete : .partial)
+        return .object(["entries": .array(self.entries), "next": .optional(self.next), "coverage": coverage.json])
     }
 }

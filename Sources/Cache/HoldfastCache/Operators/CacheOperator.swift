@@ -18,6 +18,7 @@ public final class CacheOperator: Sendable {
         /// Since and until when processes are asked to report.
         var watch: Range<Int64>?
         var census = RollingCensus()
+        var roster = ProcessRoster()
         /// The last overview.
         var overview: CacheOverview?
     }
@@ -34,9 +35,12 @@ public final class CacheOperator: Sendable {
     let formats: ValueFormats
     let clock: CacheClock
     let exchange: ReportExchange?
-    let sizes: SharedQuery<[UInt8], TierSizes>
+    let sizes: SharedQuery<[UInt8], (TierSizes, time: Int64)>
+    let purges = Mutex<[String: TierPurge]>([:])
+    let purging: SharedQuery<Int, Bool>
     let profiles: SharedQuery<ProcessProfiles.Question, ProcessProfiles>
     private let overviews: SharedQuery<Int, CacheOverview>
+    private let statuses: SharedQuery<Int, TierStatus>
     private let watches: SharedQuery<Int, String?>
     private let state = Mutex(State())
 
@@ -70,6 +74,8 @@ public final class CacheOperator: Sendable {
         (self.tier, self.bus, self.locks, self.formats, self.clock) = (tier, bus, locks, formats, clock)
         self.exchange = ReportExchange(tier)
         self.overviews = SharedQuery(for: .seconds(1), clock: clock)
+        self.statuses = SharedQuery(for: .seconds(1), clock: clock)
+        self.purging = SharedQuery(for: .zero, clock: clock)
         self.watches = SharedQuery(for: .seconds(5), clock: clock)
         self.sizes = SharedQuery(for: .seconds(10), clock: clock)
         self.profiles = SharedQuery(for: .seconds(1), clock: clock)
@@ -82,44 +88,65 @@ public final class CacheOperator: Sendable {
     /// - Throws: ``CacheError`` if the tier is unavailable. What it only refuses is in ``CacheOverview/problems``.
     package func overview() async throws -> CacheOverview {
         try await self.overviews.value(for: 0) {
-            var overview = CacheOverview(tier: self.tier.name)
-            func attempt(_ what: String, step: () async throws -> Void) async throws {
-                do { try await step() } catch let error as CacheError where !error.isTierOutage {
-                    overview.problems.append("\(what): \(error.message)")
-                }
-            }
-            var (watchProblem, memory, processes): (String?, TierMemory?, [ProcessReport]) = (nil, nil, [])
-            // One shard that is down must not hide the reports, which are on the first one.
-            do { memory = try await self.tierMemory() } catch let error as CacheError
-                where !error.isTierOutage || self.tier.traits.servers.count > 1
-            {
-                overview.problems.append("the memory of the tier is unknown: \(error.message)")
-            }
-            // A server that has just answered can still be unavailable for writes.
-            do { watchProblem = try await self.watch() } catch let error as CacheError
-                where memory != nil || !error.isTierOutage
-            {
-                watchProblem = "processes cannot be asked: \(error.message)"
-            }
+            let status = try await self.status()
+            await self.continuePurges()
             var census = self.state.withLock { $0.census }
-            await census.advance(in: self.tier, clock: self.clock)
-            self.state.withLock { [census] in $0.census = census }
-            if let start = self.state.withLock({ $0.watch?.lowerBound }) {
-                let answered = start.after(Self.answerTime)
-                if self.clock.now < answered {
-                    try await self.clock.sleeper.sleep(until: self.clock.instant(of: answered), tolerance: nil)
-                }
-                overview.isCollecting = self.clock.now < start.after(ReportExchange.discoveryTime)
-            }
-            try await attempt("reports cannot be read") { processes = try await self.exchange?.reports() ?? [] }
-            (overview.memory, overview.processes, overview.count) = (
-                memory, processes, census.count(at: self.clock.now)
-            )
-            overview.problems += [watchProblem, census.problem].compactMap(\.self)
-            overview.listCaches(counts: census.counts)
-            self.state.withLock { [overview] in $0.overview = overview }
+            if status.exists { await census.advance(in: self.tier, clock: self.clock) }
+            let overview = CacheOverview(of: self.tier.name, status: status, census: census, at: self.clock.now)
+            self.state.withLock { [census] in ($0.census, $0.overview) = (census, overview) }
             return overview
         }
+    }
+
+    /// Asks the processes to report, and returns what they and the servers say.
+    ///
+    /// - Throws: ``CacheError`` if the tier is unavailable.
+    package func status() async throws -> TierStatus {
+        try await self.statuses.value(for: 0) {
+            do { return try await self.readStatus() } catch let error as CacheError {
+                self.state.withLock { $0.roster.interrupt(at: self.clock.now) }
+                throw error
+            }
+        }
+    }
+
+    private func readStatus() async throws -> TierStatus {
+        var status = TierStatus()
+        status.exists = try await self.tier.traits.servers.first?.counter?.exists() ?? true
+        guard status.exists else { return status }
+        func note(_ error: CacheError, in step: String) {
+            let text = "\(step): \(error.message)"
+            if error.code == .tierRefused { status.refusals.append(text) } else { status.failure = text }
+        }
+        // One shard that is down must not hide the reports, which are on the first one.
+        do { status.memory = try await self.tierMemory() } catch let error as CacheError
+            where !error.isTierOutage || self.tier.traits.servers.count > 1
+        {
+            note(error, in: "the memory of the tier is unknown")
+        }
+        // A server that has just answered can still be unavailable for writes.
+        do { status.busFailure = try await self.watch() } catch let error as CacheError
+            where status.memory != nil || !error.isTierOutage
+        {
+            note(error, in: "processes cannot be asked")
+            self.state.withLock { $0.roster.interrupt(at: self.clock.now) }
+        }
+        if let answered = self.state.withLock({ $0.watch?.lowerBound })?.after(Self.answerTime),
+            self.clock.now < answered
+        {
+            try await self.clock.sleeper.sleep(until: self.clock.instant(of: answered), tolerance: nil)
+        }
+        do {
+            let reports = try await self.exchange?.reports() ?? []
+            let now = self.clock.now
+            status.processes = self.state.withLock { $0.roster.add(reports, at: now) }
+            status.silent = self.state.withLock { $0.roster.silent(at: now) }
+            status.isCollecting = self.state.withLock { $0.roster.isCollecting(at: now) }
+        } catch let error as CacheError where !error.isTierOutage {
+            note(error, in: "reports cannot be read")
+            status.isCollecting = true
+        }
+        return status
     }
 
     /// Returns one cache with its processes.
@@ -176,92 +203,62 @@ public final class CacheOperator: Sendable {
         }
     }
 
-    /// Returns the inspector of a shared cache that has entries, or that a process reports.
+    /// Returns the inspector of a cache that has left a trace in the tier, or that a process reports.
+    ///
+    /// Routes and commands refuse a misspelt name by this function.
     ///
     /// - Parameters:
     ///   - cache: The name of the cache.
     ///   - key: A key that the caller is about to use, which is checked too.
+    ///   - time: How long to search among the keys of other caches if a second is not enough.
     /// - Returns: The inspector.
     /// - Throws: ``CacheError``, also with code ``CacheError/Code/unknownCache``.
-    func open(_ cache: String, key: String? = nil) async throws -> TierInspector {
+    @discardableResult
+    package func open(_ cache: String, key: String? = nil, searchingFor time: Duration? = nil) async throws
+        -> TierInspector
+    {
         let inspector = try TierInspector(self.tier, namespace: cache)
         if let key { try CacheLimits.check([key], in: cache) }
         if self.state.withLock({ $0.overview?.cache(named: cache)?.isShared }) == true { return inspector }
-        if let key, try await inspector.find(key)?.isThere == true { return inspector }
-        let summary = try await self.overview().cache(named: cache)
-        if summary?.isShared == true { return inspector }
-        // The count can be incomplete, or older than the cache.
-        let end = self.clock.now.after(Self.searchTime)
-        var cursor: String?
-        repeat {
-            let page = try await self.tier.keys(in: cache, prefix: "", after: cursor)
-            if !page.keys.isEmpty { return inspector }
-            cursor = page.next
-        } while cursor != nil && self.clock.now < end
-        guard cursor == nil || summary != nil else {
+        var (isFound, users): (Bool?, [ProcessReport.CacheState]) = (false, [])
+        if try await self.tier.traits.servers.first?.counter?.exists() ?? true {
+            if let key, try await inspector.find(key)?.isThere == true { return inspector }
+            isFound = try await self.hasKeys(of: cache, within: Self.searchTime)
+            if isFound == true { return inspector }
+            users = try await self.status().processes.flatMap(\.caches).filter { $0.name == cache }
+            if users.contains(where: { $0.shared || $0.broadcast != false }) { return inspector }
+            if isFound == nil, let time { isFound = try await self.hasKeys(of: cache, within: time) }
+            if isFound == true { return inspector }
+        }
+        guard isFound != nil || !users.isEmpty else {
             throw CacheError(
                 .unknownCache,
                 "no process reports a cache '\(cache)', and the tier has too many keys to search them all now; "
-                    + "`holdfast cache` works without this search"
+                    + "`holdfast cache` searches longer"
             )
         }
         let reason =
-            summary == nil
+            users.isEmpty
             ? "no process reports it, and no entry of it was found" : "it is only in the memory of its processes"
         throw CacheError(.unknownCache, "there is no shared cache '\(cache)': \(reason)")
     }
-}
 
-/// Counts the entries of a tier again and again, a little with each call, and keeps the last complete count.
-private struct RollingCensus: Sendable {
-    private struct Pass: Sendable {
-        var census: TierCensus
-        let start: Int64
-        /// The time that the pages have taken.
-        var spent: Int64 = 0
-    }
-
-    /// The time after which a call begins no further page.
-    private static let step: Duration = .milliseconds(500)
-    /// The shortest pause after a count or an error.
-    private static let pause: Duration = .seconds(5)
-
-    private var current: Pass?
-    private var complete: Pass?
-    private var notBefore: Int64 = 0
-    /// Why the last page could not be counted.
-    private(set) var problem: String?
-
-    var counts: [[UInt8]: KeyCounts] { (self.complete ?? self.current)?.census.counts ?? [:] }
-
-    func count(at now: Int64) -> CacheOverview.Count? {
-        (self.complete ?? self.current).map {
-            CacheOverview.Count(isComplete: $0.census.isComplete, age: .nanoseconds(now - $0.start))
-        }
-    }
-
-    /// Counts some pages, unless the tier is owed a pause: after a count, ten times as long as that has taken.
-    mutating func advance(in tier: any CacheTier, clock: CacheClock) async {
-        let start = clock.now
-        var pass = self.current ?? Pass(census: TierCensus(of: nil, in: tier), start: start)
-        guard start >= self.notBefore, !pass.census.isComplete else { return }
-        do {
-            repeat {
-                try await pass.census.countPage()
-            } while !pass.census.isComplete && clock.now < start.after(Self.step)
-            self.problem = nil
-        } catch {
-            guard !Task.isCancelled else { return }
-            self.problem = "entries cannot be counted: \((error as? CacheError)?.message ?? "\(error)")"
-        }
-        let now = clock.now
-        pass.spent += now - start
-        if pass.census.isComplete {
-            (self.current, self.complete) = (nil, pass)
-            self.notBefore = now.after(max(Self.pause, .nanoseconds(pass.spent) * 10))
-        } else {
-            self.current = pass
-            self.notBefore = now.after(self.problem == nil ? .nanoseconds(now - start) : Self.pause)
-        }
+    /// Returns whether the tier has entries, tombstones or invalidations of a cache; `nil` if the time is over first.
+    private func hasKeys(of cache: String, within time: Duration) async throws -> Bool? {
+        var (census, cursor): (TierCensus, String?) = (TierCensus(of: cache, in: self.tier), nil)
+        let (end, counts) = (self.clock.now.after(time), !census.isComplete)
+        repeat {
+            if counts, (try? await census.countPage()) != nil {
+                if census.counts.values.contains(where: { $0 != KeyCounts() }) { return true }
+                if census.isComplete { return false }
+            } else {
+                // Listing needs fewer rights than counting, and reports an outage.
+                let page = try await self.tier.keys(in: cache, prefix: "", after: cursor)
+                if !page.keys.isEmpty || page.next == nil { return !page.keys.isEmpty }
+                cursor = page.next
+            }
+            try Task.checkCancellation()
+        } while self.clock.now < end
+        return nil
     }
 }

@@ -5,34 +5,34 @@ package import HoldfastSupport
 
 /// All caches of a tier, and the processes that use them.
 package struct CacheOverview: Sendable {
-    /// The state of the count of the tier's entries.
-    package struct Count: Sendable {
-        /// Whether all keys were counted; otherwise the numbers are lower bounds.
-        package let isComplete: Bool
-        /// How long ago the count began.
-        package let age: Duration
-    }
 
     /// The most caches that are listed.
     private static let maximumCaches = 1000
 
     /// The name of the tier.
     package let tier: String
-    /// The memory of its servers; `nil` if they do not tell it.
-    package var memory: TierMemory?
-    /// The count of its entries; `nil` if it cannot count.
-    package var count: Count?
-    /// Whether processes without a bus may not have answered yet.
-    package var isCollecting = false
+    /// What its servers and processes say.
+    package let status: TierStatus
+    /// How far its entries are counted; `nil` if it cannot count.
+    package let count: Coverage?
     /// Why parts of the overview are missing, as sentences.
     package var problems: [String] = []
-    /// The processes, sorted by name.
-    package var processes: [ProcessReport] = []
+
     /// The caches, sorted by name.
     package var caches: [CacheSummary] = []
 
+    /// The processes, sorted by name.
+    package var processes: [ProcessReport] { self.status.processes }
+
     /// Lists the caches that processes report or that have keys in the tier.
-    mutating func listCaches(counts: [[UInt8]: KeyCounts]) {
+    init(of tier: String, status: TierStatus, census: RollingCensus, at now: Int64) {
+        (self.tier, self.status, self.count) = (tier, status, census.coverage(at: now))
+        self.problems = status.refusals + [status.failure, status.busFailure, census.problem].compactMap(\.self)
+        func stored(_ counts: KeyCounts) -> CacheSummary.Stored? {
+            census.coverage(at: now).map {
+                .init(entries: counts.entries, bytes: census.hasOnlyNames ? nil : counts.bytes, coverage: $0)
+            }
+        }
         var caches: [[UInt8]: CacheSummary] = [:]
         for process in self.processes {
             for state in process.caches {
@@ -41,20 +41,28 @@ package struct CacheOverview: Sendable {
             }
             if process.omitted > 0 { self.problems.append("\(process.name) has left out \(process.omitted) caches") }
         }
-        for (bytes, counts) in counts where counts.entries + counts.tombstones > 0 || caches[bytes] != nil {
+        for (bytes, counts) in census.counts where counts.entries + counts.tombstones > 0 || caches[bytes] != nil {
             let name = String(decoding: bytes, as: UTF8.self)
             guard caches[bytes] != nil || Self.isCache(name) else { continue }
-            caches[bytes, default: CacheSummary(name: name)].stored = counts
+            caches[bytes, default: CacheSummary(name: name)].stored = stored(counts)
         }
         if caches.count > Self.maximumCaches {
             self.problems.append("only \(Self.maximumCaches) of \(caches.count) caches are listed")
         }
-        let isCounted = self.count != nil
+        let coverage = self.coverage
         self.caches = caches.sorted { $0.key.lexicographicallyPrecedes($1.key) }.prefix(Self.maximumCaches).map {
             var cache = $0.value
-            if isCounted, cache.isShared, cache.stored == nil { cache.stored = KeyCounts() }
+            if cache.isShared, cache.stored == nil { cache.stored = stored(KeyCounts()) }
+            cache.coverage = coverage
             return cache
         }
+    }
+
+    /// Whether the figures of processes are those of all, and the age of the oldest.
+    private var coverage: Coverage {
+        let isComplete =
+            !self.status.isCollecting && self.status.silent.isEmpty && self.processes.allSatisfy { $0.omitted == 0 }
+        return Coverage(isComplete ? .complete : .partial, age: self.processes.map(\.age).max() ?? .zero)
     }
 
     /// Whether a namespace is that of a cache, and not one with dictionaries, saved keys or other records.
@@ -71,10 +79,10 @@ package struct CacheOverview: Sendable {
     package var tierJSON: JSONValue {
         .object([
             "name": .string(self.tier),
-            "used_bytes": self.memory.map { .integer($0.used) } ?? .null,
-            "maximum_bytes": self.memory?.maximum.map(JSONValue.integer) ?? .null,
+            "used_bytes": self.status.memory.map { .integer($0.used) } ?? .null,
+            "maximum_bytes": self.status.memory?.maximum.map(JSONValue.integer) ?? .null,
             "count": self.count.map {
-                .object(["complete": .bool($0.isComplete), "age_s": .decimal($0.age.inSeconds, places: 1)])
+                .object(["complete": .bool($0.kind == .complete), "age_s": .decimal($0.age.inSeconds, places: 1)])
             } ?? .null,
         ])
     }
@@ -87,7 +95,8 @@ package struct CacheOverview: Sendable {
         }
         return .object([
             "tier": self.tierJSON,
-            "collecting": .bool(self.isCollecting),
+            "collecting": .bool(self.status.isCollecting),
+            "coverage": self.coverage.json,
             "problems": .array(self.problems.map(JSONValue.string)),
             "processes": .array(processes),
             "caches": .array(self.caches.map(\.json)),
@@ -105,6 +114,21 @@ package struct CacheSummary: Sendable {
 
         /// The numbers of the cache in this process.
         package var figures: CacheFigures { self.state.figures }
+    }
+
+    /// The entries of a cache in its tier.
+    package struct Stored: Sendable {
+        /// Their number; without ``bytes``, that of the keys, among which are removed and expired ones.
+        package let entries: Int64
+        /// Their bytes; `nil` if the server does not tell them.
+        package let bytes: Int64?
+        /// How far they are counted.
+        package let coverage: Coverage
+
+        fileprivate var json: JSONValue {
+            let bytes = self.bytes.map(JSONValue.integer) ?? .null
+            return .object(["entries": .integer(self.entries), "bytes": bytes, "coverage": self.coverage.json])
+        }
     }
 
     /// A key that is read often.
@@ -128,7 +152,9 @@ package struct CacheSummary: Sendable {
     /// The name.
     package let name: String
     /// The keys in the tier; `nil` if they are not counted.
-    package var stored: KeyCounts?
+    package var stored: Stored?
+    /// Whether all processes have reported.
+    var coverage = Coverage(.partial)
     /// The processes, sorted by name.
     package var users: [User] = []
 
@@ -163,8 +189,8 @@ package struct CacheSummary: Sendable {
         let members: JSONObject = [
             "name": .string(self.name),
             "shared": .bool(self.isShared),
-            "tier": self.stored.map { .object(["entries": .integer($0.entries), "bytes": .integer($0.bytes)]) }
-                ?? .null,
+            "tier": self.stored?.json ?? .null,
+            "coverage": self.coverage.json,
             "process_count": .integer(Int64(self.users.count)),
         ]
         return members + self.figures.members
@@ -185,6 +211,7 @@ package struct CacheSummary: Sendable {
         members["hot_keys"] = .array(
             self.hotKeys.map { .object(["key": .string($0.key), "share": .decimal($0.share, places: 4)]) }
         )
+        members["hot_keys_coverage"] = Coverage(.sampled, age: self.coverage.age).json
         members["recent_dead_letters"] = .array(
             self.deadLetters.map {
                 .object(["key": .string($0.key), "error": .optional($0.error), "process": .string($0.process)])

@@ -94,7 +94,7 @@ extension CacheOperator {
             try await self.clock.sleep(for: Self.answerTime)
             do {
                 _ = try await self.watch()
-                let reports = try await exchange.reports().filter { request.concerns($0.name) }
+                let reports = try await exchange.reports().filter { request.concerns($0.name) && $0.ended != true }
                 allListen = allListen && reports.allSatisfy(\.listening)
                 for report in reports where answers[report.id] == nil {
                     answers[report.id] = .init(process: report)

@@ -293,9 +293,16 @@ package struct TierEditor: Sendable {
     /// - Returns: The new generation.
     /// - Throws: ``CacheError``; the generation may have been set then.
     package func invalidate(_ scope: InvalidationScope) async throws -> UInt64 {
-        let generation = try await self.make { try await $0.invalidate(scope) }
-        try await self.tell()
+        let (generation, untold) = try await self.setGeneration(of: scope)
+        if let untold { throw untold }
         return generation
+    }
+
+    /// Invalidates as ``invalidate(_:)`` does, and returns the error if only the services could not be notified.
+    package func setGeneration(of scope: InvalidationScope) async throws -> (UInt64, untold: CacheError?) {
+        let generation = try await self.make { try await $0.invalidate(scope) }
+        let failure = try await self.publish()
+        return (generation, failure.map(Self.made))
     }
 
     /// Goes straight to the tier, and keeps the messages until the editor sends them.

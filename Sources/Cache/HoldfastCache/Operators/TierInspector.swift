@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCore
+import HoldfastSupport
 
 /// Reads entries of a cache in its tier for operators, without knowing the type of its values.
 ///

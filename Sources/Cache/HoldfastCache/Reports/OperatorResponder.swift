@@ -36,6 +36,7 @@ final class OperatorResponder: Sendable {
     private let id: String
     private let clock: CacheClock
     private let wake = Wakeup()
+    private let watchedUntil = Atomic(Int64.min)
     private let failure = Mutex<Failure?>(nil)
 
     /// Creates a responder; `nil` if the tier must get no records.
@@ -100,7 +101,8 @@ final class OperatorResponder: Sendable {
         }
         session.requests = Set(requests.map(\.id))
         guard now >= session.reportedAt?.after(ReportExchange.reportInterval / 2) ?? 0 else { return }
-        var caches = service.caches.map { $0.stateForOperators() }.sorted { $0.name < $1.name }
+        var report = service.reportForOperators(id: self.id, withKeys: true)
+        var caches = report.caches
         for index in caches.indices {
             let reads = caches[index].figures[.reads]
             guard let before = session.reads.updateValue(reads, forKey: caches[index].name),
@@ -111,14 +113,17 @@ final class OperatorResponder: Sendable {
             )
         }
         session.reportedAt = now
-        let report = ProcessReport(
-            id: self.id,
-            name: service.name,
-            listening: service.isListening,
-            failing: service.failures.keys.map(\.description).sorted(),
-            caches: caches
-        )
+        report.caches = caches
         session.slot = try await self.exchange.store(report, over: session.slot)
+        self.watchedUntil.store(session.end, ordering: .relaxed)
+    }
+
+    /// Tells an operator who watches that the process shuts down, so that its silence is no problem.
+    func signOff(_ service: CacheService) async {
+        guard self.clock.now < self.watchedUntil.load(ordering: .relaxed), self.error == nil else { return }
+        let last = ProcessReport(id: self.id, name: service.name, listening: true, failing: [], caches: [], ended: true)
+        // In another slot, because a report may still be on its way. After a failure, the operator reports the silence.
+        _ = try? await self.exchange.store(last, over: nil)
     }
 
     private func profile(_ service: CacheService, for request: ReportExchange.ProfileRequest) async {

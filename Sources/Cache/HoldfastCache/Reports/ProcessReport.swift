@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
+import HoldfastCore
 import HoldfastSupport
+import Synchronization
 
 /// What a process tells operators about its caches.
 ///
@@ -8,14 +11,37 @@ import HoldfastSupport
 package struct ProcessReport: Codable, Sendable {
     /// One cache of the process.
     package struct CacheState: Codable, Sendable {
-        let name: String
+        /// The name of the cache.
+        package let name: String
         let shared: Bool
-        var figures: CacheFigures
+        /// Its numbers since the start of the process.
+        package var figures: CacheFigures
+        /// Whether it follows changes on the bus; `nil` from earlier versions.
+        var broadcast: Bool?
+        /// Whether only the number of its entries is limited.
+        package var unbounded: Bool?
+        /// The loads around the latest failures; ``ProcessRoster`` adds them for earlier versions.
+        package var recent: RecentLoads?
         /// The number of reads among which the hot keys were counted.
         var sampled: UInt32 = 0
         var hot: [HotKey] = []
         /// The most recent dead letters.
         var letters: [Letter] = []
+    }
+
+    /// The numbers of recent loads, which are zero unless one has failed.
+    package struct RecentLoads: Codable, Sendable {
+        /// Those that have succeeded.
+        package let succeeded: UInt32
+        /// Those that have failed.
+        package let failed: UInt32
+        /// The type of the last error; its message may contain a value.
+        package let error: String?
+
+        init(_ counters: LoadFailures.Counters, error: String? = nil) {
+            (self.succeeded, self.failed) = (UInt32(clamping: counters.succeeded), UInt32(clamping: counters.failed))
+            self.error = counters.failed > 0 ? error : nil
+        }
     }
 
     struct HotKey: Codable, Sendable {
@@ -30,7 +56,7 @@ package struct ProcessReport: Codable, Sendable {
     }
 
     private enum CodingKeys: CodingKey {
-        case id, name, listening, failing, caches, omitted
+        case id, name, listening, failing, caches, omitted, incidents, ended
     }
 
     /// The most hot keys of a cache.
@@ -46,11 +72,18 @@ package struct ProcessReport: Codable, Sendable {
     let listening: Bool
     /// The parts of the service that do not work.
     package let failing: [String]
-    var caches: [CacheState]
+    /// Its caches.
+    package var caches: [CacheState]
     /// The number of caches that did not fit into the report.
-    var omitted: UInt32 = 0
+    package var omitted: UInt32 = 0
+    /// The name of a lock for each recent `LockIncident`.
+    package var incidents: [String: String]?
+    /// Whether this is the last report of a process that shuts down.
+    var ended: Bool?
+    /// The figures of each cache five to ten minutes ago, if the operator has watched for so long.
+    package var earlier: [String: CacheFigures] = [:]
     /// How long ago the report was stored, by the clock of the tier.
-    var age = Duration.zero
+    package var age = Duration.zero
 
     /// Leaves out the keys, or else a quarter of the caches.
     ///
@@ -78,6 +111,7 @@ package struct CacheFigures: Codable, Sendable {
         case entries, bytes, hits, misses, stale, reads, loads, evictions
         case readsPerSecond = "reads_per_s"
         case loadFailures = "load_failures"
+        case loadMilliseconds = "load_ms"
         case tierHits = "tier_hits"
         case tierMisses = "tier_misses"
         case tierFailures = "tier_failures"
@@ -99,6 +133,7 @@ package struct CacheFigures: Codable, Sendable {
             .tierMisses: statistics.tierMisses, .tierFailures: statistics.tierFailures,
         ]
         for (name, number) in counters { self[name] = Int64(clamping: number) }
+        self[.loadMilliseconds] = statistics.loadTimes.total.millisecondsRoundedUp
         (self[.entries], self[.bytes]) = (Int64(statistics.count), Int64(statistics.bytes))
         (self[.pendingWrites], self[.deadLetters]) = (Int64(statistics.pendingWrites), Int64(statistics.deadLetters))
     }
@@ -130,12 +165,32 @@ package struct CacheFigures: Codable, Sendable {
     }
 }
 
+extension CacheService {
+    /// Returns the report of this process.
+    ///
+    /// With keys, it also samples some of the next reads of shared caches, for their hot keys.
+    package func reportForOperators(id: String = "", withKeys: Bool = false) -> ProcessReport {
+        ProcessReport(
+            id: id,
+            name: self.name,
+            listening: self.isListening,
+            failing: self.failures.keys.map(\.description).sorted(),
+            caches: self.caches.map { $0.stateForOperators(withKeys: withKeys) }.sorted { $0.name < $1.name },
+            incidents: (self.state.withLock { $0.otherLocks } ?? self.writeLocks?.locks)?.incidents
+        )
+    }
+}
+
 extension Cache {
-    /// Returns the state for a report, and samples some of the next reads of a shared cache for its hot keys.
-    func stateForOperators() -> ProcessReport.CacheState {
-        let figures = CacheFigures(self.statistics())
+    func stateForOperators(withKeys: Bool) -> ProcessReport.CacheState {
+        let (statistics, now) = (self.statistics(), self.now)
+        let figures = CacheFigures(statistics)
         var state = ProcessReport.CacheState(name: self.name, shared: self.tierClient != nil, figures: figures)
-        guard self.isShared, let keyName = self.keyName else { return state }
+        (state.broadcast, state.unbounded) = (self.isBroadcast, statistics.unit == .entries)
+        state.recent = self.counts.withLock {
+            ProcessReport.RecentLoads($0.failures.recent($0.loadCounters, at: now), error: $0.lastError)
+        }
+        guard withKeys, self.isShared, let keyName = self.keyName else { return state }
         let sample = self.access.continueHotKeys()
         state.sampled = UInt32(clamping: sample.reads)
         state.hot = sample.keys.counts.filter { $0.value > 1 && $0.value * 100 >= sample.reads }

@@ -101,7 +101,8 @@ struct ReportExchange: Sendable {
             guard var report: ProcessReport = Self.decoded(entry) else { continue }
             report.age = entry.age
             // A process has two slots for a while if the reply to a write was lost.
-            if report.age <= newest[report.id]?.age ?? report.age { newest[report.id] = report }
+            guard newest[report.id]?.ended != true else { continue }
+            if report.ended == true || report.age <= newest[report.id]?.age ?? report.age { newest[report.id] = report }
         }
         return newest.values.sorted { $0.name == $1.name ? $0.id < $1.id : $0.name < $1.name }
     }

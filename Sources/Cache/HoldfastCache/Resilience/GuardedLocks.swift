@@ -11,7 +11,7 @@ final class GuardedLocks: Sendable {
     ///
     /// Does not limit the wait for a lock that another owner has.
     let limit: Duration
-    private let locks: LockService
+    let locks: LockService
     private let gate: GuardedService
 
     /// Creates the breaker of a lock service.

@@ -2,6 +2,7 @@
 
 import Holdfast
 import HoldfastCore
+import HoldfastSupport
 
 /// The access of one cache to its shared tier and bus.
 final class TierClient: Sendable {

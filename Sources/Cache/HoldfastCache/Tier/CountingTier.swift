@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A tier that counts what it stores, for `holdfast cache stats`.
+/// A tier that counts and frees what it stores, for operators.
 package protocol CountingTier: CacheTier {
     /// Counts a part of the keys.
     ///
@@ -12,6 +12,51 @@ package protocol CountingTier: CacheTier {
     /// - Returns: A page. It can be empty although more pages follow.
     /// - Throws: ``CacheError``.
     func countKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage
+
+    /// Counts as ``countKeys(of:after:)`` does, as far as that is possible without reading values.
+    func surveyKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage
+
+    /// Lets the server add up the sizes of a namespace; `nil` if it cannot.
+    func sizes(of namespace: String) async throws -> TierSizes?
+
+    /// Frees a part of the entries that were loaded under a lower generation, which an invalidation of all has set.
+    ///
+    /// Entries that are written meanwhile stay, and late writes are refused as before.
+    ///
+    /// - Returns: The number of entries, and the cursor of the next part; `nil` after the last one.
+    func discard(_ entries: InvalidEntries, after cursor: String?) async throws -> (count: Int, next: String?)
+
+    /// Returns whether the tier has been set up on its server, without doing that.
+    func exists() async throws -> Bool
+}
+
+extension CountingTier {
+    /// Counts exactly, which needs no values.
+    package func surveyKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage {
+        try await self.countKeys(of: namespace, after: cursor)
+    }
+
+    /// The server cannot.
+    package func sizes(of namespace: String) async throws -> TierSizes? { nil }
+
+    /// There is nothing to set up.
+    package func exists() async throws -> Bool { true }
+}
+
+/// The entries that an invalidation of a whole cache has left in a tier.
+package struct InvalidEntries: Sendable {
+    /// The name of the cache.
+    package let namespace: String
+    /// The generation of the invalidation.
+    package var generation: UInt64
+    /// A key whose entry stays.
+    package var spared: String?
+
+    /// Returns whether an entry is one of them, from the first bytes of its envelope.
+    package func contains(_ key: String?, envelope: some Sequence<UInt8>) -> Bool {
+        (key == nil || key != self.spared)
+            && Envelope.generation(of: Array(envelope.prefix(16))) ?? .max < self.generation
+    }
 }
 
 /// The number of keys of a namespace, by kind.
@@ -46,6 +91,10 @@ package struct KeyCountPage: Sendable {
     package var counts: [[UInt8]: KeyCounts]
     /// The cursor of the next page; `nil` on the last one.
     package var next: String?
+    /// Whether the server has told only names, so that removed and expired keys count as entries, and bytes are unknown.
+    package var hasOnlyNames = false
+    /// The keys of the entries with their bytes, unless the tier has ``CountingTier/sizes(of:)``.
+    package var sizes: [(key: String, bytes: Int?)] = []
 
     /// Creates a page.
     package init(counts: [[UInt8]: KeyCounts], next: String?) {

@@ -194,13 +194,3 @@ package struct TierLockStore: LockStore {
         }
     }
 }
-
-extension Resource {
-    /// The prefix of the locks of all loads.
-    package static let loadPrefix = "cache/"
-
-    /// The lock under which services load a key.
-    package init(loadOf key: String, in namespace: String) {
-        self.init(escaping: "\(Self.loadPrefix)\(namespace)/\(key)")
-    }
-}

@@ -2,6 +2,7 @@
 
 import Holdfast
 import HoldfastCore
+import HoldfastSupport
 import Synchronization
 
 // Writing to the source through a cache of this process.
@@ -199,7 +200,7 @@ extension SharedCache {
         // One call cannot do without the lock, because its version has to fit among the tokens of the others.
         guard options.coordination == .distributed || self.options.coordination == .distributed else { return nil }
         do {
-            let resource = Resource(escaping: "cache-write/\(self.name)/\(key.name)")
+            let resource = Resource(writeOf: key.name, in: self.name)
             return try await locks.acquire(resource, options: self.tierClient.writeLock)
         } catch let error as CancellationError {
             throw error

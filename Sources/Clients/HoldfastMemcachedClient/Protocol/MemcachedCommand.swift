@@ -76,6 +76,8 @@ public struct MetaGet: Sendable, Hashable {
     ///
     /// Servers before ``MemcachedProcess/Version/leavesOutKnownValues`` do not know this.
     public var knownCAS: UInt64?
+    /// Whether the answer has the size of the value.
+    package var returnsSize = false
 
     /// Creates a read.
     ///
@@ -207,6 +209,7 @@ extension MemcachedCommand {
         buffer.writeStaticString("mg ")
         buffer.writeString(command.key)
         buffer.writeStaticString(command.returnsValue ? " v c t f" : " c t f")
+        if command.returnsSize { buffer.writeStaticString(" s") }
         if let seconds = command.placeholderLife { buffer.writeString(" N\(seconds)") }
         if let seconds = command.renewBelow { buffer.writeString(" R\(seconds)") }
         if let seconds = command.touch { buffer.writeString(" T\(seconds)") }

@@ -26,6 +26,8 @@ public struct MemcachedReply: Sendable, Hashable {
     public var cas: UInt64 = 0
     /// The number that was stored with the value.
     public var clientFlags: UInt32 = 0
+    /// The size of the value, if it was asked for.
+    package var size: Int?
     /// The remaining TTL of the item in seconds; `nil` if it does not expire.
     public var secondsLeft: UInt32?
     /// Whether this client, and no other, should load the value.

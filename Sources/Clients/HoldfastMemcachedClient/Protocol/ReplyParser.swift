@@ -143,6 +143,7 @@ package struct ReplyParser: Sendable {
                 // -1 stands for no end.
                 if index < length, span[index] == UInt8(ascii: "-") { break }
                 reply.secondsLeft = UInt32(clamping: try Self.flag(in: span, from: &index, to: length))
+            case UInt8(ascii: "s"): reply.size = Int(clamping: try Self.flag(in: span, from: &index, to: length))
             case UInt8(ascii: "W"): reply.isWon = true
             case UInt8(ascii: "Z"): reply.isTaken = true
             case UInt8(ascii: "X"): reply.isStale = true

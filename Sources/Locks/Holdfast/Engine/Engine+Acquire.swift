@@ -126,6 +126,10 @@ extension Engine {
             case _: .failed
             }
         if call.options.isStandby, outcome == .timeout { return }
+        if outcome == .deadlock { self.note(.deadlock, with: call.resource) }
+        if let code = (error as? LockError)?.code, code == .storeUnavailable || code == .storeRefused {
+            self.note(.requestFailed, with: call.resource)
+        }
         self.observe(.notAcquired(self.failure(of: call, outcome: outcome, since: started, error: error)))
     }
 

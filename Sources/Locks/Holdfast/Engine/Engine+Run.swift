@@ -220,6 +220,7 @@ extension Engine {
         }
         replies += repeatElement(.unknown, count: max(0, cores.count - replies.count))
         for (core, reply) in zip(cores, replies) { self.renewalEnded(core, reply: reply, sentAt: sentAt) }
+        for case (let core, .unknown) in zip(cores, replies) { self.note(.renewalUnanswered, with: core.key.resource) }
         self.observe(.renewed(.init(replies, duration: sentAt.duration(to: self.now))))
     }
 

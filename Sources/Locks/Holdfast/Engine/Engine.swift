@@ -69,6 +69,7 @@ final class Engine: Sendable {
         var failureLogging = FailureLogging.off
         /// The errors that background work is waiting out.
         var backgroundFailures: [ObjectIdentifier: (resource: Resource, error: LockError)] = [:]
+        var incidents: [LockIncident: (resource: Resource, end: Instant)] = [:]
         var localQueue = LocalWaitQueue()
         var waiting: [RequestID: Waiting] = [:]
         /// For each request of a client, the keys in ``waiting`` of the calls that wait for it.

@@ -92,6 +92,16 @@ public enum LockNames {
     /// Dimensions: ``store``.
     public static let storeUp = "holdfast_store_up"
 
+    /// A gauge of `holdfast serve`: 1 for the verdict on health, and 0 for the three others.
+    ///
+    /// Dimensions: `status`, which is `well`, `unknown`, `warning` or `critical`.
+    public static let health = "holdfast_health"
+
+    /// A gauge of `holdfast serve`: the number of problems behind ``health``.
+    ///
+    /// Dimensions: `kind`.
+    public static let healthProblems = "holdfast_health_problems"
+
     /// Counter: what became of the times of a schedule.
     ///
     /// Dimensions: ``store``, ``schedule``, ``outcome`` (the cases of ``JobEvent/Outcome``).

@@ -28,6 +28,12 @@ package struct JobStatus: Sendable, Hashable {
     /// For how long the job should have succeeded, in seconds.
     package var lateness: Double { max(0, self.record.due.map { self.now - Double($0) } ?? 0) }
 
+    /// Whether the last run has failed or reached its time limit.
+    package var hasFailed: Bool { self.record.run?.completion == .failed }
+
+    /// Whether a run goes on, and the time before it has had no success.
+    package var isRunningAfterFailure: Bool { self.isRunning && self.record.due ?? .max < self.record.run?.time ?? 0 }
+
     /// Whether a time has passed a minute ago without a success since, unless the run for that time goes on.
     package var isOverdue: Bool {
         self.lateness > Double(MissedRuns.skip.reach) && !(self.isRunning && self.record.run?.time == self.record.due)
@@ -35,6 +41,9 @@ package struct JobStatus: Sendable, Hashable {
 }
 
 extension LockService {
+    /// Whether the store is of a kind that keeps records of schedules.
+    package var keepsJobs: Bool { self.engine.jobs != nil }
+
     /// Returns the state of all schedules in the store, by name.
     package func jobs() async throws -> [JobStatus] {
         let store = try self.jobStore()

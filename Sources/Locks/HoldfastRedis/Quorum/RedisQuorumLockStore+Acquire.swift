@@ -2,6 +2,7 @@
 
 public import HoldfastCore
 import HoldfastRedisClient
+import HoldfastSupport
 import NIOCore
 import Synchronization
 
@@ -161,7 +162,7 @@ extension RedisQuorumLockStore {
         .unsupported,
         """
         a majority of Redis servers has no semaphores, because n permits on each server would admit more than n \
-        holders; use one server, Sentinel, SQLite or ZooKeeper
+        holders; use \(StoreKind.with(.semaphores).names)
         """
     )
 

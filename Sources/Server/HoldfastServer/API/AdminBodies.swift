@@ -79,7 +79,10 @@ struct CreateTokenBody: Decodable {
             )
         } catch let error as AccessPolicyError { throw Problem.invalid(error.message) }
         if let problem = self.rule.problem { throw Problem.invalid(problem) }
-        self.lifetime = try fields.duration("expires")
+        let expires = (try? fields.text("expires")) ?? (try? fields.integer("expires")).map { String($0) }
+        do {
+            self.lifetime = try expires.map(ClientToken.lifetime) ?? fields.duration("expires")
+        } catch let error as AccessPolicyError { throw Problem.invalid("expires: \(error.message)") }
         guard self.lifetime.map({ $0 >= .seconds(1) }) ?? true else {
             throw Problem.invalid("expires must be 1 s or more, such as 90d; leave it out for a token that lasts")
         }

@@ -95,7 +95,7 @@ private struct CacheCall {
             "see_values": .bool(self.caller.client.allows(.seeValues, cache: cache)),
             "operate": .bool(self.caller.client.allows(.operate, cache: cache)),
         ]
-        return json.replacing(["may": .object(may)])
+        return json.replacing(["may": .object(may), "freed": self.caches.purge(of: cache)?.json ?? .null])
     }
 
     private func overview() async throws -> JSONValue {
@@ -191,8 +191,10 @@ private struct CacheCall {
         let entry = self.entry(.invalidate, on: body.cache, reason: body.reason, details: details)
         return try await self.audit.recording(entry) {
             try self.caller.require(.operate, onCache: body.cache)
+            let generation = try await self.caches.invalidate(body.scope, in: body.cache)
+            let purge = body.scope == .all ? self.caches.purge(of: body.cache) : nil
             // A string, because JavaScript changes large numbers.
-            return .object(["generation": .string("\(try await self.caches.invalidate(body.scope, in: body.cache))")])
+            return .object(["generation": .string("\(generation)"), "freed": purge?.json ?? .null])
         }
     }
 }

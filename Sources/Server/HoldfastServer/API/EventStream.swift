@@ -84,8 +84,9 @@ struct EventCursor: Sendable {
         let (history, visible) = (snapshot.history, snapshot.visible(to: caller))
         if let rules, rules != caller.client.rules { self.gap = .accessChanged }
         self.rules = caller.client.rules
-        defer { self.isInOutage = visible.problem != nil }
-        if let problem = visible.problem {
+        let problem = visible.problem ?? (visible.isTruncated ? "the store has too many locks to follow them" : nil)
+        defer { self.isInOutage = problem != nil }
+        if let problem {
             self.gap = .outage
             // The id is none of any history, so that a client that connects again with it gets the gap too.
             return self.isInOutage ? "" : Self.text(of: "unavailable", id: "outage", data: ["detail": .string(problem)])

@@ -200,14 +200,15 @@ public final class LockAPI: Sendable {
         let pattern = ResourcePattern(call.request.parameter("pattern") ?? "*")
         let after = try call.request.parameter("after").map { try RequestFields.resource(named: $0) }
         let limit = try call.pageSize()
-        let locks = try await self.state(for: call.caller).resources
-        let rest = locks.drop { status in after.map { status.resource <= $0 } ?? false }
+        let state = try Self.state(in: await self.feed.latest(matching: pattern), for: call.caller)
+        let rest = state.resources.drop { status in after.map { status.resource <= $0 } ?? false }
         let found = rest.filter { pattern.matches($0.resource) }.prefix(limit + 1)
         let page = Array(found)
         return Response(
             json: .object([
                 "locks": .array(page.prefix(limit).map(LockView.json)),
                 "next": .optional(page.count > limit ? page[limit - 1].resource.name : nil),
+                "coverage": state.coverage.json,
             ])
         )
     }
@@ -215,7 +216,7 @@ public final class LockAPI: Sendable {
     private func why(_ call: APICall) async throws -> Response {
         let lock = try call.namedLock()
         try call.caller.require(.seeNames, on: lock)
-        let state = try await self.state(for: call.caller)
+        let state = try Self.state(in: await self.feed.latest(including: lock), for: call.caller)
         let chain = state.chain(from: lock)
         let deadlocks = WaitForGraph(chain).deadlocks
         return Response(
@@ -246,12 +247,13 @@ public final class LockAPI: Sendable {
         let jobs = try await self.feed.jobs.latest().filter { job in
             pattern.matches(job.name) && (try? call.caller.require(.seeNames, on: job.name)) != nil
         }
-        return Response(json: .object(["jobs": .array(jobs.map(JobView.json))]))
+        let coverage = Coverage(.complete, age: self.feed.jobs.age)
+        return Response(json: .object(["jobs": .array(jobs.map(JobView.json)), "coverage": coverage.json]))
     }
 
-    /// The locks as they were read last, at most a second ago unless the store is slow.
-    private func state(for caller: Caller) async throws -> VisibleState {
-        let state = try await self.feed.latest().visible(to: caller)
+    /// What a caller may see of a read, unless that has failed.
+    private static func state(in snapshot: SurveyFeed.Snapshot, for caller: Caller) throws -> VisibleState {
+        let state = snapshot.visible(to: caller)
         if let problem = state.problem { throw LockError(.storeUnavailable, problem) }
         return state
     }

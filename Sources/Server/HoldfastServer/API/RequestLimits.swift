@@ -18,6 +18,10 @@ import Synchronization
 ///
 /// The store counts for all servers together. If it cannot, and while it fails, each server counts alone. Renewals,
 /// conversions and releases are never limited.
+///
+/// The limit by key applies to `acquire` and `hold` of a lock, and separately to `explain`, `value` and `remove` of a
+/// cache key. Forbidden requests are not counted. Revocations and invalidations are limited by client alone. The store
+/// keeps a record for a key only until its permits are free again.
 public struct RequestLimits: Sendable {
     private let clients: RequestCounter?
     private let keys: RequestCounter?

@@ -4,7 +4,7 @@
 package import HoldfastCache
 package import Metrics
 
-/// Keeps the gauges of a tier's memory.
+/// Keeps the gauges of a tier's memory, and frees that of invalidated caches.
 ///
 /// Only ``run(log:)`` calls the tier, so a silent one delays neither scrapes nor alerts.
 package struct TierMonitor: Sendable {
@@ -24,6 +24,18 @@ package struct TierMonitor: Sendable {
     ///
     /// - Parameter log: Gets a line when reads begin to fail, and when they work again.
     package func run(log: @Sendable (String) -> Void) async {
+        await withDiscardingTaskGroup { group in
+            group.addTask {
+                var pause = Duration.zero
+                while (try? await Task.sleep(for: pause, clock: .continuous)) != nil {
+                    pause = await self.caches.continuePurges() ? .milliseconds(100) : .seconds(1)
+                }
+            }
+            await self.measure(log: log)
+        }
+    }
+
+    private func measure(log: @Sendable (String) -> Void) async {
         var isFailing = false
         repeat {
             var memory: TierMemory?

@@ -22,6 +22,10 @@ import Foundation
 ///
 /// It makes the same changes as `holdfast tokens`, and they are in effect when it answers. Nobody can remove the client
 /// with which they are logged in, so an administrator who can log in always remains.
+///
+/// Only the answer to `create` contains the token; if it is lost, revoke the client and create it again. Streams and
+/// waits of a revoked client end within about a second. Commands and servers on one machine wait for each other, so no
+/// change is lost. If the server cannot write the file, the list has `"writable": false`.
 public final class TokenAPI: Sendable {
     private let file: AccessFile?
     private let limits: RequestLimits?

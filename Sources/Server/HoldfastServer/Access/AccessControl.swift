@@ -16,6 +16,11 @@ import Synchronization
 ///
 /// The page and the API ask it what the caller may do. Behind other authentication, without this middleware, the page is
 /// read-only and the API gives no locks.
+///
+/// A change is refused if `Sec-Fetch-Site` names another origin. Browsers send that header only over https and to
+/// localhost. Without it, a request with `Origin` needs the same host in `Host` or `X-Forwarded-Host`, or the header
+/// `X-Requested-With`. Without tokens, a request is treated as forwarded if it has `Forwarded`, `Via`, `X-Real-IP` or
+/// any `X-Forwarded-…`, or is HTTP/1.0 with `Connection: close`. A `Host` that is not local gets status 421.
 public struct AccessControl<Context: RequestContext>: RouterMiddleware {
     private let access: ServerAccess
     private let audit: AuditLog?

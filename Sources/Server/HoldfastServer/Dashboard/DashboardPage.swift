@@ -10,7 +10,7 @@ enum DashboardPage {
     /// The scripts; each uses those before it, and the last one starts the page.
     private static let scripts = [
         PackageResources.elements_js, PackageResources.server_js, PackageResources.drawings_js,
-        PackageResources.overview_js, PackageResources.locks_js, PackageResources.caches_js,
+        PackageResources.overview_js, PackageResources.locks_js, PackageResources.jobs_js, PackageResources.caches_js,
         PackageResources.profile_js, PackageResources.tokens_js, PackageResources.navigation_js,
     ]
 

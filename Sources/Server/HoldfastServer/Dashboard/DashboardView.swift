@@ -41,9 +41,9 @@ struct DashboardView {
             "period_s": StatusView.seconds(self.state.period),
             "complete": .bool(self.state.isComplete),
             "problem": .optional(self.state.problem),
-            "locks": .integer(Int64(overview.resources.count)),
-            "holders": .integer(Int64(overview.holders)),
-            "waiters": .integer(Int64(overview.waiters)),
+            "locks": .integer(Int64(overview.resources.count + self.state.omitted.locks)),
+            "holders": .integer(Int64(overview.holders + self.state.omitted.holders)),
+            "waiters": .integer(Int64(overview.waiters + self.state.omitted.waiters)),
             "oldest_wait_s": StatusView.seconds(overview.oldestWait),
             "acquired_per_s": self.state.rate.map { .decimal($0, places: 1) } ?? .null,
             "deadlocks": .array(overview.deadlocks.map { .string($0.description) }),
@@ -118,6 +118,7 @@ struct DashboardView {
                 report.caches.sorted { $0.key < $1.key }.map { name, statistics in
                     .object([
                         "name": .string(name),
+                        "coverage": Coverage(.complete).json,
                         "hit_ratio": .decimal(statistics.hitRatio, places: 4),
                         "reads": .integer(Int64(clamping: statistics.reads)),
                         "loads": .integer(Int64(clamping: statistics.loads)),

@@ -3,6 +3,7 @@
 #if Hummingbird
 import Holdfast
 import HoldfastCore
+import HoldfastViews
 public import Metrics
 
 extension LockDashboard {
@@ -37,14 +38,26 @@ struct StoreGauges: Sendable {
         // Other libraries do not say since when they hold a lock.
         let oldestBlocker = overview.blockers.lazy.compactMap { $0.holder.heldFor ?? $0.longestWait }.max()
         let figures = [
-            (LockNames.holders, Double(overview.holders)),
-            (LockNames.waiters, Double(overview.waiters)),
+            (LockNames.holders, Double(overview.holders + snapshot.omitted.holders)),
+            (LockNames.waiters, Double(overview.waiters + snapshot.omitted.waiters)),
             (LockNames.oldestWaitSeconds, overview.oldestWait?.inSeconds ?? 0),
             (LockNames.oldestBlockerSeconds, oldestBlocker?.inSeconds ?? 0),
         ]
         let isCurrent = snapshot.isComplete && snapshot.problem == nil && !isOverdue
         for (name, value) in figures {
             if isCurrent { self.gauge(name).record(value) } else { self.gauge(name).destroy() }
+        }
+    }
+
+    /// Records the verdict on health.
+    func record(_ verdict: HealthVerdict) {
+        for status in HealthVerdict.Status.allCases {
+            Gauge(label: LockNames.health, dimensions: [("status", "\(status)")], factory: self.factory)
+                .record(status == verdict.status ? 1 : 0)
+        }
+        for kind in HealthProblem.Kind.allCases {
+            Gauge(label: LockNames.healthProblems, dimensions: [("kind", kind.rawValue)], factory: self.factory)
+                .record(verdict.problems.count { $0.kind == kind })
         }
     }
 

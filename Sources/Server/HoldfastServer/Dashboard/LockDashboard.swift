@@ -9,6 +9,7 @@ import HoldfastCore
 import HoldfastHTTP
 import HoldfastSupport
 import HoldfastSystem
+import HoldfastViews
 public import Hummingbird
 import NIOCore
 import Synchronization
@@ -25,9 +26,27 @@ import Synchronization
 /// | `GET /locks` | the page; it needs nothing from other servers |
 /// | `GET /locks/state` | the state as JSON; `list`, `order`, `filter`, `prefix`, `limit` and `lock` select what it contains |
 /// | `GET /locks/events` | the same as server-sent events, at each read of the store |
+/// | `GET /locks/health` | the verdict on health, for which it acquires the lock `holdfast/health`, and the jobs |
 /// | `GET /locks/trends` | the state of the store and the numbers of holders and waiters in the last hour |
 /// | `GET /locks/profile` | a profile of this process, which is recorded for `duration` seconds; with keys only behind ``AccessControl`` |
 /// | `GET /locks/explain` | why a read of `key` in `cache` returns a value of this process or not, as text |
+///
+/// | query item | default | values |
+/// |---|---|---|
+/// | `list` | `holders` | `holders`, `waiters`, `blockers` (who keeps others waiting and does not wait) |
+/// | `order` | depends on the list | `name`, `time`, `waiters` |
+/// | `filter` | all | a substring of the name of a lock, a process or a label; `*` and `?` are wildcards |
+/// | `prefix` | all | the beginning of the names of the locks in `rows` and `groups` |
+/// | `limit` | 100 | the number of rows, at most 500 |
+/// | `lock` | none | a lock whose holders, waiters and changes the answer contains |
+/// | `duration` | 5 | the seconds of a profile, at most 30 |
+///
+/// - A `+` in a query is a space; write a plus sign as `%2B`. The page works behind a proxy that adds a path prefix.
+/// - The event stream has a comment after 3 s of silence, and ends with the event `denied` when the access ends. The
+///   page connects again every 2 s after an error, and after 8 s of silence. A gap in the trends is `null`.
+/// - A viewer with limited names gets figures of the visible locks alone, and so sees no deadlock through a hidden
+///   lock. It sees no alerts, and the `loads` of all caches together are 0. Changed rules apply within 2 s.
+/// - At most 400 viewers are served at the same time, half of them from one client.
 ///
 /// The page shows no values of caches. It does show names of locks, hosts and programs, so protect the routes
 /// with ``AccessControl`` or with the authentication of your application. With the path of a ``LockAPI``, operators can also
@@ -39,7 +58,7 @@ public final class LockDashboard: Sendable {
     package struct Server: Sendable {
         let store: String
         let api: String?
-        let hasCaches: Bool
+        let caches: CacheOperator?
         let hasTokens: Bool
 
         /// Describes a server.
@@ -47,14 +66,15 @@ public final class LockDashboard: Sendable {
         /// - Parameters:
         ///   - store: The name of the store, without a password.
         ///   - api: The path of the API below that of the page.
-        ///   - hasCaches: Whether the API has caches and their profiles.
+        ///   - caches: The shared caches that the API has.
         ///   - hasTokens: Whether the API has the clients of an access file.
-        package init(store: String, api: String?, hasCaches: Bool, hasTokens: Bool) {
-            (self.store, self.api, self.hasCaches, self.hasTokens) = (store, api, hasCaches, hasTokens)
+        package init(store: String, api: String?, caches: CacheOperator?, hasTokens: Bool) {
+            (self.store, self.api, self.caches, self.hasTokens) = (store, api, caches, hasTokens)
         }
     }
 
     let feed: SurveyFeed
+    let health: HealthFeed
     let caches: CacheService?
     let recordings = ConcurrencyLimiter(capacity: 8)
     private let server: Server
@@ -88,7 +108,7 @@ public final class LockDashboard: Sendable {
         api: String? = nil,
         alerts: CurrentAlerts? = nil
     ) {
-        let server = Server(store: locks.capabilities.name, api: api, hasCaches: false, hasTokens: false)
+        let server = Server(store: locks.capabilities.name, api: api, caches: nil, hasTokens: false)
         self.init(locks: locks, caches: caches, interval: interval, alerts: alerts, server: server)
     }
 
@@ -104,6 +124,10 @@ public final class LockDashboard: Sendable {
         self.alerts = alerts
         self.feed = SurveyFeed(locks: locks, interval: interval)
         self.caches = caches
+        var status: (@Sendable () async throws -> TierStatus)?
+        if let caches { status = { TierStatus(processes: [caches.reportForOperators()]) } }
+        if let shared = server.caches { status = { try await shared.status() } }
+        self.health = HealthFeed(of: self.feed, alerts: alerts, caches: status)
     }
 
     /// Returns the routes of the page and its data.
@@ -116,6 +140,9 @@ public final class LockDashboard: Sendable {
         routes.get("state") { request, _ in
             let query = try DashboardQuery(request)
             return Self.response(json: self.state(in: try await self.feed.latest(), for: query, caller: .current))
+        }
+        routes.get("health") { request, _ in
+            Self.response(json: try await self.health(for: DashboardQuery(request)).text)
         }
         routes.get("trends") { _, _ in
             let trends = self.feed.trends.withLock { $0 }
@@ -136,6 +163,19 @@ public final class LockDashboard: Sendable {
             headers: [.contentType: "application/json", .cacheControl: "no-store"],
             body: ResponseBody(byteBuffer: ByteBuffer(string: json))
         )
+    }
+
+    /// The verdict on what the caller may see, and the jobs whose names contain the filter.
+    private func health(for query: DashboardQuery) async -> JSONValue {
+        // A hidden tab asks once a minute.
+        await self.health.refresh(watchingFor: .seconds(75))
+        let seen = self.feed.last.visible(to: .current).visible(self.health.observations)
+        var members = HealthVerdict(seen).members + ["jobs": .null]
+        if case .seen(let all, let coverage)? = seen.jobs {
+            let jobs = all.filter { query.filter.isEmpty || $0.name.name.contains(query.filter) }
+            members["jobs"] = .object(JobView.summary(of: jobs, limit: query.limit) + ["coverage": coverage.json])
+        }
+        return .object(members)
     }
 
     /// Explains a key of a cache.
@@ -183,11 +223,13 @@ public final class LockDashboard: Sendable {
                 "sees_all": .bool(state.seesAll), "administers": .bool(client.allows(.administer)),
             ]),
             "server": .object([
-                "api": .optional(self.server.api), "caches": .bool(self.server.hasCaches),
+                "api": .optional(self.server.api), "caches": .bool(self.server.caches != nil),
                 "tokens": .bool(self.server.hasTokens), "alerts": .bool(self.alerts != nil),
-                "checks": .bool(check != nil),
+                "checks": .bool(check != nil), "jobs": .bool(self.feed.locks.keepsJobs),
             ]),
             "store": .object(store),
+            "coverage": state.coverageOfTotals.json,
+            "rows_coverage": state.coverage.json,
             "age_s": .decimal(state.age.inSeconds, places: 3),
         ]
     }

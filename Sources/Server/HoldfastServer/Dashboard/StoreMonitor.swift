@@ -4,6 +4,7 @@
 import Holdfast
 import HoldfastCore
 import HoldfastSystem
+import HoldfastViews
 package import Metrics
 import Synchronization
 
@@ -17,8 +18,7 @@ package final class StoreMonitor: Sendable {
         var isUp: Bool?
         /// When the present outage began, and the kinds of errors that were logged for it.
         var outage: (start: Int64, codes: Set<LockError.Code>)?
-        /// The number of requests for a read that were answered.
-        var reads = 0
+
         /// The number of checks in a row that succeeded.
         var successes = 0
         /// Why the last read failed although checks succeed, and whether the log says so.
@@ -27,10 +27,9 @@ package final class StoreMonitor: Sendable {
 
     /// The time between two checks.
     private static let interval: Duration = .seconds(3)
-    /// A check that takes longer counts as failed, whatever the timeout of the store.
-    private static let checkLimit: Duration = .seconds(6)
-    /// How long a scrape waits for a read.
-    private static let readLimit: Duration = .seconds(2)
+
+    /// How long processes report after a scrape, which is longer than the usual time between two.
+    private static let watchTime: Duration = .seconds(150)
     /// How long the trends repeat the last read; without viewers, only the alerts read the store, every 15 s.
     private static let readValidity: Duration = .seconds(20)
 
@@ -38,7 +37,7 @@ package final class StoreMonitor: Sendable {
     private let gauges: StoreGauges
     private let jobGauges: JobGauges
     private let state = Mutex(State())
-    private let requests = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    private let health: HealthFeed
 
     /// Creates a monitor.
     ///
@@ -47,7 +46,7 @@ package final class StoreMonitor: Sendable {
     ///   - store: The value of the dimension `store`.
     ///   - factory: The factory of the gauges.
     package init(of dashboard: LockDashboard, store: String, factory: any MetricsFactory) {
-        self.feed = dashboard.feed
+        (self.feed, self.health) = (dashboard.feed, dashboard.health)
         self.gauges = StoreGauges(store: store, factory: factory)
         self.jobGauges = JobGauges(store: store, factory: factory)
     }
@@ -58,41 +57,33 @@ package final class StoreMonitor: Sendable {
     ///   likewise when only reads fail.
     package func run(log: @escaping @Sendable (String) -> Void) async {
         await withDiscardingTaskGroup { group in
-            group.addTask {
-                for await _ in self.requests.stream {
-                    let successes = self.state.withLock { $0.successes }
-                    async let jobs = try? self.feed.jobs.latest()
-                    let problem = try? await self.feed.latest().problem
-                    _ = await jobs
-                    self.state.withLock { state in
-                        state.reads += 1
-                        // A read that fails just after an outage belongs to it.
-                        if min(successes, state.successes) > 1 { state.unreadable.problem = problem }
-                    }
-                }
-            }
+            group.addTask { await self.health.run() }
             repeat { await self.check(log: log) } while await Self.pause(Self.interval)
         }
     }
 
-    /// Brings the gauges up to date.
-    package func record() async {
-        let (reads, end) = (self.state.withLock { $0.reads }, BootTime.now + Self.readLimit.nanoseconds)
-        self.requests.continuation.yield()
-        while self.state.withLock({ $0.reads == reads || $0.isUp == nil }), BootTime.now < end {
-            guard await Self.pause(.milliseconds(10)) else { break }
+    /// Brings the gauges up to date; the verdict on health only for a scrape, because processes have to report for it.
+    package func record(isScrape: Bool = false) async {
+        let (successes, read) = (self.state.withLock { $0.successes }, self.feed.last.number)
+        await self.health.refresh(watchingFor: isScrape ? Self.watchTime : .zero)
+        if isScrape { self.gauges.record(HealthVerdict(self.health.observations)) }
+        self.state.withLock { [last = self.feed.last] state in
+            // A read that fails just after an outage belongs to it.
+            if min(successes, state.successes) > (last.number == read ? 5 : 1) {
+                state.unreadable.problem = last.problem
+            }
         }
         let (snapshot, isUp) = (self.feed.last, self.state.withLock { $0.isUp ?? false })
         // The read of a silent store has not failed yet, and a store that refuses writes can still be read.
-        let isOverdue = !isUp && snapshot.age > self.feed.interval + Self.readLimit
+        let isOverdue = !isUp && snapshot.age > self.feed.interval + HealthFeed.patience
         self.gauges.record(snapshot, isUp: isUp, isOverdue: isOverdue)
-        self.jobGauges.record(isOverdue ? [] : self.feed.jobs.last ?? [])
+        self.jobGauges.record(isOverdue ? [] : self.feed.jobs.last.value ?? [])
     }
 
     private func check(log: @escaping @Sendable (String) -> Void) async {
         let start = BootTime.now
         var problem: LockError?
-        do { try await self.feed.locks.probe(within: Self.checkLimit) } catch {
+        do { try await self.feed.locks.probe(within: Observations.timeout) } catch {
             problem = error as? LockError ?? LockError(.storeUnavailable, "\(error)")
         }
         guard !Task.isCancelled else { return }

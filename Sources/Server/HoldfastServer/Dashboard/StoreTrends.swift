@@ -49,8 +49,8 @@ struct StoreTrends: Sendable {
                 return
             }
             guard snapshot.isComplete else { return }
-            step.holders = max(step.holders ?? 0, snapshot.overview.holders)
-            step.waiters = max(step.waiters ?? 0, snapshot.overview.waiters)
+            step.holders = max(step.holders ?? 0, snapshot.overview.holders + snapshot.omitted.holders)
+            step.waiters = max(step.waiters ?? 0, snapshot.overview.waiters + snapshot.omitted.waiters)
             step.oldestWait = max(step.oldestWait ?? .zero, snapshot.overview.oldestWait ?? .zero)
         }
     }

@@ -3,6 +3,7 @@
 #if Hummingbird
 import Holdfast
 import HoldfastCore
+import HoldfastSupport
 import HoldfastSystem
 import HoldfastViews
 import Synchronization
@@ -18,6 +19,8 @@ final class SurveyFeed: Sendable {
         var number = 0
         /// The locks; those of the last successful read if the store does not answer.
         var overview = LockOverview([])
+        /// The locks above the limit; changes are not followed while there are any.
+        var omitted = SurveyReader.Omitted()
         var history = LockHistory()
         /// The time of day of the last successful read.
         var clock = ""
@@ -34,6 +37,10 @@ final class SurveyFeed: Sendable {
 
         /// The time since ``readAt``.
         var age: Duration { .nanoseconds(BootTime.now - self.readAt) }
+        /// Whether the totals, blockers and deadlocks are those of all locks.
+        var coverage: Coverage {
+            Coverage(self.isComplete && self.omitted.waiters == 0 ? .complete : .partial, age: self.age)
+        }
     }
 
     private struct State {
@@ -52,19 +59,22 @@ final class SurveyFeed: Sendable {
 
     let locks: LockService
     /// The schedules of the same store.
-    let jobs: JobFeed
+    let jobs: ObservationFeed<[JobStatus]>
+    /// The number of locks that are kept, each of which takes about 2 kB.
+    private let limit: Int
     private let reader: SurveyReader
     private let empty = Snapshot()
+    private let searches = ConcurrencyLimiter(capacity: 4)
     /// The time between two reads.
     let interval: Duration
     /// What the reads and the checks of the store have shown in the last hour.
     let trends = Mutex(StoreTrends())
     private let state = Mutex(State())
 
-    init(locks: LockService, interval: Duration) {
-        self.locks = locks
-        self.jobs = JobFeed(locks: locks, interval: interval)
-        self.reader = SurveyReader(locks)
+    init(locks: LockService, interval: Duration, limit: Int = 100_000) {
+        (self.locks, self.limit) = (locks, limit)
+        self.jobs = ObservationFeed(every: interval) { try await locks.jobs() }
+        self.reader = SurveyReader(locks.survey(), limit: limit)
         self.interval = interval
     }
 
@@ -98,6 +108,28 @@ final class SurveyFeed: Sendable {
         }
     }
 
+    /// The locks as ``latest(acceptingPart:)`` returns them; above the limit, a new read of those that match a pattern.
+    func latest(matching pattern: ResourcePattern) async throws -> Snapshot {
+        var snapshot = try await self.latest()
+        guard snapshot.omitted.locks > 0, pattern != .all else { return snapshot }
+        let slot = try self.searches.take(for: pattern.description)
+        defer { slot.release() }
+        let reading = try await SurveyReader(self.locks.survey(pattern), limit: self.limit).read(inParts: false)
+        (snapshot.overview, snapshot.omitted, snapshot.readAt) = (
+            LockOverview(reading.found), reading.omitted, BootTime.now
+        )
+        return snapshot
+    }
+
+    /// The same; above the limit, a new read of one lock if that was left out.
+    func latest(including lock: Resource) async throws -> Snapshot {
+        var snapshot = try await self.latest()
+        guard snapshot.omitted.locks > 0, snapshot.overview.statuses[lock] == nil else { return snapshot }
+        snapshot.overview = LockOverview([try await self.locks.status(of: lock)])
+        (snapshot.omitted, snapshot.readAt) = (SurveyReader.Omitted(), BootTime.now)
+        return snapshot
+    }
+
     /// Reads the store, or goes on with the first read of it.
     ///
     /// Only one viewer does so at a time, so the changes are found without holding up the others.
@@ -109,11 +141,15 @@ final class SurveyFeed: Sendable {
         do {
             let reading = try await self.reader.read(inParts: !snapshot.isComplete)
             let start = BootTime.now - reading.duration
-            snapshot.overview = LockOverview(reading.found)
+            (snapshot.overview, snapshot.omitted) = (LockOverview(reading.found), reading.omitted)
             (snapshot.clock, snapshot.isComplete, snapshot.problem) = (WallClock.timeOfDay, reading.isComplete, nil)
             if reading.isComplete {
                 snapshot.readAt = BootTime.now
-                snapshot.history.add(snapshot.overview, at: snapshot.readAt, clock: snapshot.clock)
+                if reading.omitted.locks == 0 {
+                    snapshot.history.add(snapshot.overview, at: snapshot.readAt, clock: snapshot.clock)
+                } else {
+                    snapshot.history = LockHistory()
+                }
             }
             (duration, total) = (reading.duration, BootTime.now - start)
         } catch let error as LockError {
@@ -132,51 +168,6 @@ final class SurveyFeed: Sendable {
         self.state.withLock { $0 = next }
         self.trends.withLock { $0.add(snapshot, at: BootTime.now) }
         return snapshot
-    }
-}
-
-/// Reads all locks of a store, on request in several parts.
-private actor SurveyReader {
-    /// What was found so far.
-    struct Reading: Sendable {
-        var found: [ResourceStatus] = []
-        var isComplete = false
-        /// The time since the beginning in nanoseconds.
-        var duration: Int64 = 0
-    }
-
-    /// How long the first part takes.
-    ///
-    /// The parts grow, because all locks found so far are sorted for each.
-    private static let firstPart: Int64 = 50_000_000
-
-    private let locks: LockService
-    /// The rest of a read that is not complete, and when it began.
-    private var rest: (locks: Survey.Iterator, start: Int64)?
-    private var reading = Reading()
-
-    init(_ locks: LockService) { self.locks = locks }
-
-    /// Reads the locks, or the next part of them.
-    ///
-    /// - Throws: `LockError` if the store does not answer, and `CancellationError`; the next call begins anew.
-    func read(inParts isPart: Bool) async throws -> Reading {
-        var (rest, reading) = (
-            self.rest ?? (locks: self.locks.survey().makeAsyncIterator(), start: BootTime.now), self.reading
-        )
-        (self.rest, self.reading) = (nil, Reading())
-        let end = isPart ? BootTime.now + max(Self.firstPart, BootTime.now - rest.start) : .max
-        while !reading.isComplete, BootTime.now < end {
-            if let status = try await rest.locks.next() {
-                // The checks of the store would show as events and as holders.
-                if status.resource != LockService.probeResource { reading.found.append(status) }
-            } else {
-                reading.isComplete = true
-            }
-        }
-        reading.duration = BootTime.now - rest.start
-        if !reading.isComplete { (self.rest, self.reading) = (rest, reading) }
-        return reading
     }
 }
 #endif

@@ -6,6 +6,7 @@ import HoldfastAccess
 import HoldfastAlerts
 import HoldfastCache
 import HoldfastCore
+import HoldfastSupport
 import HoldfastViews
 
 /// The part of a read of the store that one client may see.
@@ -36,6 +37,18 @@ struct VisibleState: Sendable {
     var period: Duration { self.snapshot.period }
     /// Whether all locks were read.
     var isComplete: Bool { self.snapshot.isComplete }
+    /// Whether the store has more locks than are kept.
+    var isTruncated: Bool { self.snapshot.omitted.locks > 0 }
+
+    /// What the totals of ``overview`` lack; nothing is known of it for a client with patterns.
+    var omitted: SurveyReader.Omitted { self.seesAll ? self.snapshot.omitted : SurveyReader.Omitted() }
+
+    /// Whether ``resources`` are all locks that the client may see.
+    var coverage: Coverage { Coverage(self.isComplete && !self.isTruncated ? .complete : .partial, age: self.age) }
+
+    /// Whether the totals are complete with what was ``omitted``.
+    var coverageOfTotals: Coverage { self.seesAll ? self.snapshot.coverage : self.coverage }
+
     /// Why the last read failed; without the message of the store if that could name a hidden lock.
     var problem: String? { self.snapshot.problem.map { self.seesAll ? $0 : "the locks cannot be read" } }
 
@@ -60,6 +73,9 @@ struct VisibleState: Sendable {
     func why(_ lock: Resource) -> [String] {
         guard self.shows(lock) else { return ["you may not see this lock"] }
         let chain = self.chain(from: lock)
+        if chain.isEmpty, self.isTruncated {
+            return ["the store has too many locks to show this one; use holdfast why"]
+        }
         guard !chain.isEmpty || self.isComplete && self.problem == nil else {
             return ["the state of this lock is not known until the store has been read"]
         }
@@ -99,6 +115,51 @@ struct VisibleState: Sendable {
 
     /// The alerts that fire now; none unless the client may see all, because they are about all locks and caches.
     func firing(of alerts: CurrentAlerts) -> [Alert] { self.seesAll ? alerts.firing : [] }
+
+    // MARK: - Health
+
+    /// The observations without what names a hidden lock, job or cache; messages of servers can do so.
+    func visible(_ all: Observations) -> Observations {
+        guard !self.seesAll else { return all }
+        var seen = Observations()
+        seen.store = Self.narrowed(all.store) { _ in }
+        if self.seesSome(\.locks) {
+            seen.locks = Self.narrowed(all.locks) { $0 = self.overview }
+            seen.jobs = Self.narrowed(all.jobs) { $0.removeAll { !self.shows($0.name) } }
+        }
+        guard self.seesSome(\.caches) else { return seen }
+        seen.caches = Self.narrowed(all.caches) { tier in
+            (tier.processes, tier.silent) = (
+                tier.processes.compactMap(self.narrowed), tier.silent.compactMap(self.narrowed)
+            )
+            (tier.failure, tier.busFailure) = (
+                tier.failure.map { _ in Self.hidden }, tier.busFailure.map { _ in Self.hidden }
+            )
+            tier.refusals = tier.refusals.prefix(1).map { _ in Self.hidden }
+        }
+        return seen
+    }
+
+    private static let hidden = "a viewer of all names sees the reason"
+
+    private static func narrowed<Value>(_ part: Observed<Value>?, by narrow: (inout Value) -> Void) -> Observed<Value>?
+    {
+        switch part {
+        case .failed: return .failed(Self.hidden)
+        case .refused: return .refused(Self.hidden)
+        case .seen(var value, let coverage):
+            narrow(&value)
+            return .seen(value, coverage)
+        case .pending, nil: return part
+        }
+    }
+
+    private func narrowed(_ process: ProcessReport) -> ProcessReport? {
+        var process = process
+        process.caches.removeAll { !self.client.allows(.seeNames, cache: $0.name) }
+        process.incidents = process.incidents?.filter { (try? Resource($0.value)).map(self.shows) ?? false }
+        return process.caches.isEmpty ? nil : process
+    }
 }
 
 extension SurveyFeed.Snapshot {

@@ -14,17 +14,10 @@ const explanation = new Source(() => (state.server.caches ? api : withQuery)(sta
 let shownValue = null;
 
 const knownCaches = () => (state.server.caches ? cacheList.data : state.caches)?.caches ?? [];
-// Sentences about what does not work.
-function cacheConcerns() {
-  const [own, shared, letters] = [state.caches ?? {}, cacheList.data, sum(knownCaches(), cache => cache.dead_letters)];
-  return [own.tier && own.tier !== 'closed' && 'the shared tier does not respond', own.fallen_back && 'the secondary tier is in use',
-    own.listening === false && 'messages of other processes do not arrive',
-    own.locks && own.locks !== 'closed' && 'values are loaded without locks',
-    cacheList.problem && 'the caches cannot be read', ...shared?.problems ?? [],
-    ...(shared?.processes ?? []).filter(process => process.failing.length).slice(0, 5)
-      .map(process => `${process.name} has a problem with: ${process.failing.join(', ')}`),
-    letters > 0 && counted(letters, 'dead letter')].filter(Boolean);
-}
+// A server that tells only names also counts removed and expired keys.
+const storedEntries = tier => covered(tier.bytes == null ? `${counted(tier.entries, 'key')}, with removed ones` : counted(tier.entries, 'entry', 'entries'), tier.coverage);
+const storedBytes = tier => tier.bytes == null ? '–' : covered(bytes(tier.bytes), tier.coverage);
+const freedText = ({ entries, done, problem }) => [`${counted(entries, 'entry', 'entries')} freed${done ? '' : ' so far'}`, problem].filter(Boolean).join('; ');
 
 const cacheLink = cache => [link(cache.name, { view: 'caches', cache: cache.name }),
   cache.dead_letters > 0 && badge(counted(cache.dead_letters, 'dead letter'), 'bad')];
@@ -43,24 +36,25 @@ function busiestCaches() {
   return card('Busiest caches', element('div', content, { className: cacheList.data && cacheList.isOld ? 'is-old' : '' }), link('All caches', { view: 'caches' }));
 }
 
-function allCaches({ caches, tier, processes, collecting }) {
-  const total = name => sum(caches, cache => cache[name]), concerns = cacheConcerns().filter(text => !text.endsWith('cannot be read'));
-  const atLeast = tier?.count?.complete === false ? '≥ ' : '';
+function allCaches({ caches, tier, processes, coverage, problems = [] }) {
+  const total = name => sum(caches, cache => cache[name]);
+  const concerns = (health.data?.problems ?? []).filter(({ status, subject }) => status !== 'unknown' && ['tier', 'cache', 'process'].includes(subject.type));
   const extra = !tier ? [['Capacity used', cache => percent(cache.capacity ? cache.weight / cache.capacity : null), 'number']]
-    : [['In the tier', cache => cache.tier ? [atLeast + count(cache.tier.entries), element('small', bytes(cache.tier.bytes))]
+    : [['In the tier', cache => cache.tier ? [storedEntries(cache.tier), element('small', [storedBytes(cache.tier), remark(cache.tier.coverage)])]
       : cache.shared ? '–' : 'local', 'number'], countColumn('Processes', 'process_count')];
-  return [concerns.length > 0 && message('warn', 'Needs attention', concerns),
+  return [concerns.length > 0 && message('warn', 'Needs attention', concerns.map(problemLine)),
+    problems.length > 0 && message('', 'Figures are missing', problems),
     box('figures', [
       figure('Hit ratio', percent(total('reads') ? sum(caches, cache => cache.hit_ratio * cache.reads) / total('reads') : null),
         `of ${counted(total('reads'), 'read')}`),
-      figure('Loads', count(total('loads')), `${count(total('load_failures'))} failed`),
-      figure('In memory', bytes(total('bytes')), counted(total('entries'), 'entry', 'entries')),
+      figure('Loads', covered(count(total('loads')), coverage), `${count(total('load_failures'))} failed`),
+      figure('In memory', covered(bytes(total('bytes')), coverage), `estimated, ${counted(total('entries'), 'entry', 'entries')}`),
       tier && figure(`Tier: ${tier.name}`, bytes(tier.used_bytes), tier.maximum_bytes ? `of ${bytes(tier.maximum_bytes)}` : 'of the whole server')]),
     card(tier ? 'Caches' : 'Caches of this process', [
       tableOr('No caches.', [['Cache', cacheLink], ...figureColumns, ...extra], caches, byName),
-      note(collecting ? 'Some processes may not have reported yet.' : 'Counters begin when a process starts.')]),
+      note(coverage?.kind === 'partial' ? 'Some processes may not have reported.' : 'Counters begin when a process starts.')]),
     processes?.length > 0 && card('Processes', table([['Process', process => process.name],
-      ['State', process => process.failing.length ? badge(process.failing.join(', '), 'bad') : badge('working', 'good')],
+      ['State', process => process.failing.length ? badge(process.failing.join(', '), 'bad') : badge(process.age_s > 5 ? 'late' : 'answers', process.age_s > 5 ? 'warn' : '')],
       ['Reported', process => duration(process.age_s) + ' ago', 'number']], processes, process => ({ kind: process.id })))];
 }
 
@@ -107,11 +101,11 @@ function invalidate(cache, scope) {
   confirmation.oninput = ({ target }) => target.setCustomValidity(target.value === cache ? '' : 'This is not the name of the cache.');
   confirmChange({
     title: scope === 'all' ? `Invalidate all of '${cache}'?` : `Invalidate a ${scope} of '${cache}'?`,
-    text: `All processes load ${scope === 'all' ? 'every value' : `the values with this ${scope}`} again. This cannot be undone.`,
+    text: `All processes load ${scope === 'all' ? 'every value' : `the values with this ${scope}`} again${scope === 'all' ? ', and the tier frees their memory' : ''}. This cannot be undone.`,
     fields: [scope === 'all' ? confirmation : field(scope === 'tag' ? 'Tag' : 'Prefix of the keys', scope, { maxLength: 1024 }), reasonField()],
     action: 'Invalidate',
     perform: values => changeCache('invalidate', { cache, reason: values.reason, [scope]: values[scope] ?? true },
-      () => `Invalidated ${scope === 'all' ? 'all' : `the ${scope} '${values[scope]}'`} of '${cache}'`),
+      ({ freed }) => `Invalidated ${scope === 'all' ? 'all' : `the ${scope} '${values[scope]}'`} of '${cache}'${freed ? `: ${freedText(freed)}` : ''}`),
   });
 }
 function removeKey(cache, key) {
@@ -138,22 +132,23 @@ function oneCache(cache) {
       cache.processes, process => ({ kind: process.id }))),
     box('pair', [
       card('Hot keys', tableOr('No keys are known yet.', [['Key', keyName], ['', hot => meter(hot.share, cache.hot_keys[0].share), 'wide'],
-        ['Share', hot => percent(hot.share), 'number']], cache.hot_keys, byKey)),
+        ['Share', hot => percent(hot.share), 'number']], cache.hot_keys, byKey), quiet('from a sample of the reads')),
       card('Dead letters', tableOr('No write has been given up.', [['Key', keyName], ['Error', letter => letter.error],
         ['Process', letter => letter.process]], cache.recent_dead_letters, byKey))])];
   return [
+    cache.freed?.done === false && message(cache.freed.problem ? 'warn' : '', 'Freeing the memory of invalid entries', freedText(cache.freed)),
     cache.shared && box('controls', [button('Measure the tier', () => { tierSizes.refresh(); go({ sizes: '1' }); }), cache.may.operate && [
       button('Invalidate a tag…', () => invalidate(cache.name, 'tag')), button('Invalidate a prefix…', () => invalidate(cache.name, 'prefix')),
       button('Invalidate all…', () => invalidate(cache.name, 'all'), { className: 'bad' })]]),
     box('figures', [
       figure('Hit ratio', percent(hitRatio(cache)), `in memory, of ${counted(cache.reads, 'read')}`),
-      figure('Loads', count(cache.loads), `${count(cache.load_failures)} failed`),
-      figure('In memory', bytes(cache.bytes), counted(cache.entries, 'entry', 'entries')),
-      cache.tier && figure('In the tier', bytes(cache.tier.bytes), counted(cache.tier.entries, 'entry', 'entries')),
+      figure('Loads', covered(count(cache.loads), cache.coverage), `${count(cache.load_failures)} failed`),
+      figure('In memory', covered(bytes(cache.bytes), cache.coverage), `estimated, ${counted(cache.entries, 'entry', 'entries')}`),
+      cache.tier && figure('In the tier', storedBytes(cache.tier), [storedEntries(cache.tier), remark(cache.tier.coverage)]),
       figure('Dead letters', count(cache.dead_letters), cache.pending_writes != null && `${count(cache.pending_writes)} writes pending`,
         cache.dead_letters ? 'bad' : '')]),
     cache.shared && query.get('sizes') && tierSizes.show('The sizes', sizes =>
-      memoryCards([sizes], 'Tier by key group', sizes.complete ? '' : ` in the first ${count(sizes.entries)} entries`)),
+      memoryCards([sizes], 'Tier by key group', ` in ${counted(sizes.entries, 'entry', 'entries')}${remark(sizes.coverage)}`)),
     shared];
 }
 

@@ -66,6 +66,11 @@ const percent = share => share == null ? '–' : (100 * share).toFixed(1) + ' %'
 const timeOfDay = time => new Date(time).toLocaleTimeString('en-GB');
 const timeZone = () => new Date().toLocaleTimeString('en-GB', { timeZoneName: 'short' }).split(' ').at(-1);
 const sum = (items, figure) => items.reduce((total, item) => total + (figure(item) ?? 0), 0);
+// A figure as its `coverage` allows, and what to say beside it unless it is complete and recent.
+const covered = (text, coverage) => coverage?.kind === 'partial' ? `≥ ${text}` : text;
+const remark = coverage => [{ partial: 'counted so far', sampled: 'from a sample' }[coverage?.kind],
+  coverage?.age_s > 5 && `${duration(Math.round(coverage.age_s))} ago`].filter(Boolean).map(text => ` · ${text}`).join('');
+
 function duration(seconds) {
   if (seconds == null) return '–';
   if (seconds > 0 && seconds < 0.001) return Math.round(seconds * 1e6) + ' µs';
@@ -88,6 +93,7 @@ const icons = {
   brand: 'M12 2.5a2.5 2.5 0 1 0 0 5a2.5 2.5 0 0 0 0-5zM12 7.5V21M8 11h8M4 14c0 4 4 7 8 7s8-3 8-7M2.5 16L4 14l2.5 1M21.5 16L20 14l-2.5 1',
   overview: 'M3 13h4l3-8l4 14l3-6h4',
   locks: 'M5 11h14v10H5zM8 11V7a4 4 0 0 1 8 0v4M12 15v2',
+  jobs: 'M4 6h16v15H4zM4 11h16M8 3v5M16 3v5',
   caches: 'M12 3l9 5l-9 5l-9-5zM3 12.5l9 5l9-5M3 17l9 5l9-5',
   profile: 'M4 20V11M9.5 20V4M15 20v-7M20.5 20V8',
   tokens: 'M8 12a4 4 0 1 0 0 8a4 4 0 0 0 0-8zM11 13l9-9M17 7l3 3M14 10l2 2',

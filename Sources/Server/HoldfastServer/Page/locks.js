@@ -28,8 +28,8 @@ function lockName(row) {
 
 // Without a successful read, no locks does not mean that all are free.
 const lockFigures = () => state.read_at && [
-  figure('Holders', count(state.holders), `of ${counted(state.locks, 'lock')}`),
-  figure('Waiters', count(state.waiters), counted(state.deadlocks.length, 'deadlock'), state.deadlocks.length ? 'bad' : ''),
+  figure('Holders', covered(count(state.holders), state.coverage), `of ${counted(state.locks, 'lock')}${remark(state.coverage)}`),
+  figure('Waiters', covered(count(state.waiters), state.coverage), counted(state.deadlocks.length, 'deadlock'), state.deadlocks.length ? 'bad' : ''),
   figure('Longest wait', duration(state.oldest_wait_s), 'of those who wait now'),
   figure('Acquired per second', count(state.acquired_per_s), 'as far as reads see it')];
 
@@ -43,7 +43,7 @@ function groupList() {
   const to = (content, prefix) => link(content, { ...Object.fromEntries(query), prefix, lock: '' });
   const groups = shownQuery !== askedQuery ? [] : state.groups.toSorted((a, b) => a.prefix < b.prefix ? -1 : 1).map(group => {
     const waiting = group.waiters > 0 && badge(`${count(group.waiters)} waiting`, 'warn');
-    return Object.assign(to([element('span', group.prefix.slice(prefix.length)), waiting, badge(count(group.locks))], group.prefix),
+    return Object.assign(to([element('span', group.prefix.slice(prefix.length)), waiting, badge(covered(count(group.locks), state.rows_coverage))], group.prefix),
       { title: `${group.prefix}: ${counted(group.locks, 'lock')}`, kind: group.prefix });
   });
   const parent = prefix.replace(/[^/:]*[/:]?$/, '');
@@ -114,7 +114,9 @@ views.locks = {
     fill('groups', isKnown && groupList());
     fill('rows', isKnown && state.rows.length > 0 && table([['Lock', lockName], ...lockColumns[state.list]], state.rows,
       row => ({ ...lockRow(row), ariaSelected: String(row.resource === name) })));
-    fill('more', isKnown && state.complete && (state.rows.length < state.matching
+    fill('more', isKnown && state.complete && (state.rows_coverage.kind !== 'complete'
+      ? 'The store has over 100,000 locks. Lists, groups and the filter cover a part of them, and those with waiters; holdfast ls lists all.'
+      : state.rows.length < state.matching
       ? [`${state.rows.length} of ${count(state.matching)} are shown`, state.rows.length < 500 && button('Show more', () => go({ limit: 500 }))]
       : !state.rows.length && `No ${state.list}${query.get('filter') || query.get('prefix') ? ' match' : ''}`));
     drawDrawer('lock', name, () => lockDetails(name, state.lock));

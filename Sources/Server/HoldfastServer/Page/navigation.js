@@ -50,7 +50,7 @@ function drawFrame(name) {
   const cache = name === 'caches' && cacheName();
   fill('title', cache ? [link('Caches', { view: name }), quiet(' / '), cache] : views[name].title);
   // A tab in the background shows trouble too.
-  const trouble = tone === 'bad' ? status : state?.deadlocks.length ? 'deadlock' : state?.alerts.length ? 'alert' : '';
+  const trouble = tone === 'bad' ? status : health.problem ? 'no answer' : (health.data?.status ?? '').replace('well', '');
   document.title = `${trouble && `(${trouble}) `}${cache || views[name].title} · Holdfast`;
   fill('views', Object.entries(views).filter(([, view]) => !view.isOffered || state && view.isOffered()).map(([view, { title }]) =>
     Object.assign(link([icon(view), title], { view }), { kind: view, ariaCurrent: view === name ? 'page' : null })));
@@ -68,6 +68,7 @@ function draw() {
   fill('problems', [outageMessage(), !isOffered && message('warn', 'This section is not available', 'This server does not have it, or your role may not use it.')]);
   for (const other in views) byId(`${other}-view`).hidden = other !== name || !isOffered || !state;
   if (!state) return Object.values(views).forEach(view => view.draw());
+  health.poll();
   if (!isOffered) return;
   for (const source of view.sources?.() ?? []) if (source) source.poll();
   view.draw();
@@ -84,6 +85,7 @@ addEventListener('click', event => {
 });
 addEventListener('popstate', () => { closeDialog(); follow(); });
 addEventListener('resize', draw);
+addEventListener('visibilitychange', () => { connect(); draw(); });
 addEventListener('keydown', event => {
   if (byId('dialog').open) return;
   if (event.key === 'Escape' && (query.get('lock') || query.get('key'))) closeDrawer();

@@ -177,6 +177,7 @@ paths:
       operationId: list
       tags: [state]
       summary: List locks that are held or waited for, by name.
+      description: If over 100,000 locks match `pattern`, the pages have a part of them, and `coverage` says so.
       parameters:
         - $ref: "#/components/parameters/Pattern"
         - name: after
@@ -197,6 +198,7 @@ paths:
                 properties:
                   locks: { type: array, items: { $ref: "#/components/schemas/Lock" } }
                   next: { type: [string, "null"], description: Where the next page begins. }
+                  coverage: { $ref: "#/components/schemas/Coverage" }
         default: { $ref: "#/components/responses/Problem" }
   /locks/why:
     get:
@@ -254,6 +256,7 @@ paths:
                 required: [jobs]
                 properties:
                   jobs: { type: array, items: { $ref: "#/components/schemas/Job" } }
+                  coverage: { $ref: "#/components/schemas/Coverage" }
         default: { $ref: "#/components/responses/Problem" }
   /events:
     get:
@@ -303,7 +306,7 @@ paths:
       operationId: cacheSizes
       tags: [caches]
       summary: Measure the bytes of a cache in the tier by key group.
-      description: At most 10,000 entries are measured.
+      description: The figures are those of the measured entries; of a large cache they are a sample.
       parameters:
         - $ref: "#/components/parameters/Cache"
       responses:
@@ -372,7 +375,7 @@ paths:
       operationId: invalidateCache
       tags: [caches]
       summary: Invalidate a tag, a prefix or all entries of a cache.
-      description: Needs the permission to operate.
+      description: Needs the permission to operate. After `all`, the server frees their memory; `/caches/show` has the progress.
       requestBody:
         required: true
         content: { application/json: { schema: { $ref: "#/components/schemas/Invalidate" } } }
@@ -753,7 +756,17 @@ components:
       type: object
       required: [generation]
       properties:
+        freed: { $ref: "#/components/schemas/Freed" }
         generation: { type: string, pattern: "^[0-9]+$" }
+    Coverage:
+      type: object
+      description: What the figures beside it were made from. A sample is spread over the whole; partial sums are lower bounds.
+      required: [kind, age_s]
+      properties: { kind: { enum: [complete, sampled, partial] }, age_s: { type: number } }
+    Freed:
+      type: [object, "null"]
+      description: How far this server has freed the memory of a cache since all of it was invalidated.
+      properties: { entries: { type: integer }, done: { type: boolean }, problem: { type: [string, "null"] } }
     Figures:
       type: object
       description: Counters since each process started; `entries` and `bytes` are those in the memory of processes.
@@ -768,6 +781,7 @@ components:
         stale: { type: integer }
         loads: { type: integer }
         load_failures: { type: integer }
+        load_ms: { type: integer }
         tier_hits: { type: integer }
         tier_misses: { type: integer }
         tier_failures: { type: integer }
@@ -785,8 +799,14 @@ components:
         shared: { type: boolean }
         tier:
           type: [object, "null"]
-          description: What the tier has of the cache, if it can count.
-          properties: { entries: { type: integer }, bytes: { type: integer } }
+          description: What the tier has of the cache, if it can count. NATS and Hazelcast tell no bytes, and also count removed keys.
+          properties:
+            entries: { type: integer }
+            bytes: { type: [integer, "null"] }
+            coverage: { $ref: "#/components/schemas/Coverage" }
+        coverage: { $ref: "#/components/schemas/Coverage" }
+        hot_keys_coverage: { $ref: "#/components/schemas/Coverage" }
+        freed: { $ref: "#/components/schemas/Freed" }
         process_count: { type: integer }
         may: { type: object, properties: { see_values: { type: boolean }, operate: { type: boolean } } }
         processes:
@@ -814,6 +834,7 @@ components:
               type: [object, "null"]
               description: The count of the tier's entries. Until it is complete, its numbers are lower bounds.
               properties: { complete: { type: boolean }, age_s: { type: [number, "null"] } }
+        coverage: { $ref: "#/components/schemas/Coverage" }
         collecting: { type: boolean, description: Whether processes may not have answered yet. }
         problems: { type: array, items: { type: string }, description: Empty unless you may see all names. }
         processes:
@@ -835,6 +856,7 @@ components:
         cache: { type: string }
         entries: { type: integer }
         bytes: { type: integer }
+        coverage: { $ref: "#/components/schemas/Coverage" }
         complete: { type: boolean, description: Whether all entries were measured. }
         groups:
           type: array
@@ -856,6 +878,7 @@ components:
       type: object
       required: [entries, next]
       properties:
+        coverage: { $ref: "#/components/schemas/Coverage" }
         entries: { type: array, items: { $ref: "#/components/schemas/Entry" } }
         next: { type: [string, "null"] }
     Explanation:

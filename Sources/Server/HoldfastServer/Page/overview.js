@@ -2,6 +2,9 @@
 // The overview: whether all is well, and what happened in the last hour.
 
 const trends = new Source(() => 'trends', 5);
+// The title of a hidden tab shows trouble too.
+const health = Object.assign(new Source(() =>
+  withQuery('health', currentView() === 'jobs' ? { limit: 500, filter: query.get('job') } : { limit: 1 }), 1), { hiddenSeconds: 30 });
 const ranges = { 5: '5 min', 15: '15 min', 60: '1 hour' };
 
 // What is wrong with the store or the way to it; every section shows that.
@@ -12,29 +15,35 @@ function outageMessage() {
   return state.store.problem != null && message('bad', 'The store grants no locks', state.store.problem);
 }
 
-// "All is well" needs a complete and current read of all that the overview shows.
+function problemLine({ status, summary, next_step, subject: { type, name } }) {
+  const view = { store: 'locks', lock: 'locks', job: 'jobs' }[type] ?? 'caches';
+  const text = views[view].isOffered() ? link(summary, { view, [type]: type !== 'process' && name }) : summary;
+  const step = next_step.split('`').map((part, i) => i % 2 ? element('code', part) : part);
+  return element('span', [badge(status, { critical: 'bad', warning: 'warn' }[status]), ' ', text, element('small', ['Next: ', step])], { className: 'problem' });
+}
+
+// The server judges. The page only withholds a verdict that is not current.
 function verdict() {
-  if (outageMessage()) return null;
   if (isPaused) return message('', 'Paused', `This is the state of ${timeOfDay(readAt)}.`);
-  const alerts = state.alert_details, { deadlocks } = state;
-  const concerns = [deadlocks.length > 0 && counted(deadlocks.length, 'deadlock'),
-    alerts.length > 0 && counted(alerts.length, 'alert'), ...cacheConcerns()].filter(Boolean);
-  const isBad = deadlocks.length || alerts.some(alert => alert.severity === 'critical');
-  if (concerns.length) return message(isBad ? 'bad' : 'warn', 'Needs attention', concerns.join(' · '));
-  const isRead = state.complete && Date.now() - readAt <= longestPeriod(state);
-  if (!isRead || sharesCaches() && cacheList.isOld) return message('', 'Reading…', 'Not all has been read yet.');
+  const { status, problems, problems_left_out } = !health.isOld && health.data || {};
+  if (['warning', 'critical'].includes(status)) return message(status === 'critical' ? 'bad' : 'warn', 'Needs attention',
+    [problems.map(problemLine), problems_left_out > 0 && `and ${count(problems_left_out)} more of these kinds`]);
+  if (interruption || outageMessage()) return null;
+  if (status !== 'well') return message('', health.problem || problems?.some(problem => problem.kind !== 'checking')
+    ? 'The health is unknown' : 'Reading…', problems?.map(problemLine) ?? health.problem);
   return state.viewer.sees_all
-    ? message('good', 'All is well', `The store answers, and there is no deadlock${state.server.alerts ? ' and no alert' : ''}.`)
+    ? message('good', 'All is well', 'The store grants locks, and no lock, job, cache or process on this page has a problem.')
     : message('good', 'All is well with the names that you may see', 'Alerts and the trends of locks concern all names, and are left out.');
 }
 
 function storeFigures() {
   const { store, viewer } = state;
-  const [health, tone] = state.problem ? ['No answer', 'bad'] : interruption ? ['Not known', 'warn']
+  const [word, tone] = state.problem ? ['No answer', 'bad'] : interruption ? ['Not known', 'warn']
     : store.problem != null ? ['Grants no locks', 'bad'] : ['Up', 'good'];
   return box('figures', [
-    figure('Store', health, store.name, `wide ${tone}`),
+    figure('Store', word, store.name, `wide ${tone}`),
     figure('Latency', tone === 'good' ? duration(store.latency_s) : '–', state.server.checks ? 'to acquire and release' : 'is not measured here'),
+    jobFigure(),
     figure('Signed in as', viewer.name, viewer.roles.join(', ') + (viewer.sees_all ? '' : ', some names'))]);
 }
 
@@ -63,7 +72,7 @@ function alertCard() {
 function blockerCard() {
   const columns = [['Lock', row => link(clamped(row.resource), { view: 'locks', lock: row.resource })], ['Holder', ownerOf, 'wide'],
     ['Blocked', row => count(row.blocked), 'number']];
-  const content = state.list !== 'blockers' || !state.read_at ? note('Reading…') : tableOr('Nobody waits.', columns, state.rows.slice(0, 5));
+  const content = state.list !== 'blockers' || !state.read_at ? note('Reading…') : tableOr(state.coverage.kind === 'complete' ? 'Nobody waits.' : 'Nobody was found waiting so far.', columns, state.rows.slice(0, 5));
   return card('Who keeps others waiting', box('aging', content), link('All locks', { view: 'locks' }));
 }
 

@@ -49,7 +49,8 @@ class Source {
   get isOld() { return Boolean(this.problem) || !isPaused && Date.now() - this.readAt > 1000 * (this.seconds + 5); }
   async poll() {
     if (this.path() !== this.asked) this.forget();
-    if (this.pending || this.dueAt && (isPaused || document.hidden || performance.now() < this.dueAt)) return;
+    const delay = document.hidden ? 1000 * (this.hiddenSeconds ?? Infinity) : 0;
+    if (this.pending || this.dueAt && (isPaused || performance.now() < this.dueAt + delay)) return;
     this.asked = this.path();
     const pending = this.pending = request(this.asked);
     const [data, error] = await pending.then(data => [data], error => [null, error]);
@@ -65,7 +66,8 @@ class Source {
   show(what, content) {
     const age = this.data && `What is shown is from ${timeOfDay(this.readAt)}.`;
     return [this.problem ? message('bad', `${what} cannot be read`, [this.problem, age]) : !this.data && note('Reading…'),
-      this.data && element('div', content(this.data), { className: `stack ${this.isOld ? 'is-old' : ''}`, kind: what })];
+      this.data && element('div', content(this.data), { className: `stack ${this.isOld ? 'is-old' : ''}`, kind: what }),
+      this.data && this.seconds === Infinity && note([`Read at ${timeOfDay(this.readAt)}.`, button('Read again', () => { this.refresh(); draw(); })])];
   }
 }
 
@@ -86,6 +88,8 @@ let connection, timer, askedQuery, shownQuery;
 async function connect() {
   connection?.abort();
   const [own, path] = [connection = new AbortController(), askedQuery = streamQuery()];
+  // A browser has six connections to a server, which hidden tabs must not use up.
+  if (document.hidden) { clearTimeout(timer); interruption = 'connecting'; return; }
   const connectAfter = delay => { clearTimeout(timer); timer = setTimeout(() => { lost(); connect(); }, delay); };
   let reason = 'connection lost';
   const lost = () => { interruption = reason + ', trying again'; draw(); };

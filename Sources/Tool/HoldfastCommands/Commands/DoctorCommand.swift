@@ -7,21 +7,22 @@ import HoldfastConsole
 import HoldfastCore
 import HoldfastPostgres
 import HoldfastSupport
+import HoldfastViews
 
 /// `holdfast doctor`.
 package struct DoctorCommand: AsyncParsableCommand {
     /// The name and the help text.
     package static let configuration = CommandConfiguration(
         commandName: "doctor",
-        abstract: "Check the connection, latency and settings of the store.",
+        abstract: "Check the store, and the health of locks, jobs and caches.",
         discussion: """
             Examples:
               holdfast doctor
               holdfast doctor --store redis://localhost --format json
 
             Exit codes:
-              0   no problems; warnings are possible
-              69  a problem
+              0   the store works; warnings, as of a failed job, are possible
+              69  a problem of the store
               78  the URL of the store is wrong
             """
     )
@@ -38,12 +39,13 @@ package struct DoctorCommand: AsyncParsableCommand {
         var findings = [Finding(name: "store", value: StoreFactory.name(of: url))]
         let missingFile = StoreFactory.missingFile(of: url)
         findings += try await WaitNotice(store: try self.storage.name()).awaitingStore {
-            switch url {
-            case .directory where missingFile == nil:
-                [try await Self.checkTier(at: url)] + (try await Self.checkLocks(at: url))
-            case .directory, .cacheServer: [try await Self.checkTier(at: url)]
-            case .memory, .sqlite, .redis, .postgres, .zookeeper: try await Self.checkLocks(at: url)
+            var own: [Finding] = []
+            if url.scheme == "file" || !url.keepsLocks { own.append(try await Self.checkTier(at: url)) }
+            let caches = own.contains { $0.severity == .problem } ? nil : try self.storage.cacheOperator(bus: nil)
+            if url.keepsLocks, url.scheme != "file" || missingFile == nil {
+                return own + (try await Self.checkLocks(at: url, caches: caches, after: own))
             }
+            return own + (await Self.health(locks: nil, caches: caches, after: own))
         }
         if let missingFile, StoreFactory.missingFile(of: url) == nil {
             let (value, advice) = ("\(missingFile) was made just now", "check the path if locks should be in it")
@@ -56,7 +58,9 @@ package struct DoctorCommand: AsyncParsableCommand {
         if findings.contains(where: { $0.severity == .problem }) { throw CommandFailure(ExitStatus.unavailable) }
     }
 
-    private static func checkLocks(at url: StoreURL) async throws -> [Finding] {
+    private static func checkLocks(at url: StoreURL, caches: CacheOperator?, after others: [Finding]) async throws
+        -> [Finding]
+    {
         let store = try StoreFactory.make(url)
         do {
             return try await withLockService(store: store) { service in
@@ -64,7 +68,9 @@ package struct DoctorCommand: AsyncParsableCommand {
                 let latency = await Self.latency(of: service)
                 // A store that has reported a problem needs no second message about its latency.
                 let isKnown = latency.severity == .problem && own.contains { $0.severity == .problem }
-                return own + (isKnown ? [] : [latency])
+                let findings = own + (isKnown ? [] : [latency])
+                guard latency.severity != .problem else { return findings }
+                return findings + (await Self.health(locks: service, caches: caches, after: others + own))
             }
         } catch let error as LockError {
             // PostgreSQL can refuse locks and still tell why.
@@ -74,6 +80,28 @@ package struct DoctorCommand: AsyncParsableCommand {
             }
             return [Finding(name: "reachable", value: "no", severity: .problem, advice: error.message)]
         }
+    }
+
+    /// The verdict on health, of which only a store that does not work changes the exit code.
+    private static func health(locks: LockService?, caches: CacheOperator?, after others: [Finding]) async -> [Finding]
+    {
+        let verdict = HealthVerdict(await .gather(locks: locks, caches: caches))
+        let problems = verdict.shown.filter { $0.kind != .checking }
+        guard !problems.isEmpty || others.contains(where: { $0.severity == .problem }) else {
+            let pending = verdict.problems.first.map {
+                "no problem so far. \($0.summary); `holdfast top` waits for them"
+            }
+            return [Finding(name: "health", value: pending ?? "all is well")]
+        }
+        let leftOut = verdict.problems.count - verdict.shown.count
+        return problems.map { problem in
+            Finding(
+                name: "health",
+                value: "\(problem.status): \(problem.summary)",
+                severity: problem.kind == .storeDown ? .problem : .warning,
+                advice: problem.kind == .storeDown ? nil : problem.nextStep
+            )
+        } + (leftOut > 0 ? [Finding(name: "health", value: "\(leftOut) more of these kinds", severity: .warning)] : [])
     }
 
     /// A client cannot read whether a map has split-brain protection.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
+import HoldfastSupport
 
 /// `holdfast`.
 package struct HoldfastCommand: AsyncParsableCommand {
@@ -15,15 +16,7 @@ package struct HoldfastCommand: AsyncParsableCommand {
               holdfast why nightly               explain why a lock is not free
 
             --store or $HOLDFAST_STORE selects the store that keeps the locks:
-              sqlite:PATH                           a file on this machine
-              file:/DIRECTORY                       the same, in the directory of a cache
-              redis://HOST:PORT/DATABASE            a Redis server
-              redis://HOST,HOST,HOST                a majority of several Redis servers
-              redis+sentinel://HOST,HOST,HOST/NAME  the master that Redis Sentinel reports
-              redis+cluster://HOST,HOST             a Redis Cluster
-              postgres://USER@HOST:PORT/DATABASE    a PostgreSQL database
-              zookeeper://HOST,HOST,HOST/PATH       a ZooKeeper ensemble
-              memory:                               this process only
+            \(StoreKind.with(.locks).table)
 
             Without them, your processes on this machine share a SQLite file.
 

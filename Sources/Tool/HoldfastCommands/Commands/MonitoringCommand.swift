@@ -44,7 +44,7 @@ package struct MonitoringExportCommand: ParsableCommand {
         (name: "holdfast.dashboard.json", text: GrafanaDashboard.file),
     ]
 
-    @Argument(help: "The directory for the files.", completion: .directory)
+    @Argument(help: "The directory for the files, which is created if it is missing.", completion: .directory)
     var directory = "."
     @Flag(name: .long, help: "Replace files that exist.")
     var force = false
@@ -57,6 +57,13 @@ package struct MonitoringExportCommand: ParsableCommand {
         let files = Self.files.map { (path: "\(self.directory)/\($0.name)", text: $0.text) }
         for file in files where !self.force && access(file.path, F_OK) == 0 {
             throw CommandFailure(ExitStatus.usage, message: "\(file.path) exists; --force replaces it")
+        }
+        for end in self.directory.indices where self.directory[end] == "/" {
+            mkdir(String(self.directory[..<end]), 0o777)
+        }
+        guard mkdir(self.directory, 0o777) == 0 || errno == EEXIST else {
+            let message = "\(self.directory) cannot be created: \(String(cString: strerror(errno)))"
+            throw CommandFailure(ExitStatus.inputOutput, message: message)
         }
         for file in files {
             try Self.write(file.text, to: file.path)

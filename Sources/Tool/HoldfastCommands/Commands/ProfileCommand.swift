@@ -21,7 +21,8 @@ package struct ProfileCommand: AsyncParsableCommand {
             process. Both also show the bytes of the caches in the tier.
 
             Processes with a bus answer at once; with Memcached and Hazelcast, name it with --bus. The others answer \
-            within 12 s. Exits with 1 if no process sends a profile.
+            within 12 s. Exits with 1 if no process sends a profile. The command waits at most 17 s longer than --for, \
+            and measures the 16 largest caches of the tier. A store takes eight requests in 15 s.
             """
     )
 
@@ -122,7 +123,10 @@ package struct ProfileCommand: AsyncParsableCommand {
             for entry in cache.largest { largest.append([cache.cache, entry.key, ByteText.text(entry.bytes)]) }
             guard !cache.isComplete else { continue }
             let name = TerminalText.escaped(cache.cache)
-            lines.append("Only \(cache.entries) entries of '\(name)' were measured; `holdfast cache stats` counts all.")
+            let part = cache.coverage.kind == .sampled ? "A sample of" : "Only the first"
+            lines.append(
+                "\(part) \(cache.entries) entries of '\(name)' were measured; `holdfast cache stats` counts all."
+            )
         }
         return lines + [groups, largest].filter { !$0.isEmpty }.flatMap { [""] + $0.lines(style: .forOutput()) }
     }

@@ -25,7 +25,7 @@ package struct SlowCommand: ParsableCommand {
               holdfast slow --longest --limit 10
               holdfast slow /var/log/shop/slow.log --format jsonl | jq .name
 
-            Services write the file with SlowOperationLog, which Docs/Operations.md describes.
+            Services write the file with SlowOperationLog, which Docs/Operations/Monitoring.md describes.
             """
     )
 

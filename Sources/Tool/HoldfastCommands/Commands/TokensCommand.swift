@@ -26,8 +26,8 @@ package struct TokensCommand: ParsableCommand {
               holdfast tokens revoke ci     ends the access of a client at once
 
             The roles:
-              viewer         sees locks and their holders
-              reader         sees locks, and the values in caches
+              viewer         sees locks, jobs, caches with their keys, and profiles
+              reader         sees the same, and the values in caches
               locker         takes locks, and sees those that it may take
               operator       also revokes locks of others and invalidates caches; sees no values
               administrator  may do everything
@@ -83,12 +83,7 @@ struct PolicyFileOption: ParsableArguments {
 
     /// Reads the time after which a token expires.
     static func lifetime(_ text: String) throws -> Duration {
-        guard !DurationText.looksLikeDate(text) else {
-            throw ValidationError("\(text) looks like a date; write how long the token lasts, such as 90d or \(text)s")
-        }
-        let lifetime = try DurationText.parse(text)
-        guard lifetime > .zero else { throw ValidationError("a token needs some time; write 90d") }
-        return lifetime
+        do { return try ClientToken.lifetime(text) } catch { throw ValidationError(error.message) }
     }
 }
 

@@ -22,7 +22,11 @@ package struct TopCommand: AsyncParsableCommand {
               holdfast top --list caches
               holdfast top --count 1 | head
 
-            Press ? for the keys. Without a terminal, each read prints a line with totals and a table.
+            Press ? for the keys. Without a terminal, each read prints a line with totals and a table, and \
+            problems of health on standard error.
+
+            BLOCKED counts all requests behind a holder, including indirect ones. For caches, + marks an incomplete \
+            count, HITS is the share of reads that memory answered, and DEAD the number of dead letters.
             """
     )
 
@@ -67,8 +71,9 @@ package struct TopCommand: AsyncParsableCommand {
             let message = "\(try storage.name()) keeps no \(showsCaches ? "caches" : "locks")"
             throw CommandFailure(ExitStatus.configuration, message: message)
         }
-        // The caches are opened when they are first shown: a store may be used for locks only.
+        // A directory that does not exist yet is opened as soon as it does.
         let (opened, bus) = (OpenedCaches(), self.bus.url)
+        _ = try BusOptions.open(url.keepsCaches ? bus : nil)
         let loop = TopLoop(
             start: TopState(list: list ?? .holders, contents: contents, showsCaches: showsCaches),
             interval: self.interval,
@@ -78,14 +83,20 @@ package struct TopCommand: AsyncParsableCommand {
                 var overview = try await opened.caches(of: storage, bus: bus).overview()
                 overview.caches.removeAll { !pattern.matches(text: $0.name) }
                 return overview
-            }
+            },
+            observe: { await .gather(locks: nil, caches: try? opened.caches(of: storage, bus: bus)) }
         )
         do {
             try await inbox.cancelling {
                 guard url.keepsLocks else { return try await loop.run() }
                 try await storage.withService { service, _ in
                     var loop = loop
-                    loop.locks = { try await service.survey(pattern).reduce(into: []) { $0.append($1) } }
+                    loop.locks = {
+                        try await service.survey(pattern).reduce(into: []) {
+                            if $1.resource != LockService.probeResource { $0.append($1) }
+                        }
+                    }
+                    loop.observe = { await .gather(locks: service, caches: try? opened.caches(of: storage, bus: bus)) }
                     try await loop.run()
                 }
             }

@@ -3,10 +3,9 @@
 package import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
-import HoldfastFileCache
+import HoldfastKit
 import HoldfastPostgresCache
 import HoldfastPostgresClient
-package import HoldfastRedis
 package import HoldfastRedisCache
 import HoldfastSupport
 import HoldfastSystem
@@ -34,43 +33,24 @@ package struct CacheParts: Sendable {
     /// - Throws: ``CommandFailure`` if the URL names a store that keeps no caches.
     package static func make(_ url: StoreURL, timeout: Duration? = nil, mayCreate: Bool = true) throws -> CacheParts {
         switch url {
-        case .redis(let text) where RedisQuorumConfiguration.names(severalIn: text):
-            let servers = try RedisQuorumConfiguration(url: text).servers
-            let connections = try servers.map { try RedisCacheConnection(configuration: $0) }
-            return CacheParts(
-                tier: try ShardedTier(try connections.map { try ShardedTier.Shard($0) }, mayBegin: false),
-                bus: connections.first.map { RedisAnnouncements($0) }
-            )
-        case .redis(let text):
-            let configuration = try Self.configuration(url: text, timeout: timeout)
-            let connection = try RedisCacheConnection(configuration: configuration)
-            return CacheParts(tier: try RedisCacheTier(connection), bus: RedisAnnouncements(connection))
         case .postgres(var url):
             if !mayCreate { url.settings.installs = false }
             let pool = PostgresPool(url)
             return CacheParts(tier: PostgresCacheTier(pool), bus: PostgresCacheBus(pool))
-        case .directory(let path):
-            guard mayCreate || access(path, F_OK) == 0 || errno != ENOENT else {
-                let message = "there is no directory \(TerminalText.escaped(path)); a service or `cache set` creates it"
-                throw CommandFailure(ExitStatus.unavailable, message: message)
-            }
-            return CacheParts(tier: try FileCacheTier(directory: path), bus: try FileCacheBus(directory: path))
+        case .directory(let path) where !mayCreate && access(path, F_OK) != 0 && errno == ENOENT:
+            let message = "there is no directory \(TerminalText.escaped(path)); a service or `cache set` creates it"
+            throw CommandFailure(ExitStatus.unavailable, message: message)
         case .cacheServer(let url):
             return CacheParts(tier: try url.tier(timeout: timeout, mayCreate: mayCreate), bus: try url.bus())
-        case .memory, .sqlite, .zookeeper:
-            throw CommandFailure(
-                ExitStatus.configuration,
-                message:
-                    "a shared cache needs a Redis server, Redis Sentinel, a Redis Cluster, PostgreSQL, Memcached, NATS, Hazelcast "
-                    + "or a directory; use --store redis://HOST, postgres://HOST/DATABASE, memcached://HOST, nats://HOST, hazelcast://HOST or file:/DIRECTORY"
-            )
+        case .redis, .directory, .memory, .sqlite, .zookeeper:
+            guard let shared = try url.shared.sharedTier(for: .init(timeout: timeout) { RedisAnnouncements($0) }) else {
+                let stores = StoreKind.with(.caches)
+                throw CommandFailure(
+                    ExitStatus.configuration,
+                    message: "a shared cache needs \(stores.names); use --store \(stores.forms)"
+                )
+            }
+            return CacheParts(tier: shared.tier, bus: shared.bus)
         }
-    }
-
-    /// The configuration of the connections, with the timeout of the URL or the given one.
-    package static func configuration(url: String, timeout: Duration?) throws -> RedisConfiguration {
-        var configuration = try RedisConfiguration(url: url)
-        if let timeout, !RedisConfiguration.sets("timeout", in: url) { configuration.timeout = timeout }
-        return configuration
     }
 }

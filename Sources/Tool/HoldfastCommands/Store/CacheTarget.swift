@@ -5,6 +5,7 @@ package import Holdfast
 package import HoldfastCache
 import HoldfastConsole
 import HoldfastKit
+import HoldfastSupport
 
 /// The options that select the cache.
 package struct CacheTarget: ParsableArguments {
@@ -34,6 +35,21 @@ package struct CacheTarget: ParsableArguments {
         let inspector = try TierInspector(parts.tier, namespace: self.namespace)
         return (inspector, TierEditor(inspector, bus: try BusOptions.open(self.bus.url) ?? parts.bus), parts)
     }
+
+    /// Opens a cache for a removal, and refuses a name that neither the tier nor a process knows.
+    package func openExisting(key: String?) async throws -> (
+        inspector: TierInspector, editor: TierEditor, parts: CacheParts
+    ) {
+        let cache = try self.open()
+        let caches = CacheOperator(tier: cache.parts.tier, bus: try BusOptions.open(self.bus.url) ?? cache.parts.bus)
+        do { try await caches.open(self.namespace, key: key, searchingFor: .seconds(3600)) } catch let error
+            as CacheError
+            where error.code == .tierRefused || error.code == .tierUnavailable
+        {
+            // The removal may work without the search, as for a user who may not list keys. Otherwise it reports the cause.
+        }
+        return cache
+    }
 }
 
 /// The option `--bus`.
@@ -42,7 +58,7 @@ package struct BusOptions: ParsableArguments {
     @Option(
         name: .customLong("bus"),
         help: ArgumentHelp(
-            "The NATS, Redis or PostgreSQL server on which services learn of changes, if that is not the store (default: $HOLDFAST_BUS).",
+            "Where services learn of changes, if that is not the store: \(StoreKind.with(.bus).names) (default: $HOLDFAST_BUS).",
             valueName: "url"
         )
     )
@@ -52,16 +68,16 @@ package struct BusOptions: ParsableArguments {
     package init() {}
 
     /// Opens the bus at a URL, or that of the environment; `nil` if there is neither.
-    fileprivate static func open(_ url: String?) throws -> (any CacheBus)? {
+    static func open(_ url: String?) throws -> (any CacheBus)? {
         guard let text = url ?? Environment.process["HOLDFAST_BUS"] else { return nil }
         do {
             let url = try StoreURL(text)
-            if ["nats", "redis", "postgres", "file"].contains(url.scheme) {
+            if url.has(.bus) {
                 return try CacheParts.make(url, timeout: CacheParts.operatorTimeout).bus
             }
             throw CommandFailure(
                 ExitStatus.configuration,
-                message: "\(url) has no bus; use nats://HOST or redis://HOST"
+                message: "\(url) has no bus; use \(StoreKind.with(.bus).forms)"
             )
         } catch let problem as StoreURL.Problem {
             throw CommandFailure(ExitStatus.configuration, message: "the bus cannot be used: \(problem)")
@@ -87,18 +103,5 @@ extension StoreOptions {
             mayCreate: locks != nil && url.keepsLocks
         )
         return CacheOperator(tier: parts.tier, bus: try BusOptions.open(bus) ?? parts.bus, locks: locks, formats: .all)
-    }
-}
-
-extension StoreURL {
-    /// Whether the store keeps locks.
-    package var keepsLocks: Bool { if case .cacheServer = self { false } else { true } }
-
-    /// Whether the store keeps caches that other processes can reach.
-    package var keepsCaches: Bool {
-        switch self {
-        case .redis, .postgres, .directory, .cacheServer: true
-        case .memory, .sqlite, .zookeeper: false
-        }
     }
 }

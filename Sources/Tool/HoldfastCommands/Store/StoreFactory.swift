@@ -3,15 +3,17 @@
 import Holdfast
 import HoldfastConsole
 package import HoldfastCore
+import HoldfastKit
 import HoldfastPostgres
 import HoldfastPostgresClient
 import HoldfastRedis
 import HoldfastSQLiteClient
 import HoldfastSQLiteLocks
+import HoldfastSupport
 import HoldfastSystem
 import HoldfastZooKeeper
 
-/// Creates the store for a URL; the only type that knows all stores.
+/// Creates the store for a URL; it adds those that `HoldfastKit` lacks.
 package enum StoreFactory {
     /// Creates a store.
     ///
@@ -19,19 +21,18 @@ package enum StoreFactory {
     /// - Returns: The store.
     /// - Throws: ``CommandFailure`` or `LockError`.
     package static func make(_ url: StoreURL) throws -> any LockStore {
-        switch url {
-        case .memory: return MemoryStore()
-        case .sqlite(let path): return SQLiteLockStore(path: path)
-        case .redis(let url):
-            guard RedisQuorumConfiguration.names(severalIn: url) else {
-                if StoreURL.namesNoHost(url) {
-                    Output.note("the store's URL names no host; using Redis on this machine, which no other one shares")
-                }
-                let store = try RedisLockStore(url: url)
-                store.onCaution { Output.note("Redis server \($0.server): \($0.message)") }
-                return store
+        if case .postgres(let url) = url { return PostgresLockStore(PostgresPool(url)) }
+        if case .zookeeper(let url) = url { return try ZooKeeperLockStore(url: url) }
+        guard let store = try url.shared.lockStore() else {
+            let message = "\(url) keeps entries of caches and no locks; use \(StoreKind.with(.locks).forms)"
+            throw CommandFailure(ExitStatus.configuration, message: message)
+        }
+        if let store = store as? RedisLockStore {
+            if StoreURL.namesNoHost(url.text) {
+                Output.note("the store's URL names no host; using Redis on this machine, which no other one shares")
             }
-            let store = try RedisQuorumLockStore(url: url)
+            store.onCaution { Output.note("Redis server \($0.server): \($0.message)") }
+        } else if let store = store as? RedisQuorumLockStore {
             store.onCaution { Output.note("Redis server \($0.server): \($0.message)") }
             store.onClockAlarm { alarm in
                 let what = alarm.isJump ? "jumped by" : "differs from the others by"
@@ -39,17 +40,8 @@ package enum StoreFactory {
                     "the clock of Redis server \(alarm.server) \(what) \(alarm.by.brief); its leases can end too early or too late"
                 )
             }
-            return store
-        case .postgres(let url): return PostgresLockStore(PostgresPool(url))
-        case .zookeeper(let url): return try ZooKeeperLockStore(url: url)
-        case .directory: return try Self.make(url.locks)
-        case .cacheServer:
-            throw CommandFailure(
-                ExitStatus.configuration,
-                message:
-                    "\(url) keeps entries of caches and no locks; use a sqlite:, redis:, postgres: or zookeeper: URL"
-            )
         }
+        return store
     }
 
     /// Creates a store that can run its callers on its own thread.
@@ -65,7 +57,7 @@ package enum StoreFactory {
         case .memory, .redis, .postgres, .zookeeper, .directory, .cacheServer:
             throw CommandFailure(
                 ExitStatus.configuration,
-                message: "--executor loop needs a SQLite store, a Redis server, Redis Sentinel or a Redis Cluster"
+                message: "--executor loop needs \(StoreKind.with(.executor).names)"
             )
         }
     }

@@ -32,8 +32,7 @@ package enum StoreURL: Sendable, Hashable {
     package typealias Problem = ServiceURL.Problem
 
     /// The forms of a URL, for error messages.
-    private static let forms =
-        "memory:, sqlite:PATH, file:/DIRECTORY, redis://HOST:PORT/DATABASE, redis://HOST,HOST,HOST, redis+sentinel://HOST,HOST,HOST/NAME, redis+cluster://HOST,HOST, postgres://USER@HOST/DATABASE or zookeeper://HOST,HOST,HOST/PATH; for caches also memcached://, nats:// or hazelcast://"
+    private static let forms = StoreKind.all.forms
 
     /// Reads a URL.
     ///
@@ -55,6 +54,26 @@ package enum StoreURL: Sendable, Hashable {
             }
             self = .cacheServer(server)
         }
+    }
+
+    /// The URL as `HoldfastKit` knows it.
+    var shared: ServiceURL {
+        switch self {
+        case .memory: .memory
+        case .sqlite(let path): .sqlite(path: path)
+        case .redis(let url): .redis(url: url)
+        case .directory(let path): .directory(path: path)
+        case .postgres, .zookeeper, .cacheServer: .other(url: self.text, scheme: self.scheme)
+        }
+    }
+
+    /// Whether the store keeps locks.
+    package var keepsLocks: Bool { self.has(.locks) }
+    /// Whether the store keeps caches that other processes can reach.
+    package var keepsCaches: Bool { self.has(.caches) }
+
+    func has(_ ability: StoreKind.Ability) -> Bool {
+        StoreKind.with(ability).contains { $0.form.hasPrefix("\(self.scheme):") }
     }
 
     /// The kind of store.

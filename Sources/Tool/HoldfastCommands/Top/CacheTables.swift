@@ -17,9 +17,13 @@ enum CacheTables {
         ["ENTRIES", "BYTES", "READS/S", "HITS", "LOADS", "FAILED", "DEAD"].map { ($0, .right) }
 
     /// The row of a cache.
-    static func row(for cache: CacheSummary, in overview: CacheOverview) -> [String] {
-        let more = overview.count?.isComplete == false ? "+" : ""
-        let stored = cache.stored.map { ["\($0.entries)\(more)", ByteText.text(Int($0.bytes)) + more] }
+    static func row(for cache: CacheSummary) -> [String] {
+        let stored = cache.stored.map { stored in
+            let more = stored.coverage.kind == .complete ? "" : "+"
+            return stored.bytes.map { ["\(stored.entries)\(more)", ByteText.text(Int($0)) + more] } ?? [
+                "\(stored.entries)\(more) keys", "-",
+            ]
+        }
         let figures = cache.users.isEmpty ? Self.figureColumns.map { _ in "-" } : Self.cells(for: cache.figures)
         return [cache.name] + (stored ?? [cache.isShared ? "-" : "local", "-"]) + ["\(cache.users.count)"] + figures
     }
@@ -34,19 +38,17 @@ enum CacheTables {
     /// One line with the number of caches and processes, and the memory of the tier.
     static func totals(of overview: CacheOverview) -> String {
         let (caches, processes) = (overview.caches.count, overview.processes.count)
-        var parts = [
+        let parts = [
             "\(caches) \(caches == 1 ? "cache" : "caches")",
-            "\(processes) \(processes == 1 ? "process" : "processes")\(overview.isCollecting ? " so far" : "")",
+            "\(processes) \(processes == 1 ? "process" : "processes")\(overview.status.isCollecting ? " so far" : "")",
             Self.memory(of: overview),
         ]
-        let failing = Set(overview.processes.flatMap(\.failing)).sorted()
-        if !failing.isEmpty { parts.append("FAILING: \(TerminalText.escaped(failing.joined(separator: " ")))") }
         return parts.joined(separator: ", ")
     }
 
     /// The name of the tier, with its memory if that is known.
     static func memory(of overview: CacheOverview) -> String {
-        guard let memory = overview.memory else { return overview.tier }
+        guard let memory = overview.status.memory else { return overview.tier }
         let limit = memory.maximum.map { " of \(ByteText.text(Int($0)))" } ?? ""
         return "\(overview.tier) uses \(ByteText.text(Int(memory.used)))\(limit)"
     }

@@ -23,6 +23,8 @@ struct TopLoop: Sendable {
     var locks: @Sendable () async throws -> [ResourceStatus] = { [] }
     /// Reads the caches.
     let caches: @Sendable () async throws -> CacheOverview
+    /// Looks at all that decides on health.
+    var observe: @Sendable () async -> Observations
 
     /// Shows the page until the user quits, or all reads are done.
     ///
@@ -39,6 +41,15 @@ struct TopLoop: Sendable {
             let (events, inbox) = AsyncStream.makeStream(of: Input.self)
             defer { group.cancelAll() }
             group.addTask { try await Self.watch(screen, for: inbox) }
+            group.addTask {
+                while true {
+                    let start = ContinuousClock.now
+                    inbox.yield(.event(.health(HealthVerdict(await self.observe()))))
+                    // Processes that fall silent are noticed only if they are asked every few seconds.
+                    let pause: Duration = max(.seconds(2), start.duration(to: .now) * 2)
+                    try await Task.sleep(for: pause, clock: .continuous)
+                }
+            }
             group.addTask {
                 while true {
                     try await Task.sleep(for: self.interval, clock: .continuous)
@@ -128,10 +139,14 @@ struct TopLoop: Sendable {
                 var table = TextTable(state.showsCaches ? CacheTables.columns : state.list.columns)
                 for row in state.rows { table.append(row.cells) }
                 if let overview = state.caches {
-                    for cache in state.cacheRows { table.append(CacheTables.row(for: cache, in: overview)) }
+                    for cache in state.cacheRows { table.append(CacheTables.row(for: cache)) }
                     for problem in overview.problems { Output.note(TerminalText.escaped(problem)) }
                 }
                 if !table.isEmpty { for line in table.lines(style: .plain) { try Output.line(line) } }
+                let verdict = HealthVerdict(await self.observe())
+                if verdict.problems.contains(where: { $0.kind != .checking }) {
+                    for line in TopPage.sentences(of: verdict) { Output.note(line) }
+                }
                 try Output.line("")
             }
             if let count = self.count, reads >= count { return }

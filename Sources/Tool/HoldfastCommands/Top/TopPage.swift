@@ -68,7 +68,8 @@ package struct TopPage: Sendable {
             hasDeadlock ? self.style.red(totals) : totals,
             self.fitted(self.menu(of: state), to: size),
         ]
-        let room = max(1, size.lines - lines.count - 1)
+        let health = state.health.map { Array(self.lines(of: $0, size: size).prefix(size.lines / 5)) } ?? []
+        let room = max(1, size.lines - lines.count - 1 - health.count)
         switch state.cover {
         case .help: lines += Self.help.map { self.fitted($0, to: size) }.prefix(room)
         case .lock(let resource):
@@ -80,9 +81,21 @@ package struct TopPage: Sendable {
         case nil where state.showsCaches: lines += self.caches(of: state, room: room, size: size)
         case nil: lines += self.list(of: state, room: room, size: size)
         }
-        let blank = max(0, size.lines - 1 - lines.count)
+        let blank = max(0, size.lines - 1 - health.count - lines.count)
         lines = lines.prefix(max(0, size.lines - 1)) + Array(repeating: "", count: blank)
-        return lines + [self.footer(of: state, size: size)]
+        return lines + health + [self.footer(of: state, size: size)]
+    }
+
+    /// A line for each problem of a verdict, with its next step.
+    static func sentences(of verdict: HealthVerdict) -> [String] {
+        verdict.shown.map { TerminalText.escaped("\($0.status): \($0.summary). Next: \($0.nextStep)") }
+    }
+
+    private func lines(of verdict: HealthVerdict, size: TerminalSize) -> [String] {
+        guard verdict.status != .well else { return [self.style.green(self.fitted("health: all is well", to: size))] }
+        let title = verdict.status > .unknown ? ["health: \(verdict.status); `holdfast doctor` lists all problems"] : []
+        return (title + Self.sentences(of: verdict)).map { self.fitted($0, to: size) }
+            .map(verdict.status == .critical ? self.style.red : self.style.yellow)
     }
 
     private func title(of state: TopState, columns: Int) -> String {
@@ -167,13 +180,13 @@ package struct TopPage: Sendable {
     // MARK: - Caches
 
     private func caches(of state: TopState, room: Int, size: TerminalSize) -> [String] {
-        guard let overview = state.caches else { return [] }
+        guard state.caches != nil else { return [] }
         guard !state.cacheRows.isEmpty else {
             return ["", state.filter.isEmpty ? "no caches" : "no caches match the filter"]
         }
         let count = max(1, room - 1)
         let first = state.selected / count * count
-        let rows = state.cacheRows.dropFirst(first).prefix(count).map { CacheTables.row(for: $0, in: overview) }
+        let rows = state.cacheRows.dropFirst(first).prefix(count).map { CacheTables.row(for: $0) }
         let table = self.table(CacheTables.columns, rows: rows, optional: CacheTables.optional)
         var lines = table.lines(width: size.columns - 2).map { self.fitted("  \($0)", to: size) }
         let selected = state.selected - first + 1

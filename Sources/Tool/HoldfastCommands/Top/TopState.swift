@@ -23,6 +23,8 @@ package struct TopState: Sendable {
         case read([ResourceStatus], at: Int64, clock: String)
         /// The caches were read at a time of day.
         case caches(CacheOverview, clock: String)
+        /// The health was checked.
+        case health(HealthVerdict)
         /// The store could not be read.
         case failed(String)
     }
@@ -72,6 +74,8 @@ package struct TopState: Sendable {
     private(set) var clock = ""
     /// Why the last read failed.
     package private(set) var problem: String?
+    /// The last verdict on health; `nil` before the first one.
+    private(set) var health: HealthVerdict?
     private(set) var cover: Cover?
     private(set) var history = LockHistory()
 
@@ -114,6 +118,9 @@ package struct TopState: Sendable {
             guard !self.isPaused else { return [] }
             (self.caches, self.clock) = (caches, clock)
             self.list(keepingSelection: true)
+            return []
+        case .health(let verdict):
+            if !self.isPaused { self.health = verdict }
             return []
         case .failed(let problem):
             self.isReading = false

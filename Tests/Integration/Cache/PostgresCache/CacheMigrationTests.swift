@@ -4,6 +4,7 @@ import Holdfast
 import HoldfastCache
 import HoldfastPostgres
 import HoldfastPostgresClient
+import HoldfastSupport
 import HoldfastTestSupport
 import PostgresTestSupport
 import Testing

@@ -55,10 +55,11 @@ struct CacheCommandTests {
         let staging = ["--store", "\(stage.url)&prefix=staging:"]
         #expect(try await stage.run("set", name, "k", "1").status == 0)
         #expect(try await stage.run(["get", name, "k"] + staging).status == 1)
-        #expect(try await stage.run(["invalidate", name, "--all", "--yes"] + staging).status == 0)
+        #expect(try await stage.run(["invalidate", name, "--all", "--yes"] + staging).status == 78)
         #expect(try await stage.run("get", name, "k").output == "1\n")
         #expect(try await stage.run(["set", name, "k", "2"] + staging).status == 0)
         #expect(try await stage.run(["get", name, "k"] + staging).output == "2\n")
+        #expect(try await stage.run(["invalidate", name, "--all", "--yes"] + staging).status == 0)
         #expect(try await stage.run("get", name, "k").output == "1\n")
     }
 
@@ -138,7 +139,8 @@ struct CacheCommandTests {
         _ = try stage.server.execute("BITFIELD", "hfc:\(name):broken", "INCRBY", "u8", "#80", "1")
         #expect(try await explain("broken").contains("is damaged"))
         #expect(try await stage.run("get", name, "broken").status == 1)
-        #expect(try await stage.run("invalidate", name, "--all", "--yes").status == 0)
+        // As a service does it; the command would also free the entry.
+        try await stage.withCache { try await $0.invalidateAll() }
         let json = try await stage.run("explain", name, "eu/1", "--format", "json").output
         #expect(json.contains(#""given":false"#) && json.contains(#""invalidated_by":{"scope":"all","name":null,"#))
     }

@@ -70,12 +70,12 @@ extension BrowserTests {
                 #expect(try await browser.value(buttons) == actions)
                 #expect(try await served.text(of: "caches").contains("Invalidate") == actions.contains("Remove"))
                 let tokens = role == "administrator" ? "Tokens" : ""
-                #expect(try await served.text(of: "views") == "OverviewLocksCachesProfile" + tokens)
+                #expect(try await served.text(of: "views") == "OverviewLocksJobsCachesProfile" + tokens)
             }
 
             try await served.open("view=tokens", as: "ci")
             try await browser.wait(for: "This section is not available", in: "problems")
-            #expect(try await served.text(of: "views") == "OverviewLocks")
+            #expect(try await served.text(of: "views") == "OverviewLocksJobs")
             try await browser.click("Overview")
             try await browser.wait(for: "document.querySelectorAll('.chart').length == 1")
             try await browser.click("Locks")

@@ -38,7 +38,7 @@ final class Browser: Sendable {
         self.process = try GuardedChild(
             ["/bin/sh", "-c", "\(command) > '\(self.directory.path)/log' 2>&1"].map { CText($0) },
             environment: ["PATH=/usr/local/bin:/usr/bin:/bin", "HOME=\(self.directory.path)"].map { CText($0) },
-            deadline: BootTime.now + 240_000_000_000
+            deadline: BootTime.now + 600_000_000_000
         )
         let target = try await self.call("Target.createTarget", ["url": "about:blank"])["targetId"] as? String
         let page: [String: Any] = ["targetId": try #require(target), "flatten": true]

@@ -58,6 +58,24 @@ struct VisibleStateTests {
         return DashboardView(state: snapshot.visible(to: caller), query: query, interval: .seconds(1)).json.text
     }
 
+    @Test("Above the limit, totals are whole, lists say that they are not, and no held lock is called free")
+    func limit() async throws {
+        try await withLockService(store: MemoryStore()) { locks in
+            var leases: [Lease] = []
+            for number in 0..<10 { leases.append(try await locks.acquire("job/\(number)")) }
+            let feed = SurveyFeed(locks: locks, interval: .seconds(600), limit: 3)
+            let snapshot = try await feed.latest()
+            #expect(snapshot.overview.resources.count == 3 && snapshot.visible(to: viewer()).coverage.kind == .partial)
+            #expect(try Self.page("", of: snapshot, for: viewer()).contains(#""locks":10,"holders":10"#))
+            for lease in leases {
+                #expect(!snapshot.visible(to: viewer()).why(lease.resource).joined().contains("is free"))
+                #expect(try await feed.latest(including: lease.resource).overview.statuses[lease.resource] != nil)
+            }
+            #expect(try await feed.latest(matching: "job/9").visible(to: viewer()).coverage.kind == .complete)
+            for lease in leases { await lease.release() }
+        }
+    }
+
     @Test(
         "The page is the same with and without the hidden locks",
         arguments: ["list=holders", "list=waiters", "list=blockers", "lock=own/a", "lock=own/b", "lock=other"]

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
+import HoldfastSupport
 
 /// `holdfast cache`.
 package struct CacheCommand: AsyncParsableCommand {
@@ -16,9 +17,12 @@ package struct CacheCommand: AsyncParsableCommand {
               holdfast cache explain products 42
               holdfast cache invalidate products --tag shop/7
 
-            The store is Redis, a directory (file:/var/cache/shop), memcached://HOST, nats://HOST or \
-            hazelcast://HOST. Running services are notified of each change at once; with Memcached and Hazelcast, \
-            name their bus with --bus.
+            The stores that keep caches:
+            \(StoreKind.with(.caches).table)
+
+            Running services are notified of each change at once; with Memcached and Hazelcast, \
+            name their bus with --bus. Use the URL of the services, with their prefix. The commands do not reach a \
+            cache that is shared with Python.
             """,
         subcommands: [
             CacheGetCommand.self, CacheSetCommand.self, CacheRemoveCommand.self, CacheInvalidateCommand.self,

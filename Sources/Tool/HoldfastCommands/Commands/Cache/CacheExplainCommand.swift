@@ -5,6 +5,7 @@ import Holdfast
 import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
+import HoldfastKit
 import HoldfastRedis
 import HoldfastRedisCache
 import HoldfastSupport
@@ -77,7 +78,7 @@ package struct CacheExplainCommand: AsyncParsableCommand {
         switch url {
         // Several servers keep locks by majority.
         case .redis(let text) where !RedisQuorumConfiguration.names(severalIn: text):
-            configuration = try CacheParts.configuration(url: text, timeout: CacheParts.operatorTimeout)
+            configuration = try RedisConfiguration(url: text, defaultTimeout: CacheParts.operatorTimeout)
         case .redis, .postgres: break
         default: return .unknown("the locks are in another store")
         }

@@ -18,7 +18,8 @@ package struct CacheRemoveCommand: AsyncParsableCommand {
               holdfast cache rm products 42 43
 
             Loads of the keys that are in progress are not stored. Prints how many keys existed, and exits with 0 even \
-            if there were none. Keys are not patterns: use `holdfast cache invalidate --prefix` for all keys with the \
+            if there were none, or with 78 if the cache is unknown. \
+            Keys are not patterns: use `holdfast cache invalidate --prefix` for all keys with the \
             same beginning.
             """
     )
@@ -33,7 +34,7 @@ package struct CacheRemoveCommand: AsyncParsableCommand {
 
     /// Removes the keys.
     package func run() async throws {
-        let cache = try self.target.open()
+        let cache = try await self.target.openExisting(key: self.keys.first)
         var seen = Set<String>()
         let keys = self.keys.filter { seen.insert($0).inserted }
         let change = AuditedChange(.cacheRemove, of: self.target.namespace, details: keys.map { ["key": $0] })
@@ -74,7 +75,8 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
               holdfast cache invalidate products --all --yes
 
             Services do not use the entries any more. This takes the same time for any number of entries; the server \
-            deletes them when they expire.
+            deletes them when they expire. --all then frees their memory in small steps; if that is interrupted, run it \
+            again. The command exits with 78 if neither the store nor a process knows the cache.
 
             --expire makes the entry of a key stale instead. Depending on their options, services use a stale entry \
             while they load a new value, or if the load fails. If the service that wrote the entry does not allow \
@@ -112,7 +114,7 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
 
     /// Invalidates the entries.
     package func run() async throws {
-        let cache = try self.target.open()
+        let cache = try await self.target.openExisting(key: self.key)
         func recording<Result>(_ details: [String: String], change: () async throws -> Result) async throws -> Result {
             try await self.audit.recording(
                 AuditedChange(.invalidate, of: self.target.namespace, details: [details]),
@@ -159,8 +161,40 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
             (scope, details) = (.all, ["all": "true"])
             try await self.confirm()
         }
-        let generation = try await recording(details) { try await cache.editor.invalidate(scope) }
-        try self.tell("invalidated \(CacheEntryView.words(scope))", number: generation, as: "invalidated")
+        var purge: TierPurge?
+        let generation = try await recording(details) {
+            let (generation, untold) = try await cache.editor.setGeneration(of: scope)
+            if scope == .all { purge = TierPurge(of: cache.inspector, below: generation) }
+            guard let untold else { return generation }
+            await Self.finish(&purge)
+            throw untold
+        }
+        await Self.finish(&purge)
+        let freed = purge.map { ", and freed the memory of \($0.freed) \($0.freed == 1 ? "entry" : "entries")" } ?? ""
+        try self.tell(
+            "invalidated \(CacheEntryView.words(scope))\(freed)",
+            number: generation,
+            as: "invalidated",
+            purge: purge
+        )
+    }
+
+    /// Frees the entries, waits out a short outage, and says so if some are left.
+    private static func finish(_ purge: inout TierPurge?) async {
+        var progress = Progress()
+        var failures = 0
+        while purge?.isDone == false, failures < 5 {
+            do {
+                try await purge?.step()
+                failures = 0
+            } catch {
+                failures += 1
+                try? await Task.sleep(for: .seconds(1), clock: .continuous)
+            }
+            progress.show("freed \(purge?.freed ?? 0) entries so far …")
+        }
+        progress.clear()
+        if let problem = purge?.problem { Output.note("not all memory was freed: \(TerminalText.escaped(problem))") }
     }
 
     private func confirm() async throws {
@@ -175,7 +209,7 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
         else { throw CommandFailure(ExitStatus.failure, message: "nothing was invalidated") }
     }
 
-    private func tell(_ words: String, number: UInt64?, as outcome: String) throws {
+    private func tell(_ words: String, number: UInt64?, as outcome: String, purge: TierPurge? = nil) throws {
         guard self.output.format != .table else { return try Output.line(words) }
         try Output.line(
             JSONValue.object([
@@ -185,6 +219,7 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
                 "all": .bool(self.all),
                 "mark": number.map { .integer(Int64(clamping: $0)) } ?? .null,
                 "outcome": .string(outcome),
+                "freed": purge?.json ?? .null,
             ]).text
         )
     }

@@ -27,6 +27,11 @@ package struct CacheSetCommand: AsyncParsableCommand {
             without the option for it.
 
             Prints the version of the entry.
+
+            For another codec, {"$binary":"AQI="} stands for Data and {"$timestamp":"2026-12-21T07:00:00Z"} for a \
+            Date. A value that the conversion would change is refused with 65. Protocol Buffers, HTTP responses and \
+            your own codecs cannot be written: remove the key instead. Only services with a larger \
+            maximumSharedValue read a value above 1 MiB. The limit is 8 MiB, or the server's.
             """
     )
 

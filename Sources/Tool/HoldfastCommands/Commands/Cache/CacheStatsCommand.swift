@@ -49,7 +49,7 @@ package struct CacheStatsCommand: AsyncParsableCommand {
         var census = TierCensus(of: self.namespace, in: tier)
         var progress = Progress()
         while !census.isComplete {
-            try await census.countPage()
+            try await census.countPage(readingValues: true)
             progress.show("\(census.counts.values.reduce(0) { $0 + $1.entries }) entries so far …")
         }
         progress.clear()

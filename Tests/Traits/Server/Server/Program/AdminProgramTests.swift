@@ -83,5 +83,45 @@ struct AdminProgramTests {
                 """#
         )
     }
+
+    @Test("The page, the metrics, doctor and top have one verdict on a full Redis, which invalidating all mends")
+    func verdict() async throws {
+        try await TestDirectory().serverScript(
+            Self.functions + #"""
+                redis-server --port 0 --unixsocket "$D/r.sock" --save '' >/dev/null & R=$!
+                export HOLDFAST_STORE="redis+unix://$D/r.sock?timeout=20s"
+                says() { answers 200 $U/$1; grep -q "$2" body; }
+                await test -S r.sock
+                for n in $(seq 100); do printf '{"key":"%d","value":"%0100000d"}\n' $n 0; done | holdfast cache warm pages - || exit 2
+                serve
+                await says metrics 'holdfast_health{status="well"} 1'
+                redis-cli -s r.sock config set maxmemory 8mb
+                await says health '"kind":"tierFull"'
+                says metrics 'holdfast_health_problems{kind="tierFull"} 1' || exit 3
+                holdfast doctor | grep 'shared tier is full' || exit 4
+                holdfast top --count 1 2>&1 | grep 'shared tier is full' || exit 5
+                answers 200 $U/v1/caches/invalidate -d '{"cache":"pages","all":true,"reason":"full"}'
+                await says 'v1/caches/show?cache=pages' '"freed":{"entries":100,"done":true'
+                await says health '"status":"well"'
+                """#
+        )
+    }
+
+    @Test("A year is no lifetime of a token, and a client for locks gets a verdict without caches")
+    func refusals() async throws {
+        try await TestDirectory().serverScript(
+            Self.functions + #"""
+                ADMIN="Authorization: Bearer $(holdfast tokens new admin --role administrator --file access.json)"
+                CI="Authorization: Bearer $(holdfast tokens new ci --role viewer --locks '*' --file access.json)"
+                serve --access access.json --caches-store "redis+unix://$D/none.sock"
+                for year in 2027 '"2027"' '" 20270101"'; do
+                    answers 422 $U/v1/tokens/create -H "$ADMIN" -d '{"name":"a","role":"viewer","expires":'"$year}"
+                    grep -q 'looks like a date' body || exit 2
+                done
+                says() { answers 200 $U/health -H "$1"; grep -q "$2" body; }
+                await says "$ADMIN" tierDown; await says "$CI" '"status":"well"'
+                """#
+        )
+    }
 }
 #endif

@@ -52,6 +52,12 @@ private final class OpenTier: CountingTier {
         try await self.inner.keys(in: namespace, prefix: prefix, after: cursor)
     }
 
+    /// Each page takes 10 ms too, and has 1,000 entries.
+    func discard(_ entries: InvalidEntries, after cursor: String?) async throws -> (count: Int, next: String?) {
+        _ = try await self.inner.read([], in: entries.namespace)
+        return (1000, try await self.countKeys(of: nil, after: cursor).next)
+    }
+
     /// Each page takes 10 ms, and has 1,000 entries of a cache and of each namespace that is none.
     func countKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage {
         self.pages.add(1, ordering: .relaxed)
@@ -277,7 +283,7 @@ struct CacheOperatorTests {
                 clock: clock
             )
             let caches = CacheOperator(tier: tier, clock: clock)
-            #expect(try await caches.overview().isCollecting)
+            #expect(try await caches.overview().status.isCollecting)
             #expect(try await caches.profile(for: .seconds(1), process: nil).answers.compactMap(\.profile).count == 1)
             #expect(try await caches.profile(for: .seconds(1), process: "no such").answers.isEmpty)
             #expect(
@@ -315,14 +321,80 @@ struct CacheOperatorTests {
             // Another viewer takes over from one that leaves.
             try await clock.settle()
             for viewer in viewers.prefix(10) { viewer.cancel() }
-            for viewer in viewers.suffix(10) { #expect(try await viewer.value.count?.isComplete == false) }
+            for viewer in viewers.suffix(10) { #expect(try await viewer.value.count?.kind == .partial) }
             #expect(tier.pages.load(ordering: .relaxed) < 70)
             var overview = try await caches.overview()
-            for _ in 0..<25 where overview.count?.isComplete == false {
+            for _ in 0..<25 where overview.count?.kind == .partial {
                 try await clock.sleep(for: .seconds(2))
                 overview = try await caches.overview()
             }
             #expect(overview.caches.map(\.name) == ["big"] && overview.caches[0].stored?.entries == 1_000_000)
+        }
+    }
+
+    @Test func `failing loads are reported at the first look, until loads succeed again`() throws {
+        try self.withStage { stage in
+            func failed() async throws -> [UInt32] {
+                try await stage.watch(for: 4).processes.compactMap { $0.caches[0].recent?.failed }.sorted()
+            }
+            for key in 0..<100 { try await stage.shops[0].read("good/\(key)") }
+            for key in 0..<3 {
+                _ = try? await stage.shops[0].products.value(for: "\(key)") { throw PermanentWriteFailure("secret") }
+            }
+            try await stage.clock.sleep(for: .seconds(60))
+            #expect(try await failed() == [0, 3])
+            try await stage.shops[0].read("again")
+            #expect(try await failed() == [0, 0])
+        }
+    }
+
+    @Test func `a process is missed when it falls silent, and not after a shutdown or once it is replaced`() throws {
+        try simulate { clock in
+            let (tier, bus) = (OpenTier(clock), MemoryCacheBus(clock: clock))
+            let shops = [
+                try await Shop(tier, bus: bus, clock: clock), try await Shop(tier.inner, bus: bus, clock: clock),
+            ]
+            let caches = CacheOperator(tier: tier.inner, bus: bus, clock: clock)
+            let stage = Stage(clock: clock, tier: tier.inner, bus: bus, shops: shops, caches: caches)
+            #expect(try await stage.watch(for: 14).processes.count == 2)
+            await shops[1].stop()
+            #expect(try await stage.watch(for: 14).status.silent.isEmpty)
+            tier.refusesReports.store(true, ordering: .relaxed)
+            #expect(try await stage.watch(for: 10).status.silent.count == 1)
+            let successor = try await Shop(tier.inner, bus: bus, clock: clock)
+            #expect(try await stage.watch(for: 10).status.silent.isEmpty)
+            for shop in [shops[0], successor] { await shop.stop() }
+        }
+    }
+
+    @Test func `failing loads of an earlier version are found in its counters`() throws {
+        try simulate { clock in
+            let tier = MemoryCacheTier(clock: clock)
+            let caches = CacheOperator(tier: tier, clock: clock)
+            for (failures, recent) in [(50, nil), (50, nil), (57, UInt32?.some(7))] {
+                let report = """
+                    {"v":1,"body":{"id":"a","name":"old","listening":true,"failing":[],"omitted":0,"caches":[{"name":"c",
+                    "shared":true,"sampled":0,"hot":[],"letters":[],"figures":{"loads":900,"load_failures":\(failures)}}]}}
+                    """
+                let write = TierWrite(key: "process/0", payload: Array(report.utf8), timeToLive: .seconds(10))
+                _ = try await tier.write([write], in: "holdfast:reports")
+                #expect(try await caches.status().processes.map { $0.caches[0].recent?.failed } == [recent])
+                try await clock.sleep(for: .seconds(2))
+            }
+        }
+    }
+
+    @Test func `a million entries are freed in steps, which show their progress and outlast an outage`() throws {
+        try simulate { clock in
+            let tier = OpenTier(clock, pages: 1000)
+            let caches = CacheOperator(tier: tier, clock: clock)
+            _ = try await caches.invalidate(.all, in: "big")
+            #expect(caches.purge(of: "big")?.freed == 100_000)
+            tier.inner.fault = .fail
+            #expect(await !caches.continuePurges() && caches.purge(of: "big")?.problem != nil)
+            tier.inner.fault = .none
+            while await caches.continuePurges() {}
+            #expect(caches.purge(of: "big")?.json.text == #"{"entries":1000000,"done":true,"problem":null}"#)
         }
     }
 

@@ -3,39 +3,8 @@
 #if Hummingbird
 import Holdfast
 import HoldfastCore
-import HoldfastSystem
 import Metrics
 import Synchronization
-
-/// The schedules of a store, which are read once for all viewers, and for a fifth of the time at most.
-final class JobFeed: Sendable {
-    private let locks: LockService
-    private let interval: Duration
-    private let state = Mutex((jobs: [JobStatus]?.none, nextRead: Int64(0), isReading: false))
-
-    init(locks: LockService, interval: Duration) { (self.locks, self.interval) = (locks, interval) }
-
-    /// The last read; `nil` if that has failed.
-    var last: [JobStatus]? { self.state.withLock { $0.jobs } }
-
-    /// The schedules, at most one interval old unless the store is slow.
-    func latest() async throws -> [JobStatus] {
-        let start = BootTime.now
-        let known = self.state.withLock { state -> [JobStatus]? in
-            if let jobs = state.jobs, state.isReading || start < state.nextRead { return jobs }
-            state.isReading = true
-            return nil
-        }
-        if let known { return known }
-        var jobs: [JobStatus]?
-        defer {
-            let next = BootTime.now + max(self.interval.nanoseconds, 4 * (BootTime.now - start))
-            self.state.withLock { $0 = (jobs, next, false) }
-        }
-        jobs = try await self.locks.jobs()
-        return jobs ?? []
-    }
-}
 
 /// The gauges of all schedules of a store.
 final class JobGauges: Sendable {

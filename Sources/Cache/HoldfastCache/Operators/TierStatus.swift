@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// What an operator sees of a tier and of its processes, without counting entries.
+package struct TierStatus: Sendable {
+    /// The memory of its servers; `nil` if they do not tell it.
+    package var memory: TierMemory?
+    /// The processes, sorted by name.
+    package var processes: [ProcessReport]
+    /// The last reports of the processes that have stopped answering.
+    package var silent: [ProcessReport] = []
+    /// Whether processes without a working bus may not have answered yet.
+    package var isCollecting = false
+    /// Why a server takes no writes, or does not answer.
+    package var failure: String?
+    /// Why nothing can be sent on the bus.
+    package var busFailure: String?
+    /// What the tier refuses to tell this client, as sentences.
+    package var refusals: [String] = []
+    /// Whether the tier has been set up on its server.
+    var exists = true
+
+    /// Creates the status of some processes.
+    package init(processes: [ProcessReport] = []) { self.processes = processes }
+}

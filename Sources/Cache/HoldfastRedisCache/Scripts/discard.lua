@@ -1,0 +1,13 @@
+-- SPDX-License-Identifier: Apache-2.0
+-- Deletes an entry that was loaded under a lower generation, as an eviction would.
+--
+-- KEYS: the entry. ARGV: the generation. Returns the number of deleted keys.
+
+local head = redis.pcall('GETRANGE', KEYS[1], 0, LONGEST_HEAD + 13)
+if is_foreign(head) then return 0 end
+if type(head) == 'table' then return head end
+-- The generation follows the magic number, the version, the codec and the flags of the envelope.
+local generation = string.match(head, '^HFC2[VG][ %x]+\nHFE...(........)')
+if not generation then return 0 end
+local high, low = struct.unpack('>I4I4', generation)
+return high * 2 ^ 32 + low < tonumber(ARGV[1]) and redis.call('DEL', KEYS[1]) or 0

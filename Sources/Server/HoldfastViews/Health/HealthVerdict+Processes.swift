@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+import HoldfastCache
+import HoldfastSupport
+
+/// The part of the verdict that comes from the tier, and from what processes report through it.
+extension HealthVerdict {
+    private typealias User = (process: ProcessReport, cache: ProcessReport.CacheState)
+
+    mutating func addTierOutage(_ reason: String) {
+        let next = "check the server of the caches; meanwhile each process loads for itself"
+        self.add(.tierDown, of: .tier, saying: "The shared tier does not work: \(reason)", next: next)
+    }
+
+    mutating func judge(_ tier: TierStatus) {
+        if let memory = tier.memory, let maximum = memory.maximum, memory.used > maximum / 10 * 9 {
+            self.add(
+                .tierFull,
+                of: .tier,
+                saying: "The memory of the shared tier is \(memory.used < maximum ? "nearly full" : "full"): "
+                    + "\(ByteText.text(Int(memory.used))) of \(ByteText.text(Int(maximum)))",
+                next: "give it more memory, or invalidate all of its largest cache"
+            )
+        }
+        if let reason = tier.failure { self.addTierOutage(reason) }
+        if let reason = tier.busFailure {
+            self.add(
+                .busSilent,
+                of: .tier,
+                saying: "The bus does not work: \(reason)",
+                next: "check the server of the bus"
+            )
+        }
+        for reason in tier.refusals {
+            self.add(
+                .unchecked,
+                of: .tier,
+                saying: "The caches cannot be checked: \(reason)",
+                next: Self.adviceOnUnchecked
+            )
+        }
+        if tier.isCollecting, tier.refusals.isEmpty, tier.failure == nil {
+            let summary = "Processes without a working bus take up to 12 s to answer"
+            self.add(.checking, of: .tier, saying: summary, next: "wait a few seconds")
+        }
+        for process in tier.silent {
+            let next = "check whether it hangs, has crashed, or cannot reach the tier"
+            self.add(
+                .processSilent,
+                of: .process(process.name),
+                saying: "\(process.name) has stopped answering",
+                next: next
+            )
+        }
+        for process in tier.processes { self.judge(process) }
+        let users: [User] = tier.processes.flatMap { process in process.caches.map { (process, $0) } }
+        for (name, users) in Dictionary(grouping: users, by: \.cache.name).sorted(by: { $0.key < $1.key }) {
+            self.judgeFailures(of: name, in: users)
+            self.judgeTrends(of: name, in: users)
+        }
+    }
+
+    private mutating func judge(_ process: ProcessReport) {
+        let (name, next) = (process.name, "read the log of \(process.name)")
+        for part in process.failing {
+            let (kind, text): (HealthProblem.Kind, String) =
+                switch part {
+                case CachePart.tier.description: (.tierDown, "cannot use the shared tier")
+                case CachePart.bus.description: (.busSilent, "is cut off from the bus, and learns of changes late")
+                case CachePart.invalidation.description: (.partFailing, "has removals that have not reached the tier")
+                case CachePart.journal.description: (.partFailing, "cannot use its journal")
+                case CachePart.writer.description: (.partFailing, "cannot write changes to the source")
+                default: (.partFailing, "has a problem with: \(part)")
+                }
+            self.add(kind, of: .process(name), saying: "\(name) \(text)", next: next)
+        }
+        for incident in LockIncident.allCases {
+            guard let lock = process.incidents?[incident.rawValue] else { continue }
+            let (kind, text): (HealthProblem.Kind, String) =
+                switch incident {
+                case .lost: (.lockLost, "has lost")
+                case .outlived: (.workOutlivedLease, "went on working after the end of its lease on")
+                case .deadlock: (.deadlock, "was in a deadlock on")
+                case .renewalUnanswered: (.renewalsUnanswered, "got no answer to a renewal of")
+                case .requestFailed: (.requestsFail, "got an error of the store for")
+                }
+            self.add(kind, of: .lock(lock), saying: "\(name) \(text) '\(lock)' in the last minute", next: next)
+        }
+        if process.omitted > 0 {
+            let summary = "\(process.omitted) caches do not fit into the report of \(name)"
+            self.add(.unchecked, of: .process(name), saying: summary, next: "look at the metrics of that process")
+        }
+    }
+
+    private mutating func judgeFailures(of name: String, in users: [User]) {
+        // By process, so that healthy ones do not hide one that is cut off from the source.
+        let failing = users.filter { $0.cache.recent.map { Int($0.failed) * 9 > Int($0.succeeded) } ?? false }
+        if let first = failing.first {
+            let recent = failing.compactMap(\.cache.recent)
+            let (failed, succeeded) = (
+                recent.reduce(0) { $0 + Int($1.failed) }, recent.reduce(0) { $0 + Int($1.succeeded) }
+            )
+            let who = failing.count == 1 ? first.process.name : "\(failing.count) processes"
+            let error = first.cache.recent?.error.map { " with \($0)" } ?? ""
+            self.add(
+                .loadsFail,
+                of: .cache(name),
+                saying:
+                    "Loads of the cache '\(name)' fail\(error): \(failed) of the last \(failed + succeeded) in \(who)",
+                next: "check the source behind the cache; the log of \(first.process.name) has the errors"
+            )
+        }
+        let letters = users.reduce(0) { $0 + $1.cache.figures[.deadLetters] }
+        guard letters > 0 else { return }
+        self.add(
+            .deadLetters,
+            of: .cache(name),
+            saying:
+                "The cache '\(name)' has \(letters) dead \(letters == 1 ? "letter" : "letters"): changes that its source lacks",
+            next: "mend the source, and let the program call retryDeadLetters or discardDeadLetters"
+        )
+    }
+
+    /// Compares the last five to ten minutes with the time before, with the limits of the alerts.
+    private mutating func judgeTrends(of name: String, in users: [User]) {
+        let pairs = users.compactMap { user in user.process.earlier[name].map { (then: $0, now: user.cache.figures) } }
+        func earlier(_ figure: CacheFigures.Name) -> Double { pairs.reduce(0) { $0 + Double($1.then[figure]) } }
+        func recent(_ figure: CacheFigures.Name) -> Double {
+            pairs.reduce(0) { $0 + Double($1.now[figure]) } - earlier(figure)
+        }
+        func report(_ kind: HealthProblem.Kind, saying text: String, next: String) {
+            self.add(kind, of: .cache(name), saying: "The cache '\(name)' \(text)", next: next)
+        }
+        let loadTime = recent(.loadMilliseconds) / max(1, recent(.loads))
+        if earlier(.loads) > 0, loadTime > max(1000, 2 * earlier(.loadMilliseconds) / earlier(.loads)) {
+            report(.loadsSlow, saying: "takes over twice as long to load as before", next: "holdfast profile")
+        }
+        let isBusy = recent(.reads) >= 600
+        if isBusy, earlier(.reads) > 0,
+            1 - recent(.misses) / recent(.reads) < 0.8 * (1 - earlier(.misses) / earlier(.reads))
+        {
+            report(
+                .hitRatioFell,
+                saying: "has lost over a fifth of its hit ratio",
+                next: "look for evictions and invalidations"
+            )
+        }
+        if isBusy, recent(.evictions) > recent(.reads) / 2 {
+            report(.memoryFull, saying: "evicts an entry for most reads", next: "raise its capacity")
+        }
+        if users.contains(where: { $0.cache.unbounded == true && $0.cache.figures[.bytes] > 1 << 30 }) {
+            report(.memoryLarge, saying: "takes over 1 GiB of a process", next: "give it a capacity in bytes")
+        }
+    }
+}

@@ -1,0 +1,154 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+import HoldfastAlerts
+import HoldfastCore
+package import HoldfastSupport
+
+/// The one verdict on health, which the page, `holdfast top`, `holdfast doctor` and the metrics show.
+///
+/// A pure function of what was observed. It is "well" only if each part was seen to work, completely and lately.
+package struct HealthVerdict: Sendable {
+    /// The verdict in one word, from good to bad.
+    package enum Status: Sendable, Comparable, CaseIterable {
+        case well, unknown, warning, critical
+    }
+
+    /// The age from which a check proves nothing, and that of a list, which a large store makes less often.
+    private static let checkValidity: Duration = .seconds(12)
+    private static let listValidity: Duration = .seconds(120)
+    /// A holder blocks if a request has waited this long, or if any waits after the second time.
+    private static let longWait: Duration = .seconds(10)
+    private static let longHold: Duration = .seconds(900)
+    /// The most problems of one kind that are shown.
+    private static let mostShown = 5
+
+    /// The problems, causes first.
+    package private(set) var problems: [HealthProblem] = []
+
+    /// The status of the worst problem.
+    package var status: Status { self.problems.map(\.status).max() ?? .well }
+
+    /// The first few problems of each kind.
+    package var shown: [HealthProblem] {
+        HealthProblem.Kind.allCases.flatMap { kind in self.problems.filter { $0.kind == kind }.prefix(Self.mostShown) }
+    }
+
+    /// The verdict for scripts and the page.
+    package var members: JSONObject {
+        let shown = self.shown
+        return [
+            "status": .string("\(self.status)"), "problems": .array(shown.map(\.json)),
+            "problems_left_out": .integer(Int64(self.problems.count - shown.count)),
+        ]
+    }
+
+    /// Judges observations.
+    package init(_ seen: Observations) {
+        if case .failed(let reason)? = seen.store {
+            self.add(.storeDown, of: .store, saying: "The store grants no locks: \(reason)", next: "holdfast doctor")
+        } else {
+            self.require(seen.store, named: "The store", of: .store, within: Self.checkValidity)
+            self.require(seen.locks, named: "The locks", of: .store, within: Self.listValidity)
+            self.require(seen.jobs, named: "The jobs", of: .store, within: Self.listValidity)
+        }
+        if case .failed(let reason)? = seen.caches {
+            self.addTierOutage(reason)
+        } else {
+            self.require(seen.caches, named: "The caches", of: .tier, within: Self.checkValidity)
+        }
+        if let locks = seen.locks?.value { self.judge(locks) }
+        for job in seen.jobs?.value ?? [] { self.judge(job) }
+        if let caches = seen.caches?.value { self.judge(caches) }
+        self.add(seen.alerts)
+        self.problems = HealthProblem.Kind.allCases.flatMap { kind in self.problems.filter { $0.kind == kind } }
+    }
+
+    mutating func add(
+        _ kind: HealthProblem.Kind,
+        of subject: HealthProblem.Subject,
+        saying summary: String,
+        next: String
+    ) {
+        self.problems.append(HealthProblem(kind, of: subject, saying: summary, next: next))
+    }
+
+    /// Adds a problem unless all of a part was seen lately.
+    private mutating func require<Value>(
+        _ part: Observed<Value>?,
+        named name: String,
+        of subject: HealthProblem.Subject,
+        within validity: Duration
+    ) {
+        let text: String
+        switch part {
+        case .pending:
+            return self.add(.checking, of: subject, saying: "\(name): no answer yet", next: "wait a few seconds")
+        case .failed(let reason), .refused(let reason): text = "cannot be checked: \(reason)"
+        case .seen(_, let coverage) where coverage.kind != .complete: text = "could be checked only in part"
+        case .seen(_, let coverage) where coverage.age > validity:
+            text = "could not be checked for \(DurationText.short(coverage.age))"
+        case .seen, nil: return
+        }
+        self.add(.unchecked, of: subject, saying: "\(name) \(text)", next: Self.adviceOnUnchecked)
+    }
+
+    static let adviceOnUnchecked = "check the load of the server, and the rights of the user in its URL"
+
+    private mutating func judge(_ locks: LockOverview) {
+        for deadlock in locks.deadlocks {
+            let subject = deadlock.cycle.first.map { HealthProblem.Subject.lock($0.from.resource.name) } ?? .store
+            self.add(.deadlock, of: subject, saying: "A deadlock: \(deadlock)", next: "holdfast graph")
+        }
+        var named: Set<Resource> = []
+        for blocker in locks.blockers where !blocker.isDeadlocked {
+            let (wait, hold) = (blocker.longestWait ?? blocker.holder.heldFor ?? .zero, blocker.holder.heldFor ?? .zero)
+            guard wait > Self.longWait || hold > Self.longHold, named.insert(blocker.resource).inserted else {
+                continue
+            }
+            let (name, holder) = (blocker.resource.name, blocker.holder.owner?.description ?? blocker.holder.name)
+            let waiters = blocker.blocked == 1 ? "1 request has" : "\(blocker.blocked) requests have"
+            self.add(
+                .holderBlocks,
+                of: .lock(name),
+                saying: "\(holder) holds '\(name)', and \(waiters) waited for up to \(DurationText.short(wait))",
+                next: "find out with `holdfast why` whether it hangs; `holdfast revoke` asks it to release the lock"
+            )
+        }
+    }
+
+    private mutating func judge(_ job: JobStatus) {
+        let name = job.name.name
+        if job.hasFailed || job.isRunningAfterFailure {
+            let error = job.record.run?.error ?? (job.isRunning ? "it runs again now" : "it reached its time limit")
+            let what = job.hasFailed ? "has failed" : "had no success at its last time"
+            let next =
+                "read the log of \(job.record.run?.owner?.process.name ?? "its process"); the run is not repeated"
+            self.add(.jobFailed, of: .job(name), saying: "The job '\(name)' \(what): \(error)", next: next)
+        }
+        // As in the alert, a run that goes on is late after an hour.
+        guard job.isOverdue || job.lateness > 3600 else { return }
+        let next =
+            if job.isRunning {
+                "find out whether its run hangs; `holdfast revoke` asks it to end"
+            } else if job.hasFailed {
+                "mend the cause of its error, and check that a process has the job"
+            } else { "start a process that has the job, or remove its record with `holdfast jobs --forget`" }
+        let lateness = DurationText.short(.seconds(job.lateness.rounded()))
+        self.add(.jobOverdue, of: .job(name), saying: "The job '\(name)' is overdue by \(lateness)", next: next)
+    }
+
+    /// Adds the alerts whose cause was not observed otherwise.
+    private mutating func add(_ alerts: [Alert]) {
+        let observed = Set(self.problems.map(\.kind))
+        for alert in alerts {
+            let kind = HealthProblem.Kind.allCases.first { $0.alerts.contains { $0.name == alert.name } } ?? .alert
+            guard !observed.contains(kind) else { continue }
+            let subject =
+                alert.labels["cache"].map(HealthProblem.Subject.cache) ?? alert.labels["schedule"].map { .job($0) }
+                ?? (alert.labels["tier"] == nil ? .store : .tier)
+            self.add(kind, of: subject, saying: "The alert \(alert.name) fires: \(alert.summary)", next: alert.nextStep)
+            self.problems[self.problems.count - 1].status = alert.severity == .critical ? .critical : .warning
+        }
+    }
+}

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Holdfast
+package import HoldfastAlerts
+package import HoldfastCache
+import HoldfastCore
+package import HoldfastSupport
+
+/// The result of a look at one part.
+package enum Observed<Value: Sendable>: Sendable {
+    /// The first look has not ended.
+    case pending
+    /// The part does not work.
+    case failed(String)
+    /// The part refuses this observer, and may work for others.
+    case refused(String)
+    /// What was seen.
+    case seen(Value, Coverage = Coverage(.complete))
+
+    /// Looks at a part.
+    package static func result(of look: () async throws -> Value) async -> Observed {
+        do { return .seen(try await look()) } catch { return Observed(error) }
+    }
+
+    /// Describes a look that has thrown an error.
+    package init(_ error: any Error) {
+        switch error {
+        case let error as LockError:
+            self =
+                [.storeRefused, .unsupported].contains(error.code) ? .refused(error.message) : .failed(error.message)
+        case let error as CacheError:
+            self = error.code == .tierRefused ? .refused(error.message) : .failed(error.message)
+        default: self = .pending
+        }
+    }
+
+    /// What was seen, if anything.
+    package var value: Value? { if case .seen(let value, _) = self { value } else { nil } }
+
+}
+
+/// All that a ``HealthVerdict`` is made from; a part is `nil` if there is no such part.
+package struct Observations: Sendable {
+    /// Whether the store grants a lock.
+    package var store: Observed<Void>?
+    /// The locks; those without waiters may be left out.
+    package var locks: Observed<LockOverview>?
+    /// The schedules.
+    package var jobs: Observed<[JobStatus]>?
+    /// The tier, the bus, and the processes that use them.
+    package var caches: Observed<TierStatus>?
+    /// The alerts that fire.
+    package var alerts: [Alert] = []
+
+    /// How long the store may take to grant a lock, and a single look to list all locks.
+    package static let timeout: Duration = .seconds(6)
+
+    /// Creates the observations of no parts.
+    package init() {}
+
+    /// Looks at all parts once, for a command.
+    package static func gather(locks: LockService?, caches: CacheOperator?) async -> Observations {
+        async let status = Self.status(of: caches)
+        var all = Observations()
+        if let locks {
+            all.store = await .result { try await locks.probe(within: Self.timeout) }
+            all.locks = await Self.contendedLocks(of: locks)
+            if locks.keepsJobs { all.jobs = await .result { try await locks.jobs() } }
+        }
+        all.caches = await status
+        return all
+    }
+
+    private static func status(of caches: CacheOperator?) async -> Observed<TierStatus>? {
+        guard let caches else { return nil }
+        return await .result { try await caches.status() }
+    }
+
+    private static func contendedLocks(of locks: LockService) async -> Observed<LockOverview> {
+        var (found, survey) = ([ResourceStatus](), locks.survey().makeAsyncIterator())
+        let end = ContinuousClock.now + Self.timeout
+        do {
+            while let status = try await survey.next() {
+                if !status.waiters.isEmpty { found.append(status) }
+                guard ContinuousClock.now < end else { return .seen(LockOverview(found), Coverage(.partial)) }
+            }
+            return .seen(LockOverview(found), Coverage(survey.hidden == 0 ? .complete : .partial))
+        } catch {
+            return Observed(error)
+        }
+    }
+}

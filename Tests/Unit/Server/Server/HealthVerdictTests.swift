@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import HoldfastAlerts
+import HoldfastCache
+import HoldfastCore
+import HoldfastSupport
+import HoldfastTestSupport
+import HoldfastTesting
+import HoldfastViews
+import Testing
+
+@testable import Holdfast
+
+extension Observations {
+    fileprivate static var well: Observations {
+        var seen = Observations()
+        (seen.store, seen.locks, seen.jobs, seen.caches) = (
+            .seen(()), .seen(LockOverview([])), .seen([]), .seen(TierStatus())
+        )
+        return seen
+    }
+
+    /// Adds a process with one cache; the texts are members of its report.
+    fileprivate mutating func process(
+        _ members: String = "",
+        failing: String = "",
+        cache: String = "",
+        figures: String = ""
+    ) throws {
+        let text = """
+            {\(members) "id":"a","name":"shop","listening":true,"failing":[\(failing)],"omitted":0,"caches":[
+            {\(cache) "name":"products","shared":true,"sampled":0,"hot":[],"letters":[],"figures":{\(figures)}}]}
+            """
+        var report = try JSONDecoder().decode(ProcessReport.self, from: Data(text.utf8))
+        let earlier = #"{"reads":1000,"misses":10,"loads":10,"load_ms":1000}"#
+        report.earlier["products"] = try JSONDecoder().decode(CacheFigures.self, from: Data(earlier.utf8))
+        self.caches = .seen(TierStatus(processes: [report]))
+    }
+
+    fileprivate mutating func tier(_ change: (inout TierStatus) -> Void) {
+        var status = TierStatus()
+        change(&status)
+        self.caches = .seen(status)
+    }
+
+    fileprivate mutating func lock(held: Int, waited: Int) {
+        let holder = Holder(
+            reference: "h",
+            owner: nil,
+            mode: .exclusive,
+            fencingToken: nil,
+            heldFor: .seconds(held),
+            remaining: nil
+        )
+        let waiter = Waiter(reference: "w", owner: nil, mode: .exclusive, waitingFor: .seconds(waited), holding: [])
+        self.locks = .seen(LockOverview([ResourceStatus(resource: "stock", holders: [holder], waiters: [waiter])]))
+    }
+
+    /// Adds a job that was due at the time 0; without an outcome it runs.
+    fileprivate mutating func job(_ outcome: JobEvent.Outcome?, for time: Int64 = 0, now: Double) {
+        let record = JobRecord(run: JobRecord.Run(time: time, outcome: outcome), due: 0)
+        self.jobs = .seen([JobStatus(name: "nightly", record: record, isRunning: outcome == nil, now: now)])
+    }
+}
+
+@Suite("The verdict on health")
+struct HealthVerdictTests {
+    private typealias Change = @Sendable (inout Observations) throws -> Void
+
+    /// What is observed while the condition of each alert holds.
+    private static let causes: [String: Change] = [
+        "StoreDown": { $0.store = .failed("no answer") },
+        "SurveyStale": { $0.locks = .seen(LockOverview([]), Coverage(.complete, age: .seconds(121))) },
+        "HolderBlocks": { $0.lock(held: 901, waited: 1) },
+        "LockWaitLong": { $0.lock(held: 1, waited: 601) },
+        "LockWaitSlow": { $0.lock(held: 11, waited: 11) },
+        "LockLost": { try $0.process(#""incidents":{"lost":"stock"},"#) },
+        "WorkOutlivedLease": { try $0.process(#""incidents":{"outlived":"stock"},"#) },
+        "RenewalsUnanswered": { try $0.process(#""incidents":{"renewalUnanswered":"stock"},"#) },
+        "Deadlocks": { try $0.process(#""incidents":{"deadlock":"stock"},"#) },
+        "LockRequestsFail": { try $0.process(#""incidents":{"requestFailed":"stock"},"#) },
+        "JobFailed": { $0.job(.timedOut, now: 5) },
+        "JobNotRun": { $0.job(nil, now: 3601) },
+        "CacheLoadErrors": { try $0.process(cache: #""recent":{"succeeded":8,"failed":1},"#) },
+        "CacheLoadsSlow": { try $0.process(figures: #""loads":20,"load_ms":12000"#) },
+        "CacheHitRateFell": { try $0.process(figures: #""reads":2000,"misses":300"#) },
+        "CacheMemoryFull": { try $0.process(figures: #""reads":2000,"evictions":501"#) },
+        "CacheMemoryLarge": { try $0.process(cache: #""unbounded":true,"#, figures: #""bytes":1100000000"#) },
+        "CacheTierFull": { $0.tier { $0.memory = TierMemory(used: 91, maximum: 100) } },
+        "CacheBusSilent": { try $0.process(failing: #""bus""#) },
+        "CacheStoreUnavailable": { $0.caches = .failed("no answer") },
+        "CachePartFailing": { try $0.process(failing: #""journal""#) },
+        "DeadLetters": { try $0.process(figures: #""dead_letters":1"#) },
+    ]
+
+    private static func verdict(_ change: Change) throws -> HealthVerdict {
+        var seen = Observations.well
+        try change(&seen)
+        return HealthVerdict(seen)
+    }
+
+    @Test(arguments: AlertRule.builtIn.map(\.name))
+    func `each shipped alert has its counterpart, without firing`(_ name: String) throws {
+        let cause = try #require(Self.causes[String(name.trimmingPrefix("Holdfast"))])
+        let problems = try Self.verdict(cause).problems
+        #expect(
+            problems.map { $0.kind.alerts.contains { $0.name == name } && !$0.nextStep.isEmpty } == [true],
+            "\(problems)"
+        )
+    }
+
+    @Test func `what was not seen completely and lately is unknown`() throws {
+        let changes: [Change] = [
+            { $0.store = .pending }, { $0.store = .refused("no right") }, { $0.locks = .failed("no list") },
+            { $0.locks = .seen(LockOverview([]), Coverage(.partial)) }, { $0.jobs = .refused("no right") },
+            { $0.caches = .seen(TierStatus(), Coverage(.complete, age: .seconds(13))) },
+            { $0.tier { $0.isCollecting = true } }, { $0.tier { $0.refusals = ["no right"] } },
+        ]
+        #expect(try changes.map { try Self.verdict($0).status } == changes.map { _ in .unknown })
+    }
+
+    @Test func `ordinary waits, runs and rare errors are well`() throws {
+        let changes: [Change] = [
+            { _ in }, { $0.lock(held: 60, waited: 2) }, { $0.job(nil, now: 600) },
+            { try $0.process(cache: #""recent":{"succeeded":99,"failed":1},"#, figures: #""load_failures":500"#) },
+        ]
+        #expect(try changes.map { try Self.verdict($0).status } == changes.map { _ in .well })
+    }
+
+    @Test func `a job that fails each time is not well during its next run`() throws {
+        #expect(try Self.verdict { $0.job(nil, for: 10, now: 11) }.problems.map(\.subject) == [.job("nightly")])
+    }
+
+    @Test func `a full Redis comes before the locks that it refuses, and a user's alert counts`() throws {
+        let verdict = try Self.verdict {
+            ($0.store, $0.alerts) = (.failed("OOM"), [.test(at: .now)])
+            $0.tier { $0.memory = TierMemory(used: 101, maximum: 100) }
+        }
+        #expect(verdict.problems.map(\.kind) == [.tierFull, .storeDown, .alert] && verdict.status == .critical)
+    }
+
+    @Test func `a process remembers a lost lock for a minute, unless its name has a key of a cache`() throws {
+        try simulate { clock in
+            let locks = try LockService(store: MemoryStore(clock: clock), clock: clock)
+            let service = Task.simulated { try await locks.run() }
+            for name: Resource in ["stock", "cache/users/ada"] {
+                try? await locks.withLock(name, options: LockOptions(lease: .seconds(5))) { _ in
+                    _ = try await locks.forceRelease(name)
+                    try await clock.sleep(for: .seconds(10))
+                }
+            }
+            #expect(locks.incidents["lost"] == "stock")
+            try await clock.sleep(for: .seconds(61))
+            #expect(locks.incidents.isEmpty)
+            service.cancel()
+            _ = await service.result
+        }
+    }
+}
