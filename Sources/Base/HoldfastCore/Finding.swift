@@ -46,3 +46,9 @@ public protocol DiagnosableStore: LockStore {
     /// - Returns: The results, the most basic ones first.
     func diagnose() async -> [Finding]
 }
+
+/// A store whose first lock installs or migrates its tables.
+package protocol InstallingStore: LockStore {
+    /// Returns whether the next lock would do so, and changes nothing.
+    func awaitsInstallation() async -> Bool
+}

@@ -16,7 +16,8 @@ package struct PostgresInstallation: Sendable {
         (self.rows, self.isCurrent) = (rows, script.markers.allSatisfy(rows.contains) && !rows.contains("unsafe"))
     }
 
-    fileprivate var canMigrate: Bool { !self.isCurrent && !self.rows.contains("foreign") }
+    /// Whether the part is outdated, and belongs to this role.
+    package var canMigrate: Bool { !self.isCurrent && !self.rows.contains("foreign") }
 
     /// Returns whether the step with this marker has run.
     package func has(_ marker: String) -> Bool { self.rows.contains(marker) }

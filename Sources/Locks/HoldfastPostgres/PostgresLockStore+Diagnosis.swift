@@ -52,3 +52,12 @@ extension PostgresLockStore: DiagnosableStore {
         )
     }
 }
+
+extension PostgresLockStore: InstallingStore {
+    package func awaitsInstallation() async -> Bool {
+        guard self.pool.settings.installs else { return false }
+        do { return try await self.pool.installation(of: LockSchema.script, installs: false).canMigrate } catch {
+            return error.isNotInstalled
+        }
+    }
+}

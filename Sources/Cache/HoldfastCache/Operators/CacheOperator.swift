@@ -41,7 +41,7 @@ public final class CacheOperator: Sendable {
     let profiles: SharedQuery<ProcessProfiles.Question, ProcessProfiles>
     private let overviews: SharedQuery<Int, CacheOverview>
     private let statuses: SharedQuery<Int, TierStatus>
-    private let watches: SharedQuery<Int, String?>
+    private let watches: SharedQuery<Int, CacheError?>
     private let state = Mutex(State())
 
     /// Creates an operator, which shows values that are JSON and not compressed.
@@ -119,17 +119,29 @@ public final class CacheOperator: Sendable {
             if error.code == .tierRefused { status.refusals.append(text) } else { status.failure = text }
         }
         // One shard that is down must not hide the reports, which are on the first one.
-        do { status.memory = try await self.tierMemory() } catch let error as CacheError
+        do { status.servers = try await self.memoryOfServers() } catch let error as CacheError
             where !error.isTierOutage || self.tier.traits.servers.count > 1
         {
             note(error, in: "the memory of the tier is unknown")
         }
         // A server that has just answered can still be unavailable for writes.
-        do { status.busFailure = try await self.watch() } catch let error as CacheError
+        do {
+            let error = try await self.watch()
+            if let error, error.code == .tierRefused {
+                status.refusals.append(error.message)
+            } else {
+                status.busFailure = error?.message
+            }
+        } catch let error as CacheError
             where status.memory != nil || !error.isTierOutage
         {
             note(error, in: "processes cannot be asked")
             self.state.withLock { $0.roster.interrupt(at: self.clock.now) }
+        }
+        for shard in self.tier.traits.servers.dropFirst() where status.failure == nil {
+            do { try await ReportExchange(shard.tier)?.watch() } catch let error as CacheError {
+                note(error, in: "a shard takes no writes")
+            }
         }
         if let answered = self.state.withLock({ $0.watch?.lowerBound })?.after(Self.answerTime),
             self.clock.now < answered
@@ -159,25 +171,20 @@ public final class CacheOperator: Sendable {
         return CacheSummary(name: cache)
     }
 
-    /// Returns the memory of all servers of the tier; `nil` if they do not tell it.
+    /// Returns the memory of each server of the tier that tells it.
     ///
     /// - Throws: ``CacheError``.
-    package func tierMemory() async throws -> TierMemory? {
+    package func memoryOfServers() async throws -> [TierMemory] {
         var servers: [TierMemory] = []
         for tier in self.tier.traits.servers.compactMap(\.gauge) { servers += try await tier.memory() }
-        guard !servers.isEmpty else { return nil }
-        let limits = servers.compactMap(\.maximum)
-        return TierMemory(
-            used: servers.reduce(0) { $0 &+ $1.used },
-            maximum: limits.count == servers.count ? limits.reduce(0, &+) : nil
-        )
+        return servers
     }
 
     /// Asks processes to report, at most every few seconds.
     ///
     /// - Returns: Why the request was not announced on the bus.
     /// - Throws: ``CacheError`` if the request was not stored.
-    func watch() async throws -> String? {
+    func watch() async throws -> CacheError? {
         try await self.watches.value(for: 0) {
             guard let exchange = self.exchange else {
                 throw CacheError(.tierRefused, "the \(self.tier.name) tier keeps no reports of processes")
@@ -194,12 +201,13 @@ public final class CacheOperator: Sendable {
     }
 
     /// Tells processes to look for requests, and returns why that failed.
-    func announce() async -> String? {
+    func announce() async -> CacheError? {
         do {
             if let exchange = self.exchange { try await self.bus?.publish(exchange.announcement) }
             return nil
         } catch {
-            return "processes cannot be asked on the bus: \((error as? CacheError)?.message ?? "\(error)")"
+            let cause = error as? CacheError ?? CacheError(.tierUnavailable, "\(error)")
+            return CacheError(cause.code, "processes cannot be asked on the bus: \(cause.message)")
         }
     }
 

@@ -73,7 +73,7 @@ extension CacheOperator {
                 process: process
             )
             try await exchange.add(request)
-            result.problem = await self.announce()
+            result.problem = await self.announce()?.message
             result.answers = try await self.answers(to: request, from: exchange)
             return result
         }

@@ -47,8 +47,11 @@ struct ProcessRoster: Sendable {
     /// - Returns: The reports of running processes, with what earlier ones add to them.
     mutating func add(_ reports: [ProcessReport], at now: Int64) -> [ProcessReport] {
         let last = self.lookedAt ?? now
-        // A sign-off may have expired unseen.
-        if now > last.after(Self.patience) { self.members = [:] }
+        if now > last.after(Self.patience) {
+            // A sign-off may have expired unseen, so only those stay that were silent before.
+            let silent = Set(self.silent(at: last).map(\.id))
+            self.members = self.members.filter { silent.contains($0.key) }
+        }
         if now > last.after(ReportExchange.watchTTL - Self.patience) { self.askedSince = nil }
         (self.lookedAt, self.askedSince) = (now, self.askedSince ?? now)
         self.members = self.members.filter { now < $0.value.heardAt.after(Self.memory) }

@@ -2,8 +2,8 @@
 
 /// What an operator sees of a tier and of its processes, without counting entries.
 package struct TierStatus: Sendable {
-    /// The memory of its servers; `nil` if they do not tell it.
-    package var memory: TierMemory?
+    /// The memory of each server that tells it.
+    package var servers: [TierMemory] = []
     /// The processes, sorted by name.
     package var processes: [ProcessReport]
     /// The last reports of the processes that have stopped answering.
@@ -18,6 +18,9 @@ package struct TierStatus: Sendable {
     package var refusals: [String] = []
     /// Whether the tier has been set up on its server.
     var exists = true
+
+    /// The memory of all servers; `nil` if they do not tell it.
+    package var memory: TierMemory? { TierMemory(sumOf: self.servers) }
 
     /// Creates the status of some processes.
     package init(processes: [ProcessReport] = []) { self.processes = processes }

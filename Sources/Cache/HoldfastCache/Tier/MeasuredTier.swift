@@ -17,6 +17,14 @@ package struct TierMemory: Sendable, Hashable {
 
     /// Creates the figures.
     package init(used: Int64, maximum: Int64?) { (self.used, self.maximum) = (used, maximum) }
+
+    /// Adds up the figures of servers; `nil` if there are none.
+    package init?(sumOf servers: [TierMemory]) {
+        guard !servers.isEmpty else { return nil }
+        let limits = servers.compactMap(\.maximum)
+        self.used = servers.reduce(0) { $0 &+ $1.used }
+        self.maximum = limits.count == servers.count ? limits.reduce(0, &+) : nil
+    }
 }
 
 /// The remaining lifetime of a key on a server.

@@ -50,7 +50,9 @@ package struct TierSizes: Sendable {
 
     /// Lists an entry if it is among the largest.
     package mutating func rank(_ key: String, bytes: Int) {
-        guard self.largest.count < Self.maximumLargest || bytes > self.largest[Self.maximumLargest - 1].bytes else { return }
+        guard self.largest.count < Self.maximumLargest || bytes > self.largest[Self.maximumLargest - 1].bytes else {
+            return
+        }
         let index = self.largest.firstIndex { $0.bytes < bytes } ?? self.largest.count
         self.largest.insert(MemoryProfile.Entry(key: key, bytes: bytes), at: index)
         if self.largest.count > Self.maximumLargest { self.largest.removeLast() }
@@ -61,7 +63,8 @@ package struct TierSizes: Sendable {
         .object([
             "cache": .string(self.cache), "entries": .integer(Int64(self.entries)),
             "bytes": .integer(Int64(self.bytes)),
-            "coverage": self.coverage.json, "complete": .bool(self.isComplete), "groups": .array(self.groups.map(\.json)),
+            "coverage": self.coverage.json, "complete": .bool(self.isComplete),
+            "groups": .array(self.groups.map(\.json)),
             "largest": .array(self.largest.map(\.json)),
         ])
     }

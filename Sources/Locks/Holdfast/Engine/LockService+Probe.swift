@@ -41,4 +41,9 @@ extension LockService {
         guard let result else { throw LockError(.storeUnavailable, "no answer for \(limit.brief)") }
         try result.get()
     }
+
+    /// Returns whether ``probe(within:)`` would create or change tables.
+    package func probeWouldInstall() async -> Bool {
+        await (self.engine.store as? any InstallingStore)?.awaitsInstallation() ?? false
+    }
 }

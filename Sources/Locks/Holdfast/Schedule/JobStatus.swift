@@ -34,9 +34,13 @@ package struct JobStatus: Sendable, Hashable {
     /// Whether a run goes on, and the time before it has had no success.
     package var isRunningAfterFailure: Bool { self.isRunning && self.record.due ?? .max < self.record.run?.time ?? 0 }
 
-    /// Whether a time has passed a minute ago without a success since, unless the run for that time goes on.
+    /// Whether a time has passed a minute ago without a success since.
+    ///
+    /// The run for that time may go on for an hour, as in the alert, but not until the next time is missed.
     package var isOverdue: Bool {
-        self.lateness > Double(MissedRuns.skip.reach) && !(self.isRunning && self.record.run?.time == self.record.due)
+        let grace = Double(MissedRuns.skip.reach)
+        guard self.isRunning, self.record.run?.time == self.record.due else { return self.lateness > grace }
+        return self.lateness > 3600 || self.record.next.map { self.now > Double($0) + grace } == true
     }
 }
 

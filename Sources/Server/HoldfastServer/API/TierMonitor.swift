@@ -40,7 +40,7 @@ package struct TierMonitor: Sendable {
         repeat {
             var memory: TierMemory?
             do {
-                memory = try await self.caches.tierMemory()
+                memory = TierMemory(sumOf: try await self.caches.memoryOfServers())
                 if isFailing { log("the store of the caches tells its memory again") }
                 isFailing = false
             } catch {

@@ -681,7 +681,7 @@ components:
             error: { type: [string, "null"] }
         last_success: { type: [string, "null"], format: date-time }
         next: { type: [string, "null"], format: date-time }
-        overdue: { type: boolean, description: A time has passed a minute ago without a success since, and its run is not going on. }
+        overdue: { type: boolean, description: A time has passed a minute ago without a success since. Its run may take an hour if the next time is not missed. }
     Holder:
       type: object
       required: [mode]

@@ -14,11 +14,13 @@ extension HealthVerdict {
     }
 
     mutating func judge(_ tier: TierStatus) {
-        if let memory = tier.memory, let maximum = memory.maximum, memory.used > maximum / 10 * 9 {
+        let part = tier.servers.count > 1 ? "a server of the shared tier" : "the shared tier"
+        for memory in tier.servers {
+            guard let maximum = memory.maximum, memory.used > maximum / 10 * 9 else { continue }
             self.add(
                 .tierFull,
                 of: .tier,
-                saying: "The memory of the shared tier is \(memory.used < maximum ? "nearly full" : "full"): "
+                saying: "The memory of \(part) is \(memory.used < maximum ? "nearly full" : "full"): "
                     + "\(ByteText.text(Int(memory.used))) of \(ByteText.text(Int(maximum)))",
                 next: "give it more memory, or invalidate all of its largest cache"
             )
@@ -108,7 +110,7 @@ extension HealthVerdict {
                 of: .cache(name),
                 saying:
                     "Loads of the cache '\(name)' fail\(error): \(failed) of the last \(failed + succeeded) in \(who)",
-                next: "check the source behind the cache; the log of \(first.process.name) has the errors"
+                next: "check the source behind the cache; with a logger, \(first.process.name) logs the errors"
             )
         }
         let letters = users.reduce(0) { $0 + $1.cache.figures[.deadLetters] }

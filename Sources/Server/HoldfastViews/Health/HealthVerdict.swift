@@ -52,6 +52,10 @@ package struct HealthVerdict: Sendable {
             self.require(seen.locks, named: "The locks", of: .store, within: Self.listValidity)
             self.require(seen.jobs, named: "The jobs", of: .store, within: Self.listValidity)
         }
+        if seen.awaitsInstallation {
+            let summary = "No lock was tried, because that would install or migrate the tables"
+            self.add(.checking, of: .store, saying: summary, next: "run the output of `holdfast sql`")
+        }
         if case .failed(let reason)? = seen.caches {
             self.addTierOutage(reason)
         } else {
@@ -126,8 +130,7 @@ package struct HealthVerdict: Sendable {
                 "read the log of \(job.record.run?.owner?.process.name ?? "its process"); the run is not repeated"
             self.add(.jobFailed, of: .job(name), saying: "The job '\(name)' \(what): \(error)", next: next)
         }
-        // As in the alert, a run that goes on is late after an hour.
-        guard job.isOverdue || job.lateness > 3600 else { return }
+        guard job.isOverdue else { return }
         let next =
             if job.isRunning {
                 "find out whether its run hangs; `holdfast revoke` asks it to end"

@@ -27,7 +27,7 @@ package enum Observed<Value: Sendable>: Sendable {
         switch error {
         case let error as LockError:
             self =
-                [.storeRefused, .unsupported].contains(error.code) ? .refused(error.message) : .failed(error.message)
+                error.isLastingRefusal || error.code == .unsupported ? .refused(error.message) : .failed(error.message)
         case let error as CacheError:
             self = error.code == .tierRefused ? .refused(error.message) : .failed(error.message)
         default: self = .pending
@@ -36,13 +36,14 @@ package enum Observed<Value: Sendable>: Sendable {
 
     /// What was seen, if anything.
     package var value: Value? { if case .seen(let value, _) = self { value } else { nil } }
-
 }
 
 /// All that a ``HealthVerdict`` is made from; a part is `nil` if there is no such part.
 package struct Observations: Sendable {
     /// Whether the store grants a lock.
     package var store: Observed<Void>?
+    /// Whether the store was not asked for a lock, because that would install or migrate its tables.
+    package var awaitsInstallation = false
     /// The locks; those without waiters may be left out.
     package var locks: Observed<LockOverview>?
     /// The schedules.
@@ -58,12 +59,13 @@ package struct Observations: Sendable {
     /// Creates the observations of no parts.
     package init() {}
 
-    /// Looks at all parts once, for a command.
+    /// Looks at all parts once, for a command, which must not install or migrate anything.
     package static func gather(locks: LockService?, caches: CacheOperator?) async -> Observations {
         async let status = Self.status(of: caches)
         var all = Observations()
         if let locks {
-            all.store = await .result { try await locks.probe(within: Self.timeout) }
+            all.awaitsInstallation = await locks.probeWouldInstall()
+            if !all.awaitsInstallation { all.store = await .result { try await locks.probe(within: Self.timeout) } }
             all.locks = await Self.contendedLocks(of: locks)
             if locks.keepsJobs { all.jobs = await .result { try await locks.jobs() } }
         }

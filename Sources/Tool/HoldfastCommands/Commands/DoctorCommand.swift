@@ -89,7 +89,8 @@ package struct DoctorCommand: AsyncParsableCommand {
         let problems = verdict.shown.filter { $0.kind != .checking }
         guard !problems.isEmpty || others.contains(where: { $0.severity == .problem }) else {
             let pending = verdict.problems.first.map {
-                "no problem so far. \($0.summary); `holdfast top` waits for them"
+                "unknown, with no problem so far. \($0.summary)"
+                    + ($0.subject == .tier ? "; `holdfast top` waits for them" : "")
             }
             return [Finding(name: "health", value: pending ?? "all is well")]
         }
@@ -97,7 +98,7 @@ package struct DoctorCommand: AsyncParsableCommand {
         return problems.map { problem in
             Finding(
                 name: "health",
-                value: "\(problem.status): \(problem.summary)",
+                value: (problem.status == .warning ? "" : "\(problem.status): ") + problem.summary,
                 severity: problem.kind == .storeDown ? .problem : .warning,
                 advice: problem.kind == .storeDown ? nil : problem.nextStep
             )

@@ -19,8 +19,9 @@ package struct JobsCommand: AsyncParsableCommand {
               holdfast jobs --format json | jq -r '.[] | select(.overdue) | .name'
               holdfast jobs --forget old-report
 
-            Times are in UTC. A job is overdue from a minute after a time until it succeeds, except during the run for \
-            that time. A schedule is listed until seven days after the next time that a process has recorded.
+            Times are in UTC. A job is overdue from a minute after a time until it succeeds. Its run may take an hour \
+            if the next time is not missed. A schedule is listed until seven days after the next time that a \
+            process has recorded.
 
             Outcomes:
               running      a process holds the lock and runs the job
@@ -52,7 +53,8 @@ package struct JobsCommand: AsyncParsableCommand {
             .filter { pattern.matches($0.name) }
         switch self.output.format {
         case .table:
-            if jobs.isEmpty { return Output.note("no schedules are recorded in \(try self.storage.name())") }
+            let which = self.pattern == "*" ? "" : " with such a name"
+            if jobs.isEmpty { return Output.note("no schedules\(which) are recorded in \(try self.storage.name())") }
             for line in JobView.table(jobs).lines(style: TerminalStyle.forOutput()) { try Output.line(line) }
         case .json, .jsonl: try self.output.writeJSON(jobs.map(JobView.json))
         }

@@ -34,6 +34,16 @@ struct SQLCommandTests {
         #expect(result.output.contains("tables of locks: missing") && result.output.contains("holdfast sql"))
     }
 
+    @Test
+    func `commands that only look install nothing`() async throws {
+        let variables = ["HOLDFAST_STORE": try await PostgresRoute.direct.url()]
+        var output = ""
+        for arguments in [["doctor"], ["top", "--count", "1"], ["jobs"], ["doctor"]] {
+            output = try await HoldfastProcess.run(arguments, in: TestDirectory(), variables: variables).output
+        }
+        #expect(output.contains("the first lock installs them") && output.contains("health: unknown"), "\(output)")
+    }
+
     @Test(arguments: [["run", "x", "--", "true"], ["cache", "set", "c", "k", "1", "--ttl", "1m"]])
     func `a database that cannot take the SQL is a wrong setting, and no outage`(arguments: [String]) async throws {
         let (server, name) = (try await SharedServers.postgres.value, "latin\(UInt32.random(in: 0 ... .max))")

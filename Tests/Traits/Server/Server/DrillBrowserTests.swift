@@ -89,13 +89,16 @@ struct DrillBrowserTests {
                 if fails { throw NoPaper() }
             }
         }
-        try await self.during({ try await schedule(fails: true) }) {
-            try await self.expect("The job 'invoices' has failed")
-            try await self.browser.click("Jobs")
-            try await self.browser.wait(for: "NoPaper", in: "jobs-view")
-            try await self.browser.checkOnPhone("jobs")
-            try await self.browser.show(width: 1200, height: 800)
-        }
+        try await self.during(
+            { try await schedule(fails: true) },
+            test: {
+                try await self.expect("The job 'invoices' has failed")
+                try await self.browser.click("Jobs")
+                try await self.browser.wait(for: "NoPaper", in: "jobs-view")
+                try await self.browser.checkOnPhone("jobs")
+                try await self.browser.show(width: 1200, height: 800)
+            }
+        )
         try await self.during({ try await schedule(fails: false) }, test: self.awaitWell)
         while try await !holdfast.locks.jobs().contains(where: \.isOverdue) {
             try await Task.sleep(for: .milliseconds(200))

@@ -15,8 +15,9 @@ struct CacheLockTests {
         ] as [(String, ResourcePattern?, Bool)]
     )
     func `are visible only with their cache`(name: String, caches: ResourcePattern?, isVisible: Bool) throws {
-        let client = AccessClient(name: "ci", rules: [AccessRule(.locker, locks: ["*"], caches: caches.map { [$0] })])
+        let client = AccessClient(name: "ci", rules: [AccessRule(.operator, locks: ["*"], caches: caches.map { [$0] })])
         #expect(client.allows(.seeNames, lock: try Resource(name)) == isVisible)
+        #expect(client.allows(.operate, lock: try Resource(name)) == isVisible)
         #expect(client.allows(.lock, lock: try Resource(name)))
     }
 }

@@ -87,7 +87,7 @@ struct HealthVerdictTests {
         "CacheHitRateFell": { try $0.process(figures: #""reads":2000,"misses":300"#) },
         "CacheMemoryFull": { try $0.process(figures: #""reads":2000,"evictions":501"#) },
         "CacheMemoryLarge": { try $0.process(cache: #""unbounded":true,"#, figures: #""bytes":1100000000"#) },
-        "CacheTierFull": { $0.tier { $0.memory = TierMemory(used: 91, maximum: 100) } },
+        "CacheTierFull": { $0.tier { $0.servers = [5, 91].map { TierMemory(used: $0, maximum: 100) } } },
         "CacheBusSilent": { try $0.process(failing: #""bus""#) },
         "CacheStoreUnavailable": { $0.caches = .failed("no answer") },
         "CachePartFailing": { try $0.process(failing: #""journal""#) },
@@ -112,7 +112,8 @@ struct HealthVerdictTests {
 
     @Test func `what was not seen completely and lately is unknown`() throws {
         let changes: [Change] = [
-            { $0.store = .pending }, { $0.store = .refused("no right") }, { $0.locks = .failed("no list") },
+            { $0.store = .pending }, { $0.awaitsInstallation = true }, { $0.store = .refused("no right") },
+            { $0.locks = .failed("no list") },
             { $0.locks = .seen(LockOverview([]), Coverage(.partial)) }, { $0.jobs = .refused("no right") },
             { $0.caches = .seen(TierStatus(), Coverage(.complete, age: .seconds(13))) },
             { $0.tier { $0.isCollecting = true } }, { $0.tier { $0.refusals = ["no right"] } },
@@ -132,10 +133,29 @@ struct HealthVerdictTests {
         #expect(try Self.verdict { $0.job(nil, for: 10, now: 11) }.problems.map(\.subject) == [.job("nightly")])
     }
 
+    @Test func `a run is late a minute after the time of the next one`() throws {
+        var record = JobRecord(run: JobRecord.Run(time: 0, outcome: nil), due: 0)
+        record.next = 30
+        let kinds = try [89.0, 91].map { [record] now in
+            try Self.verdict { $0.jobs = .seen([JobStatus(name: "sync", record: record, isRunning: true, now: now)]) }
+                .problems.map(\.kind)
+        }
+        #expect(kinds == [[], [.jobOverdue]])
+    }
+
+    @Test(arguments: [(true, HealthVerdict.Status.critical), (false, .unknown)])
+    func `a full store is down, and one that refuses the observer is unknown`(
+        isFull: Bool,
+        status: HealthVerdict.Status
+    ) throws {
+        let error = LockError(.storeRefused, "refused").passing(if: isFull)
+        #expect(try Self.verdict { $0.store = Observed(error) }.status == status)
+    }
+
     @Test func `a full Redis comes before the locks that it refuses, and a user's alert counts`() throws {
         let verdict = try Self.verdict {
             ($0.store, $0.alerts) = (.failed("OOM"), [.test(at: .now)])
-            $0.tier { $0.memory = TierMemory(used: 101, maximum: 100) }
+            $0.tier { $0.servers = [TierMemory(used: 101, maximum: 100)] }
         }
         #expect(verdict.problems.map(\.kind) == [.tierFull, .storeDown, .alert] && verdict.status == .critical)
     }

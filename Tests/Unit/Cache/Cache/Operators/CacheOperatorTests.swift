@@ -309,6 +309,7 @@ struct CacheOperatorTests {
             second.fault = .fail
             let caches = CacheOperator(tier: try ShardedTier(shards.reversed(), clock: clock), bus: bus, clock: clock)
             #expect(try await caches.overview().processes.count == 1 && first.counts.invalidations == 0)
+            #expect(try await caches.status().failure?.hasPrefix("a shard takes no writes") == true)
             await shop.stop()
         }
     }
@@ -361,6 +362,8 @@ struct CacheOperatorTests {
             #expect(try await stage.watch(for: 14).status.silent.isEmpty)
             tier.refusesReports.store(true, ordering: .relaxed)
             #expect(try await stage.watch(for: 10).status.silent.count == 1)
+            try await clock.sleep(for: .seconds(9))
+            #expect(try await caches.status().silent.count == 1, "a pause of the observer changes nothing")
             let successor = try await Shop(tier.inner, bus: bus, clock: clock)
             #expect(try await stage.watch(for: 10).status.silent.isEmpty)
             for shop in [shops[0], successor] { await shop.stop() }
