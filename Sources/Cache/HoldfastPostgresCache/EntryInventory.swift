@@ -14,7 +14,7 @@ struct EntryInventory: Sendable {
     private static let listedRows = 512
     private static let countedRows = 5000
     /// The size of the table, without large values, above which sizes come from a sample of its pages.
-    private static let measuredBytes = Double(256 << 20)
+    private static let measuredBytes = Double(64 << 20)
 
     /// Conditions on `head`, the first 68 bytes of an `EntryRecord`.
     private static let isRecord = "pg_catalog.substr(head, 1, 4) = 'HFK1'"

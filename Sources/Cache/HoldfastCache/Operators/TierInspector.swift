@@ -111,13 +111,21 @@ package struct TierInspector: Sendable {
     {
         var cursor: String?
         repeat {
-            let page = try await self.tier.keys(in: self.namespace, prefix: "", after: cursor)
-            let keys = Array(page.keys.filter { $0 != key }.shuffled().prefix(Self.sampleSize))
-            let found = keys.isEmpty ? [] : try await self.inspect(keys).filter { $0.envelope != nil }
+            let page = try await self.samplePage(besides: key, after: cursor)
+            let found = page.entries.filter { $0.envelope != nil }
             if !found.isEmpty || page.next == nil { return found }
             cursor = page.next
         } while ContinuousClock.now < deadline
         return nil
+    }
+
+    /// Reads a few entries of one page of keys, including unreadable ones.
+    func samplePage(besides key: String? = nil, after cursor: String?) async throws -> (
+        entries: [Inspection], next: String?
+    ) {
+        let page = try await self.tier.keys(in: self.namespace, prefix: "", after: cursor)
+        let keys = Array(page.keys.filter { $0 != key }.shuffled().prefix(Self.sampleSize))
+        return (keys.isEmpty ? [] : try await self.inspect(keys).filter(\.isThere), page.next)
     }
 
     private static let sampleSize = 16

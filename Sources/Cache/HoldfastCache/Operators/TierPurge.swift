@@ -38,7 +38,7 @@ package struct TierPurge: Sendable {
     /// - Throws: ``CacheError``; the next call tries the same page again.
     package mutating func step() async throws {
         do {
-            if !self.isPrepared { try await self.prepare() }
+            guard self.isPrepared else { return try await self.prepare() }
             guard let page = try await self.servers.first?.discard(self.entries, after: self.cursor) else { return }
             (self.freed, self.cursor, self.problem) = (self.freed + page.count, page.next, nil)
             if page.next == nil { self.servers.removeFirst() }
@@ -48,9 +48,11 @@ package struct TierPurge: Sendable {
         }
     }
 
-    /// Learns from a few entries how the services use the cache.
+    /// Searches the next page for a few entries, and learns from them how the services use the cache.
     private mutating func prepare() async throws {
-        let sample = try await self.inspector.sample(until: .now + .seconds(3600)) ?? []
+        let (sample, next) = try await self.inspector.samplePage(after: self.cursor)
+        (self.cursor, self.problem) = (sample.isEmpty ? next : nil, nil)
+        guard self.cursor == nil else { return }
         let (envelopes, generation) = (sample.compactMap(\.envelope), self.entries.generation)
         self.isPrepared = true
         if !envelopes.isEmpty, envelopes.allSatisfy(\.writer.isEmpty) {

@@ -161,7 +161,7 @@ final class SurveyFeed: Sendable {
         }
         let isPart = !snapshot.isComplete && snapshot.problem == nil
         // A store that is slow is read for a fifth of the time at most. One slow read may have waited for an outage.
-        let usual = min(duration, self.state.withLock { $0.duration })
+        let usual = snapshot.omitted.locks > 0 ? duration : min(duration, self.state.withLock { $0.duration })
         let pause = isPart ? 0 : max(self.interval.nanoseconds, 4 * usual)
         snapshot.period = .nanoseconds(max(self.interval.nanoseconds, pause) + 2 * total)
         let next = State(snapshot: snapshot, nextRead: BootTime.now + pause, duration: isPart ? 0 : duration)

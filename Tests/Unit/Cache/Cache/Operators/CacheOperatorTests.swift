@@ -16,6 +16,8 @@ private final class OpenTier: CountingTier {
     let clock: ManualClock
     let refusesReports = Atomic(false)
     let pages = Atomic(0)
+    /// The pages of 10 ms without keys that come before a list.
+    let emptyPages = Atomic(0)
     let lastPage: Int
     let name = "open"
 
@@ -49,7 +51,11 @@ private final class OpenTier: CountingTier {
     }
 
     func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage {
-        try await self.inner.keys(in: namespace, prefix: prefix, after: cursor)
+        guard self.emptyPages.subtract(1, ordering: .relaxed).oldValue > 0 else {
+            return try await self.inner.keys(in: namespace, prefix: prefix, after: cursor)
+        }
+        try await self.clock.sleep(for: .milliseconds(10))
+        return TierKeyPage(keys: [], next: "")
     }
 
     /// Each page takes 10 ms too, and has 1,000 entries.
@@ -398,6 +404,18 @@ struct CacheOperatorTests {
             tier.inner.fault = .none
             while await caches.continuePurges() {}
             #expect(caches.purge(of: "big")?.json.text == #"{"entries":1000000,"done":true,"problem":null}"#)
+        }
+    }
+
+    @Test func `an invalidation does not wait for the search among the keys of other caches`() throws {
+        try simulate { clock in
+            let tier = OpenTier(clock)
+            tier.emptyPages.store(1000, ordering: .relaxed)
+            let caches = CacheOperator(tier: tier, clock: clock)
+            _ = try await caches.invalidate(.all, in: "big")
+            #expect(tier.emptyPages.load(ordering: .relaxed) == 900)
+            while await caches.continuePurges() {}
+            #expect(caches.purge(of: "big")?.freed == 1000)
         }
     }
 
