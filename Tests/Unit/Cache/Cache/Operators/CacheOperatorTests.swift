@@ -55,7 +55,7 @@ private final class OpenTier: CountingTier {
             return try await self.inner.keys(in: namespace, prefix: prefix, after: cursor)
         }
         try await self.clock.sleep(for: .milliseconds(10))
-        return TierKeyPage(keys: [], next: "")
+        return TierKeyPage(keys: [], next: "0")
     }
 
     /// Each page takes 10 ms too, and has 1,000 entries.
