@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+#if Metrics
 import Holdfast
 import HoldfastCache
 import HoldfastPrometheus
@@ -155,3 +156,4 @@ struct ExpositionFormatTests {
         #expect(ExpositionFormat(accept: accept) == format)
     }
 }
+#endif
