@@ -88,6 +88,10 @@ MUTANTS = [
         "try fence.admit(token)", "try fence.admit(FencingToken(rawValue: token.rawValue - 1))",
     ),
     Mutant(
+        "check", "`holdfast.check` does not lock the row of a plain hold", "postgres", "Locks/HoldfastPostgres/SQL/fence.sql",
+        "AND due > clock_timestamp() FOR KEY SHARE", "AND due > clock_timestamp()", work="fence",
+    ),
+    Mutant(
         "once", "`once` does not find the record of completed work", "sqlite",
         "Locks/Holdfast/Schedule/LockService+Once.swift",
         'suffix: "done"', 'suffix: "\\(UInt64.random(in: 0 ... .max))/done"',

@@ -47,6 +47,15 @@ public protocol DiagnosableStore: LockStore {
     func diagnose() async -> [Finding]
 }
 
+/// A store, a tier or a bus that finds faults which fail no call.
+package protocol WarningSource: Sendable {
+    /// Takes a warning, on any thread.
+    typealias Handler = @Sendable (String) -> Void
+
+    /// Sets the function that gets each warning once, unless there is one.
+    func onWarning(_ handler: @escaping Handler)
+}
+
 /// A store whose first lock installs or migrates its tables.
 package protocol InstallingStore: LockStore {
     /// Returns whether the next lock would do so, and changes nothing.

@@ -379,6 +379,17 @@ public final class CacheService: Sendable {
         self.failureLog?.observe(change)
     }
 
+    /// Passes the warnings of the tier and the bus to the log; no call and no event tells of them.
+    private func logWarnings() {
+        // A HoldfastService decides whether failures go to standard error.
+        let isAlone = self.state.withLock { $0.otherLocks == nil }
+        let log = self.observer?.logSink ?? (isAlone ? StandardErrorLog.shared : self.failureLog?.sink)
+        let tiers = self.tier?.traits.servers.map { $0.tier as? any WarningSource } ?? []
+        for source in tiers + [self.bus?.bus as? any WarningSource] {
+            source?.onWarning { log?.log($0, at: .warning) }
+        }
+    }
+
     /// Standard error, if failures go there.
     var failureLog: CacheEventLog? {
         self.logsFailures.load(ordering: .relaxed) ? CacheEventLog(sink: StandardErrorLog.shared) : nil
@@ -462,6 +473,7 @@ extension CacheService {
             throw CacheError(.invalidArgument, "run() of a cache service can be called only once")
         }
         for slot in starting { slot.wake(.admitted) }
+        self.logWarnings()
         defer { self.releaseCaches() }
         do {
             try await withThrowingTaskGroup(of: Void.self) { group in

@@ -66,7 +66,7 @@ public final class HoldfastService: Sendable {
         self.loadLocks = loadLocks
         caches.state.withLock { $0.otherLocks = locks }
         locks.logFailures(logsFailures ? .all : .off)
-        caches.logsFailures.store(logsFailures && caches.observer?.logs != true, ordering: .relaxed)
+        caches.logsFailures.store(logsFailures && caches.observer?.logSink == nil, ordering: .relaxed)
     }
 
     /// The error that has ended the service, such as a journal that cannot be opened; otherwise `nil`.

@@ -18,7 +18,7 @@ enum CacheSchema {
         ],
         mainTable: "cache_messages",
         hasLoggedTables: false,
-        repairsUnsafeFunctions: true
+        ownDefects: PackageResources.collectors_sql
     )
     /// Keeps a commit from waiting for the log, to which any statement writes when it prunes a page of the catalog.
     fileprivate static let withoutFlush = " WHERE pg_catalog.set_config('synchronous_commit', 'off', true) IS NOT NULL"
@@ -27,18 +27,18 @@ enum CacheSchema {
 
 extension PostgresPool {
     /// Calls a function of the caches, after installing them if they are missing.
-    func call(_ function: String, isDurable: Bool = false) async throws(PostgresFailure) -> [String] {
-        try await self.call(
-            function + (isDurable ? "" : CacheSchema.withoutFlush),
-            of: CacheSchema.script,
-            priority: .cache
-        )
+    func call(_ function: String, binding parameters: [String] = []) async throws(PostgresFailure) -> [String] {
+        try await self.call(of: CacheSchema.script, priority: .cache) { _ in
+            PostgresStatement(function + CacheSchema.withoutFlush, binding: parameters)
+        }
     }
 
-    /// Calls the newest installed version of a function.
-    func call(newest function: String, arguments: String) async throws(PostgresFailure) -> [String] {
-        try await self.call(of: CacheSchema.script, priority: .cache) {
-            "\(function)_v\($0.has(CacheSchema.version2) ? 2 : 1)(\(arguments))\(CacheSchema.withoutFlush)"
+    /// Calls the newest installed version of a function that takes texts.
+    func call(newest function: String, with arguments: [String]) async throws(PostgresFailure) -> [String] {
+        let list = arguments.indices.map { "$\($0 + 1)" }.joined(separator: ", ")
+        return try await self.call(of: CacheSchema.script, priority: .cache) {
+            let version = $0.has(CacheSchema.version2) ? 2 : 1
+            return PostgresStatement("\(function)_v\(version)(\(list))\(CacheSchema.withoutFlush)", binding: arguments)
         }
     }
 

@@ -16,6 +16,8 @@ struct EntryInventory: Sendable {
     /// The size of the table, without large values, above which sizes come from a sample of its pages.
     private static let measuredBytes = Double(64 << 20)
 
+    /// The condition for the keys within the parameters of ``bounds(_:after:)``.
+    private static let range = "key > $1 AND key >= $2 AND key < $3"
     /// Conditions on `head`, the first 68 bytes of an `EntryRecord`.
     private static let isRecord = "pg_catalog.substr(head, 1, 4) = 'HFK1'"
     private static let isEntry = "\(isRecord) AND pg_catalog.substr(head, 45, 8) > \(now)"
@@ -34,8 +36,9 @@ struct EntryInventory: Sendable {
         let rows = try await self.query(
             """
             SELECT pg_catalog.concat_ws(E'\\t', key, \(Self.item(bytes: "84"))) FROM \(self.table)
-            WHERE \(try Self.range(prefix, after: cursor)) ORDER BY key LIMIT \(Self.listedRows)
-            """
+            WHERE \(Self.range) ORDER BY key LIMIT \(Self.listedRows)
+            """,
+            within: Self.bounds(prefix, after: cursor)
         ).map { $0.parts(between: "\t", most: 2) }
         let items = try rows.map { try EntryTable.item($0.last ?? "") }.filter { $0.name.hasPrefix(prefix) }
         return (items, rows.count < Self.listedRows ? nil : rows.last.map { ">" + $0[0] })
@@ -47,7 +50,7 @@ struct EntryInventory: Sendable {
             """
             WITH page AS MATERIALIZED (
                 SELECT \(Self.columns), revision, value FROM \(self.table)
-                WHERE \(try Self.range(ItemName.start(of: namespace), after: cursor)) ORDER BY key LIMIT \(Self.countedRows)
+                WHERE \(Self.range) ORDER BY key LIMIT \(Self.countedRows)
             )
             SELECT pg_catalog.max(key) FROM page HAVING pg_catalog.count(*) = \(Self.countedRows)
             UNION ALL SELECT pg_catalog.concat_ws(E'\\t', pg_catalog.min(name COLLATE "C"),
@@ -57,7 +60,8 @@ struct EntryInventory: Sendable {
             FROM page WHERE \(Self.isRecord) GROUP BY pg_catalog.split_part(key, '.', 1)
             UNION ALL SELECT \(Self.item(bytes: "CASE WHEN key LIKE '%.e.%' THEN 4 ELSE size END"))
             FROM page WHERE NOT (\(Self.isRecord))
-            """
+            """,
+            within: Self.bounds(ItemName.start(of: namespace), after: cursor)
         )
         var (page, others) = (KeyCountPage(counts: [:], next: nil), [KeyValueItem]())
         for row in rows {
@@ -78,15 +82,15 @@ struct EntryInventory: Sendable {
     /// Adds up the entries of a namespace by key group, and finds the largest ones.
     func sizes(of namespace: String) async throws -> TierSizes {
         let start = ItemName.start(of: namespace, keyPrefix: "")
-        let range = try Self.range(start, after: nil)
-        let share = try await self.share(of: range)
+        let bounds = try Self.bounds(start, after: nil)
+        let share = try await self.share(within: bounds)
         // Keys without a separator are one group, and so are all groups beyond the largest.
         let rows = try await self.query(
             """
             WITH entries AS MATERIALIZED (
                 SELECT name COLLATE "C", size, pg_catalog.substr(key, \(start.utf8.count + 1)) AS own FROM (
                     SELECT \(Self.columns) FROM \(self.table) \(share < 1 ? "TABLESAMPLE SYSTEM (\(100 * share))" : "")
-                    WHERE \(range)
+                    WHERE \(Self.range)
                 ) AS e WHERE \(Self.isEntry)
             )
             (SELECT pg_catalog.concat_ws(E'\\t', 'group', pg_catalog.min(name), pg_catalog.count(*), pg_catalog.sum(size))
@@ -96,7 +100,8 @@ struct EntryInventory: Sendable {
                 ORDER BY size DESC LIMIT \(TierSizes.maximumLargest))
             UNION ALL SELECT pg_catalog.concat_ws(E'\\t', 'all', '', pg_catalog.count(*), coalesce(pg_catalog.sum(size), 0))
                 FROM entries
-            """
+            """,
+            within: bounds
         )
         var (sizes, all) = (TierSizes(cache: namespace), (entries: 0, bytes: 0))
         for fields in rows.map({ $0.parts(between: "\t") }) {
@@ -122,12 +127,13 @@ struct EntryInventory: Sendable {
     }
 
     /// The share of the table that a measurement reads; 1 for a small table or few rows.
-    private func share(of range: String) async throws -> Double {
+    private func share(within bounds: [String]) async throws -> Double {
         let size = try await self.query(
             """
             SELECT pg_catalog.pg_relation_size(\(self.table.sqlLiteral)::regclass)::text
-            WHERE EXISTS (SELECT FROM \(self.table) WHERE \(range) ORDER BY key OFFSET 100000)
-            """
+            WHERE EXISTS (SELECT FROM \(self.table) WHERE \(Self.range) ORDER BY key OFFSET 100000)
+            """,
+            within: bounds
         )
         return min(1, Self.measuredBytes / max(1, size.first.flatMap { Double($0) } ?? 0))
     }
@@ -137,20 +143,19 @@ struct EntryInventory: Sendable {
         "pg_catalog.concat_ws(E'\\t', name, revision, pg_catalog.encode(pg_catalog.substr(value, 1, \(bytes)), 'hex'))"
     }
 
-    /// The condition for the keys with a prefix after a cursor; keys are shortened names, whose bytes are below `~`.
-    private static func range(_ prefix: String, after cursor: String?) throws -> String {
+    /// The bounds of the keys with a prefix after a cursor; keys are shortened names, whose bytes are below `~`.
+    private static func bounds(_ prefix: String, after cursor: String?) throws -> [String] {
         let (cursor, start) = (cursor ?? ">", String(prefix.prefix(2000)))
         guard cursor.hasPrefix(">"), cursor.withoutControls == cursor else {
             throw CacheError(.invalidArgument, "the cursor is not a position in the list of keys of the postgres tier")
         }
-        return
-            "key > \(String(cursor.dropFirst()).sqlLiteral) AND key >= \(start.sqlLiteral) AND key < \((start + "~").sqlLiteral)"
+        return [String(cursor.dropFirst()), start, start + "~"]
     }
 
-    private func query(_ statement: String) async throws -> [String] {
+    private func query(_ statement: String, within bounds: [String]) async throws -> [String] {
         try await self.pool.reporting {
             _ = try await self.pool.installation(of: CacheSchema.script)
-            return try await self.pool.query(statement, priority: .cache)
+            return try await self.pool.run(PostgresStatement(statement, binding: bounds), priority: .cache)
         }
     }
 }

@@ -83,7 +83,8 @@ final class EntrySweeper: Sendable {
 
     private func search() async throws -> Duration {
         guard let claim = try await self.call("cache_claim_sweep_v2()").first else { return Self.idlePause }
-        let place = claim.parts(between: "\t").map(\.sqlLiteral).joined(separator: ", ")
+        let place = claim.parts(between: "\t")
+        guard place.count == 2 else { throw CacheSchema.unreadable }
         var page = try await self.heads(at: place, bytes: Self.usualHead)
         if page.items.contains(where: KeyValueTier.endsWithinHead) {
             page = try await self.heads(at: place, bytes: EntryHead.longest)
@@ -92,18 +93,19 @@ final class EntrySweeper: Sendable {
         try await self.tier.discard(invalid)
         let pause = 10 * invalid.count >= page.items.count ? Self.busyPause : Self.searchPause
         _ = try await self.call(
-            "cache_advance_sweep_v2(\(place), \(page.lastKey.sqlLiteral), interval '\(pause.millisecondsRoundedUp) ms')"
+            "cache_advance_sweep_v2($1, $2, $3, interval '\(pause.millisecondsRoundedUp) ms')",
+            binding: place + [page.lastKey]
         )
         return pause
     }
 
-    private func heads(at place: String, bytes: Int) async throws -> (lastKey: String, items: [KeyValueItem]) {
-        let rows = try await self.call("cache_heads_v2(\(place), \(bytes))")
+    private func heads(at place: [String], bytes: Int) async throws -> (lastKey: String, items: [KeyValueItem]) {
+        let rows = try await self.call("cache_heads_v2($1, $2, \(bytes))", binding: place)
         guard let lastKey = rows.first else { throw CacheSchema.unreadable }
         return (lastKey, try rows.dropFirst().map(EntryTable.item))
     }
 
-    private func call(_ function: String) async throws -> [String] {
-        try await self.pool.reporting { try await self.pool.call(function) }
+    private func call(_ function: String, binding parameters: [String] = []) async throws -> [String] {
+        try await self.pool.reporting { try await self.pool.call(function, binding: parameters) }
     }
 }

@@ -26,14 +26,15 @@ struct EntryTable: KeyValueStore {
     init(in pool: PostgresPool) {
         self.pool = pool
         self.reads = PostgresBatcher { [programs = self.olderPrograms] lines, count throws(PostgresFailure) in
-            let rows = try await pool.call(newest: "cache_read", arguments: lines)
+            let rows = try await pool.call(newest: "cache_read", with: [lines])
             programs.mayRun = rows.dropFirst(count) != ["false"]
             return Array(rows.prefix(count))
         }
         let deadlines = SwapDeadlines(timeout: pool.settings.timeout)
         self.deadlines = deadlines
         self.swaps = PostgresBatcher { lines, count throws(PostgresFailure) in
-            let rows = try await pool.call("cache_swap_v1(CASE WHEN \(deadlines.condition) THEN \(lines) ELSE '' END)")
+            let function = "cache_swap_v1(CASE WHEN \(deadlines.condition) THEN $1 ELSE '' END)"
+            let rows = try await pool.call(function, binding: [lines])
             // Without commands there is only the row of the sweep.
             guard rows.count == 1 else { return rows }
             deadlines.forgetTime()

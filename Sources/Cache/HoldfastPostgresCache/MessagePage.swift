@@ -15,8 +15,8 @@ struct MessagePage: Sendable {
 
     /// Reads a page.
     init(of topic: String, after cursor: String?, in pool: PostgresPool) async throws {
-        let arguments = "'\(topic)', \((cursor ?? "").sqlLiteral)"
-        let rows = try await pool.reporting { try await pool.call(newest: "cache_receive", arguments: arguments) }
+        let arguments = [topic, cursor ?? ""]
+        let rows = try await pool.reporting { try await pool.call(newest: "cache_receive", with: arguments) }
         let messages = rows.dropFirst(2).compactMap { Hex.bytes(of: $0) }
         guard rows.count == messages.count + 2 else { throw CacheSchema.unreadable }
         (self.cursor, self.messages) = (rows[0], rows[1].hasPrefix("t") ? messages : nil)

@@ -26,7 +26,8 @@ public final class PostgresCacheBus: CacheBus {
         self.messages = PostgresBatcher { lines, _ throws(PostgresFailure) in
             // Each line begins with a mark, so that an empty message is a line too.
             try await pool.call(
-                "cache_send_v1('\(Self.topic)', decode(substr(line, 2), 'hex')) FROM unnest(string_to_array(\(lines), E'\\n')) AS line"
+                "cache_send_v1('\(Self.topic)', decode(substr(line, 2), 'hex')) FROM unnest(string_to_array($1, E'\\n')) AS line",
+                binding: [lines]
             )
         }
     }
@@ -85,4 +86,8 @@ public final class PostgresCacheBus: CacheBus {
         defer { self.listener.withLock { $0 }?.wake() }
         return self.subscribers.add(onEvent)
     }
+}
+
+extension PostgresCacheBus: WarningSource {
+    package func onWarning(_ handler: @escaping Handler) { self.pool.serve(CacheSchema.script, onWarning: handler) }
 }

@@ -56,13 +56,15 @@ public final class PostgresCacheTier: CacheTier, CountingTier {
     package init(_ pool: PostgresPool, clock: ServerClock) {
         let table = EntryTable(in: pool)
         (self.pool, self.tier) = (pool, KeyValueTier(table, clock: clock, keepsTombstones: true))
+        pool.serve(CacheSchema.script)
         self.olderPrograms = table.olderPrograms
         self.sweeper = EntrySweeper(of: self.tier, table: table, in: pool)
     }
 
     /// Returns one statement that creates the tables and functions of caches unless they exist, for a migration.
     ///
-    /// It also migrates those of an earlier version, for which it must run as the owner.
+    /// It also migrates and repairs those of an earlier version, for which it must run as the owner. A watched table that
+    /// lacks a trigger for its keys gets it; the statement spends half a second on that, and warns if tables are left.
     ///
     /// - Parameter schema: The schema, which is created if it is missing.
     /// - Returns: The statement, which also serves the bus and the feed.
@@ -136,4 +138,11 @@ public final class PostgresCacheTier: CacheTier, CountingTier {
             }
         }
     }
+}
+
+extension PostgresCacheTier: WarningSource {
+    package func onWarning(_ handler: @escaping Handler) { self.pool.serve(CacheSchema.script, onWarning: handler) }
+
+    /// Compares the installed SQL of caches with that of this version, and changes nothing.
+    package func diagnose() async -> [Finding] { await self.pool.diagnose(CacheSchema.script) }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import HoldfastCache
 import HoldfastPostgresClient
 import Synchronization
@@ -20,6 +21,8 @@ final class PostgresChangeLog: ChangeLog {
             throw CacheError(.invalidArgument, "the name of a table contains NUL")
         }
         (self.pool, self.tables) = (pool, tables)
+        // A feed has no log, and can be the only user of its pool.
+        pool.serve(CacheSchema.script) { StandardErrorLog.shared.log($0, at: .warning) }
         // One table must not keep the others from being followed, so only the next look reports its failure.
         try await self.watch(skippingFailures: true)
     }
@@ -55,7 +58,11 @@ final class PostgresChangeLog: ChangeLog {
         try await self.pool.reporting {
             for table in self.tables {
                 do throws(PostgresFailure) {
-                    layouts.formUnion(try await self.pool.call("cache_watch_v1(\(table.sqlLiteral))", isDurable: true))
+                    let call = "cache_watch_v1(\(table.sqlLiteral)::pg_catalog.regclass)"
+                    let rows = try await self.pool.call(of: CacheSchema.script, priority: .cache) { _ in
+                        PostgresStatement(call, usesPathOfRole: true)
+                    }
+                    layouts.formUnion(rows)
                 } catch {
                     guard skippingFailures, !error.endsSession else { throw error }
                     // No earlier position has this layout, because nothing is known of a table without triggers.
@@ -71,11 +78,11 @@ final class PostgresChangeLog: ChangeLog {
     private func tagName(of table: String) async -> String? {
         let query = """
             SELECT coalesce((
-                SELECT relname::text FROM pg_catalog.pg_class
-                WHERE oid = pg_catalog.pg_partition_root(pg_catalog.to_regclass(\(table.sqlLiteral)))
+                SELECT relname::pg_catalog.text FROM pg_catalog.pg_class
+                WHERE oid OPERATOR(pg_catalog.=) pg_catalog.pg_partition_root(pg_catalog.to_regclass(\(table.sqlLiteral)))
             ), parts[pg_catalog.cardinality(parts)]) FROM pg_catalog.parse_ident(\(table.sqlLiteral)) AS parts
             """
-        return try? await self.pool.query(query, priority: .cache).first
+        return try? await self.pool.run(PostgresStatement(query, usesPathOfRole: true), priority: .cache).first
     }
 }
 

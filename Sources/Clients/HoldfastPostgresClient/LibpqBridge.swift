@@ -2,24 +2,53 @@
 
 import CPostgres
 import HoldfastCore
+import HoldfastSystem
 import Synchronization
 
 /// A connection of libpq, which one thread at a time may use.
 ///
-/// Only ``init(_:)`` and ``resolve(_:)`` block.
+/// Only ``init(_:)``, ``resolve(_:)`` and ``answer(to:within:)`` block.
 package final class Libpq: @unchecked Sendable {
+    /// A login that has failed.
+    struct LoginFailure: Error {
+        let cause: PostgresFailure
+        /// The last host that libpq has tried, with its port.
+        let server: [String]
+    }
+
+    /// Asks the server to cancel what a connection runs; any thread may do that.
+    @safe final class Canceller: @unchecked Sendable {
+        private let pointer: OpaquePointer?
+
+        fileprivate init(_ handle: Handle) { unsafe self.pointer = PQgetCancel(handle.pointer) }
+
+        deinit { unsafe PQfreeCancel(self.pointer) }
+
+        /// Sends the request on a connection of its own, and blocks until the server has closed that.
+        func cancel() {
+            var message = [CChar](repeating: 0, count: 256)
+            _ = unsafe PQcancel(self.pointer, &message, 256)
+        }
+    }
+
     /// Set by a warning that a commit has not waited for its standby.
     private final class Warnings: Sendable { let isUnconfirmed = Atomic(false) }
 
-    private let handle: Handle
+    /// Whether statements were sent, and their outcome was not taken.
+    private(set) var isBusy = false
+    private var isInPipeline = false
+    private var handle: Handle
     private let warnings = Warnings()
     private var rows: [String] = []
     private var failure: PostgresFailure?
 
-    @safe private struct Handle { let pointer: OpaquePointer? }
+    @safe fileprivate struct Handle { let pointer: OpaquePointer? }
 
     /// The version of the library.
     package static var version: String { "\(PQlibVersion() / 10_000).\(PQlibVersion() % 10_000)" }
+
+    /// Whether the library has ``send(pipeline:)``.
+    static var hasPipelines: Bool { holdfast_has_pipelines() == 1 }
 
     /// Returns the values in a URL by their names; `nil` if it is invalid.
     static func parse(_ url: String) -> [String: String]? { unsafe Self.take(PQconninfoParse(url, nil)) }
@@ -45,30 +74,39 @@ package final class Libpq: @unchecked Sendable {
     }
 
     private static func open(_ values: KeyValuePairs<String, String>) -> Handle {
-        let texts = values.flatMap { [$0.key, $0.value] }
-        let bytes = texts.flatMap(\.utf8CString)
-        return unsafe bytes.withUnsafeBufferPointer { buffer in
-            var (names, values): ([UnsafePointer<CChar>?], [UnsafePointer<CChar>?]) = unsafe ([], [])
-            var offset = 0
-            for (index, text) in texts.enumerated() {
-                let start = unsafe buffer.baseAddress?.advanced(by: offset)
-                if index.isMultiple(of: 2) { unsafe names.append(start) } else { unsafe values.append(start) }
-                offset += text.utf8.count + 1
+        unsafe Self.withPointers(to: values.map(\.key)) { names in
+            unsafe Self.withPointers(to: values.map(\.value)) { values in
+                unsafe Handle(pointer: PQconnectdbParams(names, values, 1))
             }
-            return unsafe Handle(pointer: PQconnectdbParams(names + [nil], values + [nil], 1))
+        }
+    }
+
+    /// Lends texts as an array of C strings that ends with `NULL`.
+    private static func withPointers<Value>(to texts: [String], _ body: ([UnsafePointer<CChar>?]) -> Value) -> Value {
+        var bytes: [CChar] = []
+        let offsets = texts.map { text in
+            defer { bytes += text.utf8CString }
+            return bytes.count
+        }
+        return unsafe bytes.withUnsafeBufferPointer { buffer in
+            unsafe body(offsets.map { unsafe buffer.baseAddress?.advanced(by: $0) } + [nil])
         }
     }
 
     /// Connects, which blocks: only then does libpq pass over silent hosts.
     ///
     /// Later values replace earlier ones, unless they are empty.
-    init(_ values: KeyValuePairs<String, String>) throws(PostgresFailure) {
+    init(_ values: KeyValuePairs<String, String>) throws(LoginFailure) {
         let start = ContinuousClock.now
         self.handle = Self.open(values)
-        if unsafe PQstatus(self.handle.pointer) != CONNECTION_OK {
-            try self.logInAgain(isQuick: start.duration(to: .now) < .seconds(1))
+        do throws(PostgresFailure) {
+            if unsafe PQstatus(self.handle.pointer) != CONNECTION_OK {
+                try self.logInAgain(isQuick: start.duration(to: .now) < .seconds(1))
+            }
+            guard unsafe PQsetnonblocking(self.handle.pointer, 1) == 0 else { throw self.lastFailure }
+        } catch {
+            throw LoginFailure(cause: error, server: self.server)
         }
-        guard unsafe PQsetnonblocking(self.handle.pointer, 1) == 0 else { throw self.lastFailure }
         let receiver: PQnoticeReceiver = { context, notice in
             guard let context = unsafe context,
                 unsafe Libpq.text(PQresultErrorField(notice, Int32(UInt8(ascii: "R")))) == "SyncRepWaitForLSN"
@@ -117,6 +155,50 @@ package final class Libpq: @unchecked Sendable {
     /// Begins to send statements as one message, and so as one transaction.
     func send(_ statements: String) throws(PostgresFailure) {
         guard unsafe PQsendQuery(self.handle.pointer, statements) == 1 else { throw self.lastFailure }
+        self.isBusy = true
+    }
+
+    /// Begins to send statements with parameters, as one transaction and without waiting between them.
+    func send(pipeline statements: [PostgresStatement]) throws(PostgresFailure) {
+        guard unsafe holdfast_enter_pipeline(self.handle.pointer) == 1 else { throw self.lastFailure }
+        self.isInPipeline = true
+        self.isBusy = true
+        for statement in statements {
+            let count = Int32(statement.parameters.count)
+            let status = unsafe Self.withPointers(to: statement.parameters) { values in
+                unsafe PQsendQueryParams(self.handle.pointer, statement.text, count, nil, values, nil, nil, 0)
+            }
+            guard status == 1 else { throw self.lastFailure }
+        }
+        guard unsafe holdfast_sync_pipeline(self.handle.pointer) == 1 else { throw self.lastFailure }
+    }
+
+    /// Sends statements, and blocks until their outcome has arrived.
+    func answer(to statements: String, within limit: Duration) throws(PostgresFailure) -> [String] {
+        let deadline = ContinuousClock.now + limit
+        try self.send(statements)
+        while .now < deadline {
+            _ = try self.flush()
+            Self.awaitInput(on: self.socket)
+            try self.receive()
+            if let outcome = self.takeOutcome() { return try outcome.get() }
+        }
+        throw PostgresFailure("there is no answer after \(limit.brief)")
+    }
+
+    /// Blocks until a socket can be read, or 20 ms have passed.
+    static func awaitInput(on socket: Int32) {
+        var event = pollfd(fd: socket, events: Int16(POLLIN), revents: 0)
+        _ = unsafe poll(&event, 1, 20)
+    }
+
+    /// Returns what cancels the statements of this connection, also after it has failed.
+    func makeCanceller() -> Canceller { Canceller(self.handle) }
+
+    /// Logs out; the connection is of no more use then.
+    func finish() {
+        unsafe PQfinish(self.handle.pointer)
+        self.handle = unsafe Handle(pointer: nil)
     }
 
     /// Sends what the socket accepts, and returns whether that was all.
@@ -133,15 +215,22 @@ package final class Libpq: @unchecked Sendable {
 
     /// Returns the outcome of the statements once the server is ready for the next, which is after the commit.
     func takeOutcome() -> Result<[String], PostgresFailure>? {
+        var wasAtEnd = false
         while unsafe PQisBusy(self.handle.pointer) == 0 {
             guard let result = unsafe PQgetResult(self.handle.pointer) else {
-                defer { (self.rows, self.failure) = ([], nil) }
-                if self.warnings.isUnconfirmed.exchange(false, ordering: .relaxed) {
-                    return .failure(PostgresFailure("the commit has not waited for the synchronous standby"))
-                }
-                return self.failure.map { .failure($0) } ?? .success(self.rows)
+                guard self.isInPipeline else { return self.endStatements() }
+                // Each statement of a pipeline ends so. Twice in a row, libpq expects nothing more.
+                guard !wasAtEnd else { return .failure(self.lastFailure) }
+                wasAtEnd = true
+                continue
             }
             defer { unsafe PQclear(result) }
+            wasAtEnd = false
+            if unsafe holdfast_is_sync(result) == 1 {
+                guard unsafe holdfast_exit_pipeline(self.handle.pointer) == 1 else { return .failure(self.lastFailure) }
+                self.isInPipeline = false
+                return self.endStatements()
+            }
             if unsafe PQresultStatus(result) == PGRES_FATAL_ERROR {
                 let state = unsafe Self.text(PQresultErrorField(result, Int32(UInt8(ascii: "C"))))
                 let message = unsafe Self.text(PQresultErrorField(result, Int32(UInt8(ascii: "M"))))
@@ -152,6 +241,18 @@ package final class Libpq: @unchecked Sendable {
             }
         }
         return nil
+    }
+
+    private func endStatements() -> Result<[String], PostgresFailure> {
+        defer {
+            self.isBusy = false
+            self.rows = []
+            self.failure = nil
+        }
+        if self.warnings.isUnconfirmed.exchange(false, ordering: .relaxed) {
+            return .failure(PostgresFailure("the commit has not waited for the synchronous standby"))
+        }
+        return self.failure.map { .failure($0) } ?? .success(self.rows)
     }
 
     /// Returns the channels of the notifications that have arrived.

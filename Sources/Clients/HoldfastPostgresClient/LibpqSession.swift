@@ -7,7 +7,7 @@ import Synchronization
 
 /// A session of libpq.
 ///
-/// A thread of its own connects, and then waits for the socket. Callers send on their own threads, which never blocks.
+/// A thread of its own connects, waits for the socket, and ends the connection. Callers send on their own threads, which never blocks.
 package final class LibpqSession: PostgresSession {
     private typealias Outcome = Result<[String], PostgresFailure>
 
@@ -18,35 +18,50 @@ package final class LibpqSession: PostgresSession {
         var caller: CheckedContinuation<Outcome, Never>?
         var hasUnsent = false
         var end: PostgresFailure?
+        /// Set from the end of a session with a statement in progress, until the thread has dealt with that.
+        var cancellation: CancelRequests.Pending?
         var onNotification: [String: @Sendable () -> Void] = [:]
     }
 
     private let state = Mutex(State())
+    /// Who waits for the end of the backend; `nil` after it.
+    private let onEnd = Mutex<[@Sendable () -> Void]?>([])
     /// A pipe that wakes the thread.
     private let wakeUp: (reading: Int32, writing: Int32)
     /// Whether the user has named this server for notifications, so that a pooler in front of it is no obstacle.
     private let isForListening: Bool
-    /// What begins each transaction.
-    private let preamble: String
+    /// The comment by which the backend is found.
+    private let mark = BackendReaper.makeMark()
+    /// The settings of each transaction.
+    private let settings: [(name: String, value: String)]
 
     /// Connects to the first server of a URL that accepts writes.
     package convenience init(_ url: PostgresURL) async throws(PostgresFailure) {
-        try await self.init(PrimarySearch(url.endpoint, timeout: url.settings.timeout), isForListening: false)
+        try await self.init(
+            PrimarySearch(url.endpoint, timeout: url.settings.timeout),
+            isForListening: false,
+            reaper: nil
+        )
     }
 
-    init(_ search: PrimarySearch, isForListening: Bool) async throws(PostgresFailure) {
+    /// Connects; the session does not keep the reaper of its pool alive.
+    init(_ search: PrimarySearch, isForListening: Bool, reaper: BackendReaper?) async throws(PostgresFailure) {
         var ends: [Int32] = [-1, -1]
         guard unsafe pipe(&ends) == 0 else { throw PostgresFailure("this process has no free file descriptor") }
         for end in ends { _ = (fcntl(end, F_SETFD, FD_CLOEXEC), fcntl(end, F_SETFL, O_NONBLOCK)) }
         self.wakeUp = (ends[0], ends[1])
         self.isForListening = isForListening
-        // A statement that this client has given up would keep its connection on the server while it waits for a table.
-        self.preamble =
-            "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; "
-            + "SET LOCAL statement_timeout = \(search.timeout.millisecondsRoundedUp + 100); "
+        self.settings = [
+            // It ends a statement of a client that has died.
+            ("statement_timeout", "\(search.timeout.millisecondsRoundedUp + 100)"),
+            // Only a warning tells that a commit has not waited for its standby.
+            ("client_min_messages", "warning"),
+        ]
         let outcome = await withCheckedContinuation { caller in
             self.state.withLock { $0.caller = caller }
-            DispatchQueue(label: "holdfast.postgres").async { self.serve(search) }
+            DispatchQueue(label: "holdfast.postgres").async { [weak reaper] in
+                self.serve(search) { reaper?.reap($0, through: search) }
+            }
         }
         _ = try outcome.get()
     }
@@ -56,7 +71,28 @@ package final class LibpqSession: PostgresSession {
     package var isClosed: Bool { self.state.withLock { $0.end != nil } }
 
     package func query(_ statement: String) async throws -> [String] {
-        try await self.send(self.preamble + statement)
+        try await self.run(PostgresStatement(statement, usesPathOfRole: true))
+    }
+
+    package func run(_ statement: PostgresStatement) async throws -> [String] {
+        let settings = self.settings + (statement.searchPath.map { [("search_path", $0)] } ?? [])
+        guard !statement.parameters.isEmpty, Libpq.hasPipelines else {
+            let preamble = settings.map { "SET LOCAL \($0.name) = \($0.value); " }.joined()
+            return try await self.send(
+                "\(self.mark) SET TRANSACTION ISOLATION LEVEL READ COMMITTED; \(preamble)\(statement.textWithConstants)"
+            )
+        }
+        // A pipeline is one transaction, but no transaction block, outside of which SET TRANSACTION and SET LOCAL warn.
+        let calls = settings.map { "pg_catalog.set_config('\($0.name)', '\($0.value)', true)" }
+        let pipeline = [
+            PostgresStatement("SET transaction_isolation = 'read committed'"),
+            PostgresStatement("SELECT \(calls.joined(separator: ", "))"),
+            PostgresStatement("\(self.mark) \(statement.text)", binding: statement.parameters),
+        ]
+        let bytes = pipeline.reduce(0) { $0 + $1.text.utf8.count + $1.parameters.reduce(0) { $0 + $1.utf8.count } }
+        return try await self.exchange(bytes: bytes) { connection throws(PostgresFailure) in
+            try connection.send(pipeline: pipeline)
+        }
     }
 
     package func listen(to channel: String, onNotification: @escaping @Sendable () -> Void) async throws {
@@ -68,24 +104,39 @@ package final class LibpqSession: PostgresSession {
 
     package func close() { self.end(PostgresFailure("the connection was closed")) }
 
+    package func close(onEnd: @escaping @Sendable () -> Void) {
+        self.close()
+        if self.onEnd.withLock({ $0?.append(onEnd) }) == nil { onEnd() }
+    }
+
     /// Returns whether the connection ends at a pooler or a proxy that speaks the protocol.
     package func isPooled() async throws -> Bool {
-        try await self.send("SELECT pg_backend_pid()") != ["\(self.state.withLock { $0.connection?.backend ?? 0 })"]
+        let pids = try await self.send("\(self.mark) SELECT pg_catalog.pg_backend_pid()")
+        return pids != ["\(self.state.withLock { $0.connection?.backend ?? 0 })"]
     }
 
     /// Sends statements as they are, and returns the first column of the last result that has one.
     package func send(_ statements: String) async throws(PostgresFailure) -> [String] {
+        try await self.exchange(bytes: statements.utf8.count) { connection throws(PostgresFailure) in
+            try connection.send(statements)
+        }
+    }
+
+    /// Begins to send something, and waits for its outcome.
+    private func exchange(bytes: Int, _ send: (Libpq) throws(PostgresFailure) -> Void) async throws(PostgresFailure)
+        -> [String]
+    {
         try await withCheckedContinuation { caller in
             do throws(PostgresFailure) {
                 let hasUnsent = try self.state.withLock { state throws(PostgresFailure) in
                     guard let connection = state.connection else { throw state.end ?? PostgresFailure("no login") }
-                    try connection.send(statements)
+                    try send(connection)
                     (state.hasUnsent, state.caller) = (try !connection.flush(), caller)
                     return state.hasUnsent
                 }
-                NetworkMeter.postgres.sent(bytes: statements.utf8.count)
+                NetworkMeter.postgres.sent(bytes: bytes)
                 // With much to send, libpq also reads, and the thread would not learn of that.
-                if hasUnsent || statements.utf8.count > 4096 { self.wake() }
+                if hasUnsent || bytes > 4096 { self.wake() }
             } catch {
                 self.end(error)
                 caller.resume(returning: .failure(error))
@@ -96,9 +147,10 @@ package final class LibpqSession: PostgresSession {
     private func wake() { _ = unsafe write(self.wakeUp.writing, [UInt8(1)], 1) }
 
     private func end(_ failure: PostgresFailure) {
-        // The thread has the last reference to the connection, so that its socket stays open while it is polled.
+        // From now on, only the thread uses the connection.
         let last = self.state.withLock { state in
-            defer { state = State(end: state.end ?? failure) }
+            let cancellation = state.connection?.isBusy == true ? CancelRequests.Pending() : state.cancellation
+            defer { state = State(end: state.end ?? failure, cancellation: cancellation) }
             return state
         }
         self.wake()
@@ -116,13 +168,23 @@ package final class LibpqSession: PostgresSession {
         }
     }
 
-    private func serve(_ search: PrimarySearch) {
+    private func serve(_ search: PrimarySearch, reaping reap: (BackendReaper.Backend) -> Bool?) {
+        defer { for notify in self.onEnd.withLock({ $0.take() }) ?? [] { notify() } }
+        let plan = search.plan()
+        // A name can have a second address.
+        if plan.secondsPerHost > 0 { self.limitLogin(toSeconds: (plan.servers.count + 1) * plan.secondsPerHost) }
+        let connection: Libpq
+        do { connection = try search.connection(by: plan) } catch { return self.end(error) }
+        let backend = BackendReaper.Backend(pid: connection.backend, mark: self.mark)
+        let closing = ClosingConnection(connection)
+        self.serve(connection)
+        closing.end { reap(backend) }
+        self.state.withLock { $0.cancellation = nil }
+    }
+
+    /// Waits for the socket until the session has ended.
+    private func serve(_ connection: Libpq) {
         do throws(PostgresFailure) {
-            let plan = search.plan()
-            // A name can have a second address.
-            if plan.secondsPerHost > 0 { self.limitLogin(toSeconds: (plan.servers.count + 1) * plan.secondsPerHost) }
-            let connection = try search.connection(by: plan)
-            defer { withExtendedLifetime(connection) {} }
             let socket = connection.socket
             let caller = self.state.withLock { state in
                 if state.end == nil { state.connection = connection }

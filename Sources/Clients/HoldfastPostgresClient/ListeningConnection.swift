@@ -18,13 +18,10 @@ final class ListeningConnection: Sendable {
     /// The channels without a listener from which the session is replaced, because a session has no `UNLISTEN`.
     private static let mostUnusedChannels = 64
 
-    private let timeout: Duration
-    private let connect: PoolConnections.Connect
+    private let source: TimedSession.Source
     private let state = Mutex(State())
 
-    init(timeout: Duration, connect: @escaping PoolConnections.Connect) {
-        (self.timeout, self.connect) = (timeout, connect)
-    }
+    init(from source: TimedSession.Source) { self.source = source }
 
     /// Passes the notifications of a channel to a listener.
     ///
@@ -37,12 +34,12 @@ final class ListeningConnection: Sendable {
         guard !before.isBusy else { return nil }
         defer { self.state.withLock { $0.isBusy = false } }
         let unused = before.channels.values.count { $0.allSatisfy { $0.listener == nil } }
-        if unused > Self.mostUnusedChannels { before.session?.close() }
+        if unused > Self.mostUnusedChannels || before.session?.isClosed == true { before.session?.close() }
         let known = before.session.flatMap { $0.isClosed ? nil : $0 }
-        let session = if let known { known } else { try await TimedSession(opening: self.connect) }
+        let session = if let known { known } else { try await TimedSession(from: self.source) }
         var channels = known == nil ? [:] : before.channels
         if channels[channel] == nil {
-            try await session.call(within: self.timeout) {
+            try await session.call(within: self.source.timeout) {
                 try await $0.listen(to: channel) { [weak self] in self?.notify(channel) }
             }
         }

@@ -16,24 +16,28 @@ final class PoolConnections: Sendable {
     let listening: ListeningConnection?
     /// Whether that connection leads where the others do, so that it can replace one.
     private let listensOnSameServer: Bool
-    private let timeout: Duration
-    private let connect: Connect
+    private let source: TimedSession.Source
     private let state: Mutex<PoolState<TimedSession, Caller>>
 
     init(settings: PostgresSettings, connect: @escaping Connect, connectForListening: Connect? = nil) {
         // Statements need two connections.
         let listens = settings.listens && settings.poolSize > 2
-        self.listening =
-            listens ? ListeningConnection(timeout: settings.timeout, connect: connectForListening ?? connect) : nil
-        (self.timeout, self.connect, self.listensOnSameServer) = (settings.timeout, connect, connectForListening == nil)
+        let slots = TimedSemaphore(permits: settings.poolSize)
+        func source(_ connect: @escaping Connect) -> TimedSession.Source {
+            TimedSession.Source(connect: connect, slots: slots, timeout: settings.timeout)
+        }
+        self.listening = listens ? ListeningConnection(from: source(connectForListening ?? connect)) : nil
+        self.listensOnSameServer = connectForListening == nil
+        self.source = source(connect)
         self.state = Mutex(PoolState(size: settings.poolSize - (listens ? 1 : 0)))
     }
 
     /// Returns the connections that all pools of this process with one URL share.
     static func shared(for url: PostgresURL) -> PoolConnections {
+        let reaper = BackendReaper()
         func connect(to endpoint: PostgresURL.Endpoint, isForListening: Bool) -> Connect {
             let search = PrimarySearch(endpoint, timeout: url.settings.timeout)
-            return { try await LibpqSession(search, isForListening: isForListening) }
+            return { try await LibpqSession(search, isForListening: isForListening, reaper: reaper) }
         }
         return Self.byURL.withLock { known in
             if let connections = known[url]?.connections { return connections }
@@ -54,7 +58,7 @@ final class PoolConnections: Sendable {
     {
         let session = try await self.session(for: priority)
         do {
-            let reply = try await session.call(within: self.timeout, call)
+            let reply = try await session.call(within: self.source.timeout, call)
             self.release(session, priority: priority)
             return reply
         } catch {
@@ -77,8 +81,9 @@ final class PoolConnections: Sendable {
         if let session = try turn.get() {
             session.close(after: nil)
             if !session.isClosed { return session }
+            session.close()
         }
-        do { return try await TimedSession(opening: self.connect) } catch {
+        do { return try await TimedSession(from: self.source) } catch {
             // Polling can replace notifications; nothing can replace the second connection for statements.
             if error.isServerFull, self.listensOnSameServer, self.state.withLock({ $0.count <= 2 }),
                 let session = self.listening?.surrender()

@@ -8,7 +8,7 @@ import Synchronization
 /// A caller that finds no statement in flight sends its commands at once. Others queue, and the first of them then
 /// sends for all. No task of its own is needed, and no command waits for a timer.
 package final class PostgresBatcher: Sendable {
-    /// Runs commands, which are the lines of one constant of SQL, and returns at least a row for each.
+    /// Runs commands, which are the lines of one text, and returns at least a row for each.
     package typealias Run = @Sendable (_ lines: String, _ count: Int) async throws(PostgresFailure) -> [String]
     private typealias Outcome = Result<[String], PostgresFailure>
 
@@ -63,7 +63,7 @@ package final class PostgresBatcher: Sendable {
         let commands = jobs.flatMap(\.commands)
         var outcome: Outcome
         do throws(PostgresFailure) {
-            let rows = try await self.run(commands.joined(separator: "\n").sqlLiteral, commands.count)
+            let rows = try await self.run(commands.joined(separator: "\n"), commands.count)
             guard rows.count >= commands.count else { throw PostgresFailure("a reply is incomplete", state: "XX000") }
             NetworkMeter.postgres.answered(commands: commands.count)
             outcome = .success(rows)

@@ -1,31 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HoldfastCore
 import Synchronization
 
-/// What a database has of one part of Holdfast.
-package struct PostgresInstallation: Sendable {
-    /// Whether no migration or repair is left.
-    package let isCurrent: Bool
-    /// Why the last migration has failed.
-    fileprivate var obstacle: PostgresFailure?
-    private let rows: [String]
-
-    /// Reads the rows of `presence.sql`; `nil` if the part is missing.
-    fileprivate init?(_ rows: [String], of script: PostgresScript) {
-        guard rows.contains(script.name) else { return nil }
-        (self.rows, self.isCurrent) = (rows, script.markers.allSatisfy(rows.contains) && !rows.contains("unsafe"))
-    }
-
-    /// Whether the part is outdated, and belongs to this role.
-    package var canMigrate: Bool { !self.isCurrent && !self.rows.contains("foreign") }
-
-    /// Returns whether the step with this marker has run.
-    package func has(_ marker: String) -> Bool { self.rows.contains(marker) }
-}
-
-/// Finds, installs and migrates the parts of Holdfast in the database of one pool.
+/// Finds, installs, migrates and repairs the parts of Holdfast in the database of one pool.
 ///
-/// A migration is never a condition of a call. While it cannot run, callers use the version that is there.
+/// A migration is never a condition of a call. While it cannot run, callers use the version that is there, and the log
+/// gets a warning.
 final class PostgresInstaller: Sendable {
     private struct Part {
         var installation: PostgresInstallation
@@ -33,12 +14,24 @@ final class PostgresInstaller: Sendable {
         var nextMigration: ContinuousClock.Instant
     }
 
-    /// How often an outdated part is looked at, and the pause after a migration that has failed with an error.
+    /// Who gets the warnings of a part, and the last one, which is not repeated.
+    private struct Log {
+        var write: WarningSource.Handler?
+        var last: String?
+    }
+
+    /// How often a part is looked at while it is outdated, and otherwise, because a restore can change it.
     private static let lookInterval: Duration = .seconds(5)
+    private static let checkInterval: Duration = .seconds(60)
+    /// The pause after a migration that has failed with an error.
     private static let failurePause: Duration = .seconds(60)
     fileprivate static let missing = PostgresFailure("the tables of Holdfast are not installed", state: "3F000")
 
     private let parts = Mutex<[String: Part]>([:])
+    /// The texts of `presence.sql`, which take a while to make.
+    private let queries = Mutex<[String: String]>([:])
+    /// Each part that the pool serves has one.
+    private let logs = Mutex<[String: Log]>([:])
 
     fileprivate func last(_ script: PostgresScript) -> PostgresInstallation? {
         self.parts.withLock { $0[script.name]?.installation }
@@ -48,7 +41,6 @@ final class PostgresInstaller: Sendable {
     fileprivate func known(_ script: PostgresScript, installs: Bool) -> PostgresInstallation? {
         self.parts.withLock { parts in
             guard let part = parts[script.name] else { return nil }
-            if part.installation.isCurrent { return part.installation }
             let now = ContinuousClock.now
             let migrates = installs && part.installation.canMigrate && part.nextMigration <= now
             guard migrates || part.nextLook <= now else { return part.installation }
@@ -63,18 +55,51 @@ final class PostgresInstaller: Sendable {
     {
         guard let found = try await self.read(script, in: pool) else {
             guard installs else { throw Self.missing }
-            do { return try await self.run(script, in: pool, isOptional: false) } catch  where error.isRefusal {
+            do { return try await self.run(script, in: pool, over: nil) } catch  where error.isRefusal {
                 throw PostgresFailure("Holdfast cannot be installed: \(error)", state: error.state)
             }
         }
-        guard installs, found.canMigrate, self.claimMigration(of: script) else { return found }
-        do { return try await self.run(script, in: pool, isOptional: true) } catch {
-            return self.parts.withLock { parts in
+        guard found.canMigrate, pool.settings.installs else { return self.warn(of: found, of: script, in: pool) }
+        guard installs, self.claimMigration(of: script) else { return found }
+        do {
+            return self.warn(of: try await self.run(script, in: pool, over: found), of: script, in: pool)
+        } catch {
+            let left = self.parts.withLock { parts in
                 parts[script.name]?.installation.obstacle = error
                 if error.isRefusal { parts[script.name]?.nextMigration = .now + Self.failurePause }
                 return parts[script.name]?.installation ?? found
             }
+            return self.warn(of: left, of: script, in: pool)
         }
+    }
+
+    /// Sets who gets the warnings of a part, unless somebody does; `nil` only notes that the part is in use.
+    fileprivate func onWarning(of script: PostgresScript, call write: WarningSource.Handler?) {
+        let last = self.logs.withLock { logs in
+            let log = logs[script.name] ?? Log()
+            logs[script.name] = Log(write: log.write ?? write, last: log.last)
+            return log.write == nil ? log.last : nil
+        }
+        if let last { write?(last) }
+    }
+
+    /// Warns of what this program does not mend, and returns the installation.
+    private func warn(of found: PostgresInstallation, of script: PostgresScript, in pool: PostgresPool)
+        -> PostgresInstallation
+    {
+        var causes = found.isCurrent ? [] : ["in the SQL of \(script.subject)s, \(found.summary)"]
+        causes += found.obstacle.map { ["the repair has failed: \($0)"] } ?? []
+        // Another part that the pool serves mends its own functions.
+        if found.hasUnsafeFunction, self.logs.withLock({ $0.keys.allSatisfy { $0 == script.name } }) {
+            causes.append("the trigger function of caches lets other roles run code as its owner")
+        }
+        let advice = "run the output of `holdfast sql --schema \(pool.settings.schema)` as the owner"
+        let warning = causes.isEmpty ? nil : "\(pool): \((causes + [advice]).joined(separator: "; ").withoutControls)"
+        let write = self.logs.withLock { logs in
+            exchange(&logs[script.name, default: Log()].last, with: warning) == warning ? nil : logs[script.name]?.write
+        }
+        if let warning { write?(warning) }
+        return found
     }
 
     private func claimMigration(of script: PostgresScript) -> Bool {
@@ -85,32 +110,38 @@ final class PostgresInstaller: Sendable {
         }
     }
 
-    private func read(_ script: PostgresScript, in pool: PostgresPool) async throws(PostgresFailure)
+    fileprivate func read(_ script: PostgresScript, in pool: PostgresPool) async throws(PostgresFailure)
         -> PostgresInstallation?
     {
-        var found = PostgresInstallation(try await pool.query(script.presence(in: pool.settings.schema)), of: script)
+        let query = self.queries.withLock { $0[script.name] } ?? script.presence(in: pool.settings.schema)
+        self.queries.withLock { $0[script.name] = query }
+        var found = PostgresInstallation(try await pool.query(query), of: script)
         return self.parts.withLock { parts in
             let last = parts[script.name]
-            found?.obstacle = last?.installation.obstacle
+            if found?.isCurrent == false { found?.obstacle = last?.installation.obstacle }
             parts[script.name] = found.map {
-                Part(installation: $0, nextLook: .now + Self.lookInterval, nextMigration: last?.nextMigration ?? .now)
+                let pause = $0.isCurrent ? Self.checkInterval : Self.lookInterval
+                return Part(installation: $0, nextLook: .now + pause, nextMigration: last?.nextMigration ?? .now)
             }
             return found
         }
     }
 
-    private func run(_ script: PostgresScript, in pool: PostgresPool, isOptional: Bool) async throws(PostgresFailure)
-        -> PostgresInstallation
+    /// Installs a part, or brings what was found of it up to date.
+    private func run(_ script: PostgresScript, in pool: PostgresPool, over present: PostgresInstallation?)
+        async throws(PostgresFailure) -> PostgresInstallation
     {
         let schema = pool.settings.schema
-        if script.hasLoggedTables, let name = try await pool.query(PostgresScript.publications(of: schema)).first {
+        if script.hasLoggedTables, present?.hasAllSteps != true,
+            let name = try await pool.query(PostgresScript.publications(of: schema)).first
+        {
             throw PostgresFailure(
                 "the publication \(name) would carry its tables, which stops a subscriber that lacks them; run the "
                     + "output of `holdfast sql --schema \(schema)` on each subscriber and then here, or use another database",
                 state: "42P17"
             )
         }
-        _ = try await pool.query(script.statement(in: schema, isOptional: isOptional))
+        _ = try await pool.query(script.statement(in: schema, isOptional: present != nil))
         guard let found = try await self.read(script, in: pool) else { throw Self.missing }
         return found
     }
@@ -128,16 +159,23 @@ extension PostgresPool {
         return try await self.installer.look(for: script, in: self, installs: installs)
     }
 
-    /// Calls a function that all versions of a part have.
-    package func call(
-        _ call: String,
-        of script: PostgresScript,
-        installs: Bool = true,
-        priority: PostgresPriority = .lock
-    ) async throws(PostgresFailure)
-        -> [String]
-    {
-        try await self.call(of: script, installs: installs, priority: priority) { _ in call }
+    /// Notes that the pool serves a part, and sets who gets the warnings of its defects.
+    package func serve(_ script: PostgresScript, onWarning: WarningSource.Handler? = nil) {
+        self.installer.onWarning(of: script, call: onWarning)
+    }
+
+    /// Compares a part with what this version expects, and changes nothing.
+    ///
+    /// - Returns: Nothing if the part is missing or cannot be read, or if its tables are not migrated.
+    package func diagnose(_ script: PostgresScript) async -> [Finding] {
+        guard let found = try? await self.installer.read(script, in: self), found.hasAllSteps else { return [] }
+        let name = "SQL of \(script.subject)s"
+        guard !found.isCurrent else { return [Finding(name: name, value: "as this version expects")] }
+        let isGrave = found.defects.contains(where: \.isGrave)
+        let advice =
+            (isGrave ? "The guarantees do not hold. " : "")
+            + "Run the output of `holdfast sql --schema \(self.settings.schema)` as the owner; programs can keep running."
+        return [Finding(name: name, value: found.summary, severity: isGrave ? .problem : .warning, advice: advice)]
     }
 
     /// Calls a function of the schema.
@@ -146,21 +184,27 @@ extension PostgresPool {
     ///   - script: The part that it belongs to. It is looked for first, so that the server has no error to log.
     ///   - installs: Whether to install a missing part and migrate an outdated one, if the settings allow that.
     ///   - priority: Its rank in the wait for a connection.
-    ///   - function: Returns the function with its arguments, or `nil` if the installed version has none.
+    ///   - function: Returns the function with its arguments, or `nil` if the installed version has none. Each argument
+    ///     that is no text needs its type, so that no overload is a better match.
     /// - Returns: The rows.
     /// - Throws: The failure, after which it is unknown whether the call was committed.
     package func call(
         of script: PostgresScript,
         installs: Bool = true,
         priority: PostgresPriority = .lock,
-        function: (PostgresInstallation) -> String?
+        function: (PostgresInstallation) -> PostgresStatement?
     ) async throws(PostgresFailure) -> [String] {
-        let (installs, select) = (installs && self.settings.installs, "SELECT \"\(self.settings.schema)\".")
+        let installs = installs && self.settings.installs
+        func select(_ call: PostgresStatement) async throws(PostgresFailure) -> [String] {
+            var statement = call
+            statement.text = "SELECT \"\(self.settings.schema)\".\(call.text)"
+            return try await self.run(statement, priority: priority)
+        }
         // A renewal has a deadline, so it leaves migrations to other calls.
         let known =
             priority == .renewal ? self.installer.last(script) : self.installer.known(script, installs: installs)
         if let call = known.flatMap(function) {
-            do { return try await self.query(select + call, priority: priority) } catch  where error.isNotInstalled {
+            do { return try await select(call) } catch  where error.isNotInstalled {
                 // The schema was dropped, or restored from a backup of another version.
             }
         }
@@ -169,6 +213,6 @@ extension PostgresPool {
             let cause = found.obstacle.map { " (\($0))" } ?? ""
             throw PostgresFailure("the tables of Holdfast are not migrated\(cause)", state: "42883")
         }
-        return try await self.query(select + call, priority: priority)
+        return try await select(call)
     }
 }

@@ -16,6 +16,9 @@ public import HoldfastCore
 /// server refuses a further connection, calls share the open ones, and the pool tries again after 10 s. If only one is
 /// open, a renewal can wait for one statement of a cache.
 ///
+/// A statement that takes too long is cancelled in the server, and its connection counts until its backend has ended.
+/// If the connection stays silent, one further login ends that backend.
+///
 /// The URLs of Vapor's driver work too: `postgres+tcp://`, `postgres+uds://USER@/DIRECTORY/.s.PGSQL.5432#DATABASE`, and
 /// `tlsmode=` or `tls=`. TLS then verifies the host name and the certificate, against the system's roots or
 /// `sslrootcert=`. With several hosts, `prefer` requires TLS.
@@ -61,10 +64,15 @@ public final class PostgresPool: Sendable, CustomStringConvertible {
     }
 
     /// Runs a statement, and returns its rows.
-    package func query(_ statement: String, priority: PostgresPriority = .lock) async throws(PostgresFailure)
+    package func run(_ statement: PostgresStatement, priority: PostgresPriority = .lock) async throws(PostgresFailure)
         -> [String]
     {
-        try await self.connections.call(priority: priority) { try await $0.query(statement) }
+        try await self.connections.call(priority: priority) { try await $0.run(statement) }
+    }
+
+    /// Runs a statement without parameters, and returns its rows.
+    package func query(_ text: String, priority: PostgresPriority = .lock) async throws(PostgresFailure) -> [String] {
+        try await self.run(PostgresStatement(text), priority: priority)
     }
 
     /// Returns whether connections end at a pooler; `nil` if that is unknown, as with another driver.

@@ -5,7 +5,8 @@ package import HoldfastCore
 /// The tables and functions of one part of Holdfast, from `.sql` files in which the schema is named `holdfast`.
 ///
 /// Tables are built up in steps, of which a migration runs those that are missing. Functions have only their present
-/// definitions, which replace the installed ones. Older programs call them too, and so follow the same rules.
+/// definitions, which replace the installed ones. Older programs call them too, and so follow the same rules. A function
+/// `SUBJECT_revision` returns a number that grows with each change, so that no program puts older definitions back.
 package struct PostgresScript: Sendable {
     /// A change of the tables.
     package struct Step: Sendable {
@@ -24,34 +25,38 @@ package struct PostgresScript: Sendable {
     private let steps: [Step]
     private let functions: [[UInt8]]
     private let mainTable: String
-    private let repairsUnsafeFunctions: Bool
-    private let functionNames: [String]
+    private let ownDefects: [UInt8]?
 
     /// Creates a script.
     ///
     /// - Parameters:
     ///   - steps: The steps, at least one, from the oldest.
     ///   - functions: The files with `CREATE OR REPLACE FUNCTION`.
-    ///   - mainTable: The roles that may insert into this table get the rights to what a migration adds.
-    ///   - hasLoggedTables: Whether a publication can carry the tables. No program then installs or migrates them.
-    ///   - repairsUnsafeFunctions: Whether the functions replace those that ``unsafeFunctions(in:)`` finds.
+    ///   - mainTable: The roles that may insert into this table get the rights to what a migration adds. Its name begins
+    ///     with the subject of the part.
+    ///   - hasLoggedTables: Whether a publication can carry the tables. No program then creates or changes them.
+    ///   - ownDefects: A file with a query for further rows of `defects.sql`.
     package init(
         steps: [Step],
         functions: [[UInt8]],
         mainTable: String,
         hasLoggedTables: Bool,
-        repairsUnsafeFunctions: Bool = false
+        ownDefects: [UInt8]? = nil
     ) {
-        (self.steps, self.functions, self.mainTable) = (steps, functions, mainTable)
-        (self.hasLoggedTables, self.repairsUnsafeFunctions) = (hasLoggedTables, repairsUnsafeFunctions)
-        self.functionNames = (steps.flatMap(\.files) + functions).flatMap { Self.names(of: ["FUNCTION"], in: $0) }
+        self.steps = steps
+        self.functions = functions
+        self.mainTable = mainTable
+        self.hasLoggedTables = hasLoggedTables
+        self.ownDefects = ownDefects
     }
 
+    /// What the names of the part begin with: `lock` or `cache`.
+    var subject: String { String(self.mainTable.prefix { $0 != "_" }) }
     /// The function that all versions of the part have.
     var name: String { self.steps[0].marker }
     var markers: [String] { self.steps.map(\.marker) }
 
-    /// Returns a query for the owner and the schema of each installed function that must be replaced.
+    /// Returns a query for the owner of each installed function through which other roles can run code.
     package static func unsafeFunctions(in schema: String) -> String {
         Self.text(PackageResources.unsafe_sql, for: schema)
     }
@@ -62,7 +67,9 @@ package struct PostgresScript: Sendable {
     }
 
     /// Returns the query for what is installed in a valid schema.
-    package func presence(in schema: String) -> String { self.filled(PackageResources.presence_sql, for: schema) }
+    package func presence(in schema: String) -> String {
+        self.filled(PackageResources.presence_sql, for: schema)
+    }
 
     /// Returns the statement that installs the part, or migrates it if it is there.
     package func statement(for schema: String) throws(LockError) -> String {
@@ -82,11 +89,15 @@ package struct PostgresScript: Sendable {
             }
             return "IF '\(step.marker)' <> ALL (old_functions) THEN\n\(lines.joined(separator: "\n"))END IF;\n"
         }
-        let relations = self.steps.flatMap(\.files).flatMap { Self.names(of: ["TABLE", "SEQUENCE", "TYPE"], in: $0) }
+        let relations = Self.outline(of: self.steps.flatMap(\.files), for: schema).names(of: [
+            "TABLE", "SEQUENCE", "TYPE",
+        ])
         let definitions = steps + self.functions.map { Self.text($0, for: schema) }
-        return self.filled(PackageResources.install_sql, for: schema).replacing("@OPTIONAL@", with: "\(isOptional)")
-            .replacing("@MAIN_TABLE@", with: self.mainTable).replacing("@RELATIONS@", with: Self.array(relations))
-            .replacing("@DEFINITIONS@", with: definitions.joined(separator: "\n"))
+        return self.filled(PackageResources.install_sql, for: schema).filling([
+            "@OPTIONAL@": "\(isOptional)",
+            "@RELATIONS@": Self.array(relations),
+            "@DEFINITIONS@": definitions.joined(separator: "\n"),
+        ])
     }
 
     /// Returns the statements that let a role use the parts that `definitions` install in a valid schema.
@@ -96,7 +107,7 @@ package struct PostgresScript: Sendable {
         }
         let quoted = role.parts(between: "\"").joined(separator: "\"\"")
         func list(_ kind: String) -> String {
-            Set(Self.names(of: [kind], in: Array(definitions.utf8))).sorted().map { "\"\(schema)\".\($0)" }
+            Set(SQLOutline(definitions).names(of: [kind])).sorted().map { "\"\(schema)\".\($0)" }
                 .joined(separator: ",\n    ")
         }
         return Self.text(PackageResources.grant_sql, for: schema).replacing("@SCHEMA@", with: "\"\(schema)\"")
@@ -104,48 +115,39 @@ package struct PostgresScript: Sendable {
             .replacing("@SEQUENCES@", with: list("SEQUENCE")).replacing("@ROLE@", with: "\"\(quoted)\"")
     }
 
+    /// Fills in what this version expects of an installed part.
     private func filled(_ template: [UInt8], for schema: String) -> String {
-        let isUnsafe = self.repairsUnsafeFunctions ? "EXISTS (\n\(Self.unsafeFunctions(in: schema)))" : "false"
-        return Self.text(template, for: schema).replacing("@IS_UNSAFE@", with: isUnsafe)
-            .replacing("@MARKERS@", with: Self.array(self.markers))
-            .replacing("@FUNCTIONS@", with: Self.array(self.functionNames))
+        let functions = Self.outline(of: self.functions, for: schema).functions
+        let bodies = functions.map { "('\($0.name)', \($0.isDefiner), \($0.hasSearchPath), '\($0.digest)')" }
+        let indexes = Self.outline(of: self.steps.flatMap(\.files), for: schema).indexes.map {
+            "('\($0.table)', \($0.isPrimaryKey), '\($0.columns)', '\($0.condition)')"
+        }
+        let revisionName = "\(self.subject)_revision"
+        let revision = functions.first { $0.name == revisionName }.map { $0.body.filter(\.isNumber) }
+        return Self.text(template, for: schema).filling([
+            "@DEFECTS@": Self.text(PackageResources.defects_sql, for: schema),
+            "@OWN_DEFECTS@": self.ownDefects.map { "UNION ALL\n" + Self.text($0, for: schema) } ?? "",
+            "@UNSAFE@": Self.unsafeFunctions(in: schema),
+            "@REVISION_FUNCTION@": revisionName,
+            "@REVISION@": revision ?? "0",
+            "@MAIN_TABLE@": self.mainTable,
+            "@MARKERS@": Self.array(self.markers),
+            "@FUNCTIONS@": Self.array(functions.map(\.name)),
+            "@INDEXES@": indexes.joined(separator: ",\n        "),
+            "@BODIES@": bodies.joined(separator: ",\n        "),
+        ])
+    }
+
+    private static func outline(of files: [[UInt8]], for schema: String) -> SQLOutline {
+        SQLOutline(files.map { Self.text($0, for: schema) }.joined())
     }
 
     private static func array(_ names: [String]) -> String { "'{\(names.joined(separator: ", "))}'::name[]" }
-
-    /// Returns the names in the lines that begin with `CREATE … KIND schema.name`.
-    private static func names(of kinds: Set<String>, in file: [UInt8]) -> [String] {
-        file.split(separator: UInt8(ascii: "\n")).filter { $0.starts(with: "CREATE ".utf8) }.compactMap { line in
-            let halves = String(decoding: line, as: UTF8.self).parts(between: ".", most: 2)
-            guard halves.count == 2, !kinds.isDisjoint(with: halves[0].parts(between: " ")) else { return nil }
-            return String(halves[1].prefix { !"( ;".contains($0) })
-        }
-    }
 
     /// Returns a file for a valid schema, without its first line, the licence.
     package static func text(_ file: [UInt8], for schema: String) -> String {
         let text = String(decoding: file.drop { $0 != UInt8(ascii: "\n") }.dropFirst(), as: UTF8.self)
         guard schema != "holdfast" else { return text }
-        return text.replacing("'holdfast'", with: "'\(schema)'").replacing("holdfast.", with: "\"\(schema)\".")
-    }
-}
-
-extension String {
-    /// The text as a constant of SQL, whatever `standard_conforming_strings` is; it must not contain NUL.
-    package var sqlLiteral: String {
-        var bytes = Array("E'".utf8)
-        bytes.reserveCapacity(self.utf8.count + 8)
-        for byte in self.utf8 {
-            if byte == UInt8(ascii: "'") || byte == UInt8(ascii: "\\") { bytes.append(byte) }
-            bytes.append(byte)
-        }
-        bytes.append(UInt8(ascii: "'"))
-        return String(decoding: bytes, as: UTF8.self)
-    }
-
-    /// Splits a reply at an ASCII character, which never forms one character with its neighbour here.
-    package func parts(between separator: Unicode.Scalar, most: Int = .max) -> [String] {
-        self.utf8.split(separator: UInt8(ascii: separator), maxSplits: most - 1, omittingEmptySubsequences: false)
-            .map { String(Substring($0)) }
+        return text.filling(["'holdfast'": "'\(schema)'", "holdfast.": "\"\(schema)\"."])
     }
 }

@@ -4,7 +4,8 @@
 ///
 /// Implement it to use another driver than libpq; see ``PostgresPool``.
 ///
-/// Holdfast makes one call at a time, and closes a session whose call takes too long.
+/// Holdfast makes one call at a time, and closes a session whose call takes too long. ``run(_:)`` and ``close(onEnd:)``
+/// have defaults with weaker guarantees, so implement them too.
 public protocol PostgresSession: Sendable {
     /// Whether the connection has ended, so that no further call can succeed.
     var isClosed: Bool { get }
@@ -18,6 +19,18 @@ public protocol PostgresSession: Sendable {
     /// - Throws: ``PostgresFailure`` with the SQLSTATE for an error of the server; any error if the connection fails.
     func query(_ statement: String) async throws -> [String]
 
+    /// Runs a statement as ``query(_:)`` does, with its parameters and its search path.
+    ///
+    /// Throw if the server warns that it has cancelled the wait of the commit for a synchronous standby.
+    ///
+    /// The default passes the parameters as constants to ``query(_:)``, and keeps the search path of the role. Cached
+    /// values can then reach the log of the server, and a role that may create objects in that path can run code as yours.
+    ///
+    /// - Parameter statement: The statement.
+    /// - Returns: The rows, after the commit.
+    /// - Throws: As ``query(_:)``.
+    func run(_ statement: PostgresStatement) async throws -> [String]
+
     /// Runs `LISTEN`, for the rest of the session, which can have several channels.
     ///
     /// - Parameters:
@@ -28,6 +41,27 @@ public protocol PostgresSession: Sendable {
 
     /// Ends the connection without waiting, so that a call in progress throws.
     func close()
+
+    /// Ends the connection as ``close()`` does, and cancels the statement in progress in the server.
+    ///
+    /// The default calls ``close()`` and `onEnd`, so a statement that hangs can keep its connection in the server.
+    ///
+    /// - Parameter onEnd: To call once on any thread, when the server no longer has the connection. Until then it counts
+    ///   towards ``PostgresSettings/poolSize``.
+    func close(onEnd: @escaping @Sendable () -> Void)
+}
+
+extension PostgresSession {
+    /// Calls ``query(_:)`` with constants in place of the parameters.
+    public func run(_ statement: PostgresStatement) async throws -> [String] {
+        try await self.query(statement.textWithConstants)
+    }
+
+    /// Calls ``close()``, and then `onEnd`.
+    public func close(onEnd: @escaping @Sendable () -> Void) {
+        self.close()
+        onEnd()
+    }
 }
 
 /// An error of PostgreSQL, or of the connection to it.

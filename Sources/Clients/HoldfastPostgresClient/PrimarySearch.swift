@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastSystem
 import Synchronization
 
 /// Connects to the server of a URL that accepts writes, and blocks its thread meanwhile.
 ///
 /// libpq's `target_session_attrs` relies on what it is told at the login. PgBouncer repeats there what its server said
 /// once, also after that has failed or changed its role. So each server is asked with a statement.
+/// And libpq stops at a host that refuses the login, so the search begins again after that one.
 final class PrimarySearch: Sendable {
     /// The servers to try, from the URL, the environment and the service file.
     struct Plan {
@@ -15,13 +15,16 @@ final class PrimarySearch: Sendable {
         /// 0 for no limit.
         let secondsPerHost: Int
 
-        /// Turns the list so that it begins with the server of a connection, or some steps after it.
-        fileprivate mutating func begin(at server: [String], plus steps: Int = 0) {
-            let index = self.servers.firstIndex {
+        /// Returns the index of the server of a connection.
+        fileprivate func index(of server: [String]) -> Int? {
+            self.servers.firstIndex {
                 [$0.host.isEmpty ? $0.address : $0.host, $0.port.isEmpty ? "5432" : $0.port]
                     == server.map { $0.isEmpty ? "5432" : $0 }
             }
-            let count = (index ?? 0) + steps
+        }
+
+        /// Moves the first servers to the end.
+        fileprivate mutating func pass(_ count: Int) {
             self.servers = Array(self.servers.dropFirst(count) + self.servers.prefix(count))
         }
     }
@@ -47,7 +50,7 @@ final class PrimarySearch: Sendable {
         let usual = servers.count > 1 ? 2 : Int(self.timeout.millisecondsRoundedUp + 1999) / 1000
         let chosen = values["connect_timeout"].flatMap { Int32($0.filter { !$0.isWhitespace }) }.map(Int.init) ?? usual
         var plan = Plan(servers: servers, secondsPerHost: chosen > 0 ? max(2, chosen) : 0)
-        plan.begin(at: self.lastServer.withLock { $0 })
+        plan.pass(plan.index(of: self.lastServer.withLock { $0 }) ?? 0)
         return plan
     }
 
@@ -58,26 +61,55 @@ final class PrimarySearch: Sendable {
     }
 
     private func search(by plan: Plan) throws(PostgresFailure) -> Libpq {
-        if let kind = Libpq.parse(self.endpoint.url)?["target_session_attrs"],
-            !["read-write", "primary"].contains(kind)
-        {
-            return try self.connect(to: kind, by: plan)
-        }
-        var (plan, failure) = (plan, Self.readOnly)
-        var asked: Set<[String]> = []
-        for _ in plan.servers {
-            let connection = try self.connect(to: "any", by: plan)
-            do { return try self.writable(connection, by: plan) } catch { failure = error }
-            guard asked.insert(connection.server).inserted else { break }
+        let chosen = Libpq.parse(self.endpoint.url)?["target_session_attrs"]
+        let kind = chosen.flatMap { ["read-write", "primary"].contains($0) ? nil : $0 }
+        var plan = plan
+        var failures: [PostgresFailure] = []
+        var untried = plan.servers.count
+        var hasUnreachable = false
+        while untried > 0 {
             // libpq takes the first host that it reaches.
-            plan.begin(at: connection.server, plus: 1)
+            let server: [String]
+            do throws(Libpq.LoginFailure) {
+                let connection = try self.connect(to: kind ?? "any", by: plan)
+                guard kind == nil, let failure = self.failureToWrite(on: connection, by: plan) else {
+                    return connection
+                }
+                failures.append(failure)
+                server = connection.server
+            } catch {
+                failures.append(error.cause)
+                server = error.server
+            }
+            let passed = (plan.index(of: server) ?? 0) + 1
+            plan.pass(passed)
+            untried -= passed
+            hasUnreachable = hasUnreachable || passed > 1
         }
-        guard failure.state == Self.readOnly.state else { throw failure }
+        let failure = Self.summary(of: failures, hasUnreachable: hasUnreachable)
+        guard failures.contains(where: { $0.state == Self.readOnly.state }) else { throw failure }
         // Only libpq can go through the addresses of one name.
-        return try self.writable(self.connect(to: "read-write", by: plan), by: plan)
+        guard let connection = try? self.connect(to: "read-write", by: plan),
+            self.failureToWrite(on: connection, by: plan) == nil
+        else { throw failure }
+        return connection
     }
 
-    private func connect(to kind: String, by plan: Plan, sslMode: String = "") throws(PostgresFailure) -> Libpq {
+    /// Joins the failures of all hosts.
+    ///
+    /// A refusal stands only if no host is down or full, because that one may be the primary.
+    private static func summary(of failures: [PostgresFailure], hasUnreachable: Bool) -> PostgresFailure {
+        let messages = failures.map(\.description).reduce(into: [String]()) { if !$0.contains($1) { $0.append($1) } }
+        let message = messages.joined(separator: "; ")
+        let causes = failures.filter { $0.state != Self.readOnly.state }
+        if causes.contains(where: \.isServerFull) { return PostgresFailure(message, state: PostgresFailure.serverFull) }
+        guard !hasUnreachable, let refusal = causes.first, causes.allSatisfy(\.isRefusal) else {
+            return PostgresFailure(message)
+        }
+        return PostgresFailure(message, state: refusal.state)
+    }
+
+    private func connect(to kind: String, by plan: Plan, sslMode: String = "") throws(Libpq.LoginFailure) -> Libpq {
         func list(_ values: [String]) -> String { values.allSatisfy(\.isEmpty) ? "" : values.joined(separator: ",") }
         do {
             return try Libpq([
@@ -87,27 +119,20 @@ final class PrimarySearch: Sendable {
                 "hostaddr": list(plan.servers.map(\.address)), "port": list(plan.servers.map(\.port)),
             ])
         } catch {
-            guard self.endpoint.allowsServerWithoutTLS, error.lacksTLS, sslMode.isEmpty, plan.servers.count == 1 else {
-                throw error
-            }
+            guard self.endpoint.allowsServerWithoutTLS, error.cause.lacksTLS, sslMode.isEmpty, plan.servers.count == 1
+            else { throw error }
             return try self.connect(to: kind, by: plan, sslMode: "disable")
         }
     }
 
-    /// Returns a connection if its server answers in time that it accepts writes.
-    private func writable(_ connection: Libpq, by plan: Plan) throws(PostgresFailure) -> Libpq {
+    /// Returns `nil` if the server of a connection answers in time that it accepts writes.
+    private func failureToWrite(on connection: Libpq, by plan: Plan) -> PostgresFailure? {
         let limit = Duration.seconds(plan.secondsPerHost > 0 ? plan.secondsPerHost : 86_400)
-        let deadline = ContinuousClock.now + limit
-        try connection.send("SHOW transaction_read_only")
-        while .now < deadline {
-            _ = try connection.flush()
-            var event = pollfd(fd: connection.socket, events: Int16(POLLIN), revents: 0)
-            _ = unsafe poll(&event, 1, 20)
-            try connection.receive()
-            guard let rows = try connection.takeOutcome()?.get() else { continue }
-            guard rows == ["off"] else { throw Self.readOnly }
-            return connection
+        do {
+            return try connection.answer(to: "SHOW transaction_read_only", within: limit) == ["off"]
+                ? nil : Self.readOnly
+        } catch {
+            return error
         }
-        throw PostgresFailure("there is no answer after \(limit.brief)")
     }
 }

@@ -9,6 +9,14 @@ import Synchronization
 /// The server cannot keep the deadline: a commit waits for a missing standby whatever `statement_timeout` is, and
 /// reports success if it is cancelled.
 final class TimedSession: Sendable {
+    /// Opens the sessions of a pool.
+    struct Source {
+        let connect: PoolConnections.Connect
+        /// A permit for each connection that the server may have, which comes back when it no longer has it.
+        let slots: TimedSemaphore
+        let timeout: Duration
+    }
+
     private struct State {
         var deadline: ContinuousClock.Instant?
         /// When the next timer fires.
@@ -16,18 +24,25 @@ final class TimedSession: Sendable {
         /// A deadline that moves later needs no new timer.
         var timer: ContinuousClock.Instant?
         var hasTimedOut = false
+        var isClosed = false
     }
 
     private let session: any PostgresSession
+    private let slots: TimedSemaphore
     private let state = Mutex(State())
 
-    init(opening connect: PoolConnections.Connect) async throws(PostgresFailure) {
-        do { self.session = try await connect() } catch {
+    init(from source: Source) async throws(PostgresFailure) {
+        guard await source.slots.wait(atMost: source.timeout) else {
+            throw PostgresFailure("there is no answer on the earlier connections, which still fill the pool")
+        }
+        do { self.session = try await source.connect() } catch {
+            source.slots.signal()
             throw error as? PostgresFailure ?? PostgresFailure("\(error)")
         }
+        self.slots = source.slots
     }
 
-    deinit { self.session.close() }
+    deinit { self.close() }
 
     var isClosed: Bool { self.state.withLock { $0.hasTimedOut } || self.session.isClosed }
 
@@ -47,7 +62,11 @@ final class TimedSession: Sendable {
         }
     }
 
-    func close() { self.session.close() }
+    func close() {
+        let wasClosed = self.state.withLock { exchange(&$0.isClosed, with: true) }
+        guard !wasClosed else { return }
+        self.session.close { [slots = self.slots] in slots.signal() }
+    }
 
     /// Replaces the deadline.
     func close(after limit: Duration?) {
@@ -76,6 +95,6 @@ final class TimedSession: Sendable {
             }
             return state.hasTimedOut
         }
-        if isDue { self.session.close() }
+        if isDue { self.close() }
     }
 }

@@ -12,6 +12,8 @@ package struct ProcessEvent: Sendable, Hashable, Codable {
         case lock(Resource, attempt: Int, HistoryEvent.Kind)
         /// The fenced counter has accepted this value, which is one more than its writer had read.
         case counted(Int)
+        /// A transaction whose check of this exclusive grant has passed is still open.
+        case kept(Resource, FencingToken)
 
         /// A time of a schedule that is not within a fault.
         case due(job: String)

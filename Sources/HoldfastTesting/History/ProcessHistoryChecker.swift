@@ -7,6 +7,7 @@ package import HoldfastCore
 /// ``HistoryChecker`` judges the locks. Two holders are allowed only around a time at which the store was allowed to
 /// lose grants; tokens must increase even then. The further rules are:
 ///
+/// - FENCE: No transaction keeps a grant once a later one was returned, unless the store was allowed to lose that.
 /// - COUNT: No update of the fenced counter is lost.
 /// - ONCE: A completed job does not start again, unless the store was allowed to lose its record. A job that is due,
 ///   or is reported as completed, has run.
@@ -56,7 +57,8 @@ package struct ProcessHistoryChecker: Sendable {
                 message: $0.message,
                 events: [$0.first, $0.second].compactMap { $0?.index }
             )
-        } + Self.counts(in: events) + Self.jobs(in: events) + Self.failures(in: events)
+        } + Self.fences(in: events, despite: losses) + Self.counts(in: events) + Self.jobs(in: events)
+            + Self.failures(in: events)
     }
 
     /// Returns the events for ``HistoryChecker``; the attempts of a process end when it is killed.
@@ -88,6 +90,25 @@ package struct ProcessHistoryChecker: Sendable {
             }
         }
         return history
+    }
+
+    private static func fences(in events: [ProcessEvent], despite losses: [ProcessEvent]) -> [Violation] {
+        var latest: [Resource: (token: FencingToken, index: Int)] = [:]
+        return events.enumerated().compactMap { index, event in
+            if case .lock(let resource, _, .granted(_, let token, _)) = event.kind,
+                token > latest[resource]?.token ?? .zero
+            {
+                latest[resource] = (token, index)
+            }
+            guard case .kept(let resource, let token) = event.kind, let grant = latest[resource], grant.token > token,
+                !losses.contains(where: { $0.losesData(from: events[grant.index].time, to: event.time) })
+            else { return nil }
+            return Violation(
+                rule: "FENCE",
+                message: "a check has passed beside a later grant",
+                events: [grant.index, index]
+            )
+        }
     }
 
     private static func counts(in events: [ProcessEvent]) -> [Violation] {

@@ -26,7 +26,8 @@ extension PostgresLockStore: DiagnosableStore {
                         advice: severity == .ok ? nil : fields[3]
                     )
                 }
-            return findings + (await self.pooler()) + [await self.notifications()]
+            let installed = await self.pool.diagnose(LockSchema.script)
+            return findings + installed + (await self.pooler()) + [await self.notifications()]
         } catch {
             return [Finding(name: "reachable", value: "no", severity: .problem, advice: self.error(for: error).message)]
         }
@@ -53,7 +54,9 @@ extension PostgresLockStore: DiagnosableStore {
     }
 }
 
-extension PostgresLockStore: InstallingStore {
+extension PostgresLockStore: InstallingStore, WarningSource {
+    package func onWarning(_ handler: @escaping Handler) { self.pool.serve(LockSchema.script, onWarning: handler) }
+
     package func awaitsInstallation() async -> Bool {
         guard self.pool.settings.installs else { return false }
         do { return try await self.pool.installation(of: LockSchema.script, installs: false).canMigrate } catch {

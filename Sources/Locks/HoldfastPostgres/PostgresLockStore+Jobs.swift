@@ -10,7 +10,7 @@ extension PostgresLockStore: JobStore {
             let writes = lines.contains("write\t")
             do throws(PostgresFailure) {
                 return try await pool.call(of: LockSchema.script, installs: writes) {
-                    $0.has(LockSchema.jobs) ? "job_run_v1(\(lines))" : nil
+                    $0.has(LockSchema.jobs) ? PostgresStatement("job_run_v1(\(lines.sqlLiteral))") : nil
                 }
             } catch {
                 guard error.isNotInstalled, pool.settings.installs, !writes else { throw error }

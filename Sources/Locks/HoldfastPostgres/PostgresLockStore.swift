@@ -27,6 +27,8 @@ import Synchronization
 /// - At `REPEATABLE READ` and `SERIALIZABLE`, the check sees the lease as it was when the transaction began, and can
 ///   also fail with `40001`.
 /// - Renewals go on during the transaction. A downgrade is refused until it has ended.
+/// - An upgrade continues the grant, so the holder's own transactions do not delay it. A snapshot from before it still
+///   passes with the former token, and keeps the upgraded lock.
 /// - The first waiter polls for the end of the transaction, every 50 ms at first and every 500 ms after some seconds.
 /// - So that `holdfast why` can name it, a transaction takes a shared advisory lock for each of the first 16 grants
 ///   that it checks. One with that many, or from before the migration, is named with "possibly for another lock".
@@ -36,6 +38,9 @@ import Synchronization
 /// A migration does not queue behind a long transaction that has read `lock_resources`, and waits at most 100 ms for a
 /// short one. A program tries again after 5 s. The SQL of `holdfast sql` tries for about 10 s, or once in a transaction
 /// that has written. What a migration adds gets the owner, the writers and the readers of what was there.
+///
+/// A program compares the installed functions, indexes and rights with its own at its first command, and then once a
+/// minute. It mends them if its role may, and otherwise logs a warning. It leaves those of a later version alone.
 ///
 /// While the server hangs, `withLock` keeps its wait limit. Cancellation, `once` and the end of a program wait for
 /// their statements, which can take several times the `timeout`.
@@ -70,7 +75,7 @@ public final class PostgresLockStore: LockStore {
         self.reads = PostgresBatcher { lines, count throws(PostgresFailure) in
             do throws(PostgresFailure) {
                 return try await pool.call(of: LockSchema.script, installs: false) {
-                    "lock_read_v\(LockSchema.version(of: $0))(\(lines))"
+                    PostgresStatement("lock_read_v\(LockSchema.version(of: $0))(\(lines.sqlLiteral))")
                 }
             } catch {
                 guard error.isNotInstalled, pool.settings.installs else { throw error }
@@ -244,11 +249,12 @@ public final class PostgresLockStore: LockStore {
         // The server gives up on a locked row before the client gives up on the connection.
         let patience = max(1, pool.settings.timeout.millisecondsRoundedUp * 4 / 5)
         return PostgresBatcher { lines, count throws(PostgresFailure) in
-            let arguments = "'\(mailbox.name)', \(mailbox.highestToken), '\(patience)', \(lines)"
+            // With parameters, a client that falls silent within its statement could keep rows locked.
+            let arguments = "'\(mailbox.name)', \(mailbox.highestToken)::bigint, '\(patience)', \(lines.sqlLiteral)"
             do throws(PostgresFailure) {
                 // A program that only looks at locks creates no tables.
                 let rows = try await pool.call(of: LockSchema.script, installs: count > 0, priority: priority) {
-                    "lock_run_v\(LockSchema.version(of: $0))(\(arguments))"
+                    PostgresStatement("lock_run_v\(LockSchema.version(of: $0))(\(arguments))")
                 }
                 mailbox.deliver(rows.last ?? "")
                 return rows

@@ -66,6 +66,19 @@ struct LockWork: Sendable {
         }
     }
 
+    /// Lets transactions check a short hold, and does not wait for them before the release.
+    func fence(by transactions: FencedTransactions) async -> Bool {
+        let (tokens, granted) = AsyncStream.makeStream(of: FencingToken.self)
+        return await withDiscardingTaskGroup { group in
+            defer { granted.finish() }
+            group.addTask { for await token in tokens { await transactions.check(token, of: self.resource) } }
+            return await self.withLock(.exclusive) { attempt, lease in
+                granted.yield(lease.fencingToken)
+                try await attempt.keep(for: self.worker.milliseconds(0...30))
+            }
+        }
+    }
+
     /// Mostly none, so that a request that hangs is not rescued by its limit.
     private var waitLimit: Duration? { self.worker.random(8) == 0 ? self.worker.milliseconds(0...20) : nil }
 

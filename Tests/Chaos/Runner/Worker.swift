@@ -18,6 +18,8 @@ enum Workload: String, Sendable, Codable, CaseIterable {
     case long
     /// Short holds on many names, which go on while other workers fail.
     case names
+    /// Holds that several transactions of PostgreSQL check.
+    case fence
 
     /// The tasks in each worker; several also wait for each other within the process.
     var tasks: Int {
@@ -34,6 +36,7 @@ enum Workload: String, Sendable, Codable, CaseIterable {
         case .semaphore: store.modes.contains(.permit)
         case .readWrite: store.modes.contains(.shared)
         case .once: store.sessionLease == nil
+        case .fence: store.name == "postgres"
         default: true
         }
     }
@@ -120,6 +123,13 @@ final class Worker: Sendable {
             await self.repeating {
                 let one = Resource(escaping: "\(name.name)/\(self.random(32))")
                 return await LockWork(worker: self, locks: locks, resource: one).mutex(.fair)
+            }
+        case .fence:
+            let transactions = FencedTransactions(of: self)
+            // With a few names, some holds have waiters and some have none.
+            await self.repeating {
+                let one = Resource(escaping: "\(name.name)/\(self.random(3))")
+                return await LockWork(worker: self, locks: locks, resource: one).fence(by: transactions)
             }
         case .election: await self.repeating { await work.election() }
         case .counter: await self.repeating { await work.count() }

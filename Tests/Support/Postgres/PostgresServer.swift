@@ -112,10 +112,21 @@ package final class PostgresServer: Sendable {
         async throws
     {
         for name in withJobs ? ["version1", "version1-jobs"] : ["version1"] {
-            let path = "\(#filePath.dropLast("PostgresServer.swift".count))SQL/\(name).sql"
-            let file = try FileDescriptor(opening: path, flags: O_RDONLY).readToEnd(limit: 1 << 20)
-            try await self.execute(PostgresScript.text(file, for: schema), as: Self.role, in: database)
+            try await self.execute(Self.releasedSQL(name, for: schema), as: Self.role, in: database)
         }
+    }
+
+    /// Installs locks and caches as 0.3.0 does.
+    package func installVersion2(schema: String = "holdfast") async throws {
+        try await self.execute(Self.releasedSQL("version2", for: schema), as: Self.role)
+    }
+
+    private static func releasedSQL(_ name: String, for schema: String) throws -> String {
+        let path = "\(#filePath.dropLast("PostgresServer.swift".count))SQL/\(name).sql"
+        return PostgresScript.text(
+            try FileDescriptor(opening: path, flags: O_RDONLY).readToEnd(limit: 1 << 20),
+            for: schema
+        )
     }
 
     /// Waits until a statement that contains a text waits for the session with this process id.

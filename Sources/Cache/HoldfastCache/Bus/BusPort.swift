@@ -35,7 +35,7 @@ final class BusPort: Sendable {
         var waiters: [Wakeup] = []
     }
 
-    private let bus: any CacheBus
+    let bus: any CacheBus
     private let clock: CacheClock
     private let origin: UInt64
     private let keyspace: String

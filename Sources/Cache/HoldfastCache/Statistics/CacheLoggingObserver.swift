@@ -14,7 +14,7 @@ public import Logging
 /// load, have the level `info`. Events that need attention, such as an outage of the shared tier or changes that could
 /// not be written to the source, have the level `warning` or `error`. Keys and values are never logged.
 public struct CacheLoggingObserver: CacheObserver {
-    private let log: CacheEventLog
+    let log: CacheEventLog
 
     /// Creates an observer.
     ///

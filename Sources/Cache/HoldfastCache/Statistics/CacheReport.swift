@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import Synchronization
 
 /// The state of a cache service.
@@ -70,11 +71,11 @@ public struct CacheObserverGroup: CacheObserver {
 }
 
 extension CacheObserver {
-    /// Whether the observer writes to a log.
-    var logs: Bool {
+    /// The log to which the observer writes.
+    var logSink: (any LogSink)? {
         #if Logging
-        if self is CacheLoggingObserver { return true }
+        if let logging = self as? CacheLoggingObserver { return logging.log.sink }
         #endif
-        return (self as? CacheObserverGroup)?.observers.contains { $0.logs } ?? false
+        return (self as? CacheObserverGroup)?.observers.lazy.compactMap { $0.logSink }.first
     }
 }

@@ -1,4 +1,7 @@
 -- SPDX-License-Identifier: Apache-2.0
+-- Grows with each change of a function of caches, so that no program replaces those of a later version.
+CREATE OR REPLACE FUNCTION holdfast.cache_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 1 $$;
+
 -- A name, shortened to what an index takes.
 CREATE OR REPLACE FUNCTION holdfast.cache_key_v1(name text) RETURNS text LANGUAGE sql STABLE AS $$
 SELECT CASE WHEN length(name) <= 2000 THEN name ELSE left(name, 2000) || encode(sha256(convert_to(name, 'UTF8')), 'hex') END

@@ -2,11 +2,12 @@
 -- The items of the cache tier. The table is unlogged: a crash or a failover empties it, and so can never bring back an
 -- entry without its removal.
 CREATE UNLOGGED TABLE holdfast.cache_entries (
-    key text COLLATE "C" PRIMARY KEY,
+    key text COLLATE "C",
     name text NOT NULL,
     value bytea NOT NULL,
     revision uuid NOT NULL,
-    expires timestamptz NOT NULL
+    expires timestamptz NOT NULL,
+    PRIMARY KEY (key)
 ) WITH (vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0.05);
 CREATE INDEX ON holdfast.cache_entries (expires);
 
@@ -22,9 +23,10 @@ CREATE INDEX ON holdfast.cache_messages (xid);
 
 -- Only the functions of version 1 use this table. Its programs name it when they check and grant rights.
 CREATE UNLOGGED TABLE holdfast.cache_state (
-    id boolean PRIMARY KEY CHECK (id),
+    id boolean CHECK (id),
     epoch uuid NOT NULL,
     sweeps bigint NOT NULL,
     seen pg_snapshot NOT NULL,
-    swept_at timestamptz NOT NULL
+    swept_at timestamptz NOT NULL,
+    PRIMARY KEY (id)
 ) WITH (vacuum_truncate = off);

@@ -4,14 +4,15 @@
 -- A row for the bus and one for the feed. A sweep frees the messages that the sweep before it saw, so a reader that has
 -- missed two has lost some. The rows go with the messages in a crash or a failover, and the next ones have another epoch.
 CREATE UNLOGGED TABLE holdfast.cache_topics (
-    topic text PRIMARY KEY,
+    topic text,
     epoch uuid NOT NULL DEFAULT gen_random_uuid(),
     sweeps bigint NOT NULL DEFAULT 0,
     seen pg_snapshot NOT NULL DEFAULT pg_current_snapshot(),
     swept_at timestamptz NOT NULL DEFAULT now(),
     freed pg_snapshot, -- the messages that are being deleted
     dropped bigint NOT NULL DEFAULT 1, -- the last value of cache_change_dropped that readers were told of
-    listened_at timestamptz NOT NULL DEFAULT '-infinity' -- when a program of version 1 has read
+    listened_at timestamptz NOT NULL DEFAULT '-infinity', -- when a program of version 1 has read
+    PRIMARY KEY (topic)
 ) WITH (vacuum_truncate = off);
 
 -- Two numbers that triggers and readers share. Unlike rows, sequences make nobody wait, and ignore snapshots.
@@ -31,20 +32,22 @@ ON CONFLICT (id) DO UPDATE SET swept_at = excluded.swept_at;
 
 -- For each namespace, how far the search for invalidated entries is.
 CREATE UNLOGGED TABLE holdfast.cache_sweeps (
-    namespace text COLLATE "C" PRIMARY KEY,
+    namespace text COLLATE "C",
     generation bytea NOT NULL, -- that of the namespace when the search began
     last_key text COLLATE "C", -- NULL when the search has ended
-    due timestamptz NOT NULL
+    due timestamptz NOT NULL,
+    PRIMARY KEY (namespace)
 ) WITH (vacuum_truncate = off);
 
 -- One row with the size of the entries, and how far their eviction is.
 CREATE UNLOGGED TABLE holdfast.cache_size (
-    id boolean PRIMARY KEY DEFAULT true CHECK (id),
+    id boolean DEFAULT true CHECK (id),
     bytes bigint NOT NULL DEFAULT 0, -- as measured, plus what was written since
     measured_at timestamptz NOT NULL DEFAULT '-infinity',
     most_bytes bigint,
     limited_at timestamptz, -- when a program has last named that limit
     excess bigint NOT NULL DEFAULT 0, -- the bytes that are left to evict
     newest_evicted xid,
-    last_key text COLLATE "C"
+    last_key text COLLATE "C",
+    PRIMARY KEY (id)
 ) WITH (vacuum_truncate = off);

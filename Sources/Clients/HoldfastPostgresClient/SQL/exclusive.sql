@@ -1,7 +1,7 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Locks a table for a change. It queues only when the present users have left, so never behind a long transaction.
 DECLARE
-    present text[];
+    present pg_catalog.text[];
 BEGIN
     FOR look IN 1..10 LOOP
         present := ARRAY(

@@ -1,19 +1,26 @@
 -- SPDX-License-Identifier: Apache-2.0
--- One statement that installs a part of Holdfast, or migrates it while programs use it. It does all of that or nothing.
+-- One statement that installs a part of Holdfast, or migrates and repairs it while programs use it. It defines all tables
+-- and functions or none.
 DO $install$
 DECLARE
     -- A program goes on with the version that is there, so it does not insist on a migration.
     is_optional CONSTANT boolean := @OPTIONAL@;
-    callers_path text := pg_catalog.current_setting('search_path');
-    callers_timeout text := pg_catalog.current_setting('lock_timeout');
+    -- These types are looked up in the caller's path.
+    callers_path pg_catalog.text := pg_catalog.current_setting('search_path');
+    callers_timeout pg_catalog.text := pg_catalog.current_setting('lock_timeout');
     attempts_left integer;
-    part_schema oid;
-    part_owner regrole;
-    old_functions name[];
-    old_relations name[];
-    part_object record;
-    part_user text;
-    part_rights text;
+    is_current boolean;
+    repair_end pg_catalog.timestamptz;
+    obstacle pg_catalog.text;
+    part_schema pg_catalog.oid;
+    part_owner pg_catalog.regrole;
+    old_functions pg_catalog.name[];
+    old_relations pg_catalog.name[];
+    part_object pg_catalog.record;
+    part_user pg_catalog.text;
+    part_rights pg_catalog.text;
+    part_defects CURSOR FOR
+@DEFECTS@;
 BEGIN
     -- Other roles may be able to create functions and operators in a schema of the caller's path.
     PERFORM pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', true);
@@ -39,7 +46,11 @@ BEGIN
         END IF;
         part_schema := (SELECT oid FROM pg_namespace WHERE nspname = 'holdfast');
         old_functions := ARRAY(SELECT proname FROM pg_proc WHERE pronamespace = part_schema);
-        EXIT WHEN old_functions @> @MARKERS@ AND NOT @IS_UNSAFE@;
+        is_current := old_functions @> @MARKERS@;
+        FOR defect IN part_defects LOOP
+            is_current := is_current AND defect.remedy IS NOT NULL;
+        END LOOP;
+        EXIT WHEN is_current;
         old_relations := ARRAY(SELECT relname FROM pg_class WHERE relnamespace = part_schema);
         SELECT proowner INTO part_owner FROM pg_proc WHERE pronamespace = part_schema AND proname = (@MARKERS@)[1]
         ORDER BY oid;
@@ -54,6 +65,15 @@ BEGIN
         IF part_owner IS NOT NULL THEN PERFORM set_config('lock_timeout', '100ms', true); END IF;
 
 @DEFINITIONS@
+        -- Whoever owns the schema or its other part could run code as the owner of this one, so a new part goes to that role.
+        IF part_owner IS NULL THEN
+            SELECT heir INTO part_owner FROM pg_namespace, coalesce((
+                SELECT proowner FROM pg_proc WHERE pronamespace = part_schema AND proname = ANY (old_functions)
+                    AND proname IN ('lock_run_v1', 'cache_swap_v1') ORDER BY oid LIMIT 1
+            ), nspowner) AS heir
+            WHERE oid = part_schema AND pg_get_userbyid(heir) <> current_user AND pg_has_role(heir, 'USAGE')
+                AND (has_schema_privilege(heir, part_schema, 'CREATE') OR current_setting('is_superuser')::boolean);
+        END IF;
         -- What a migration adds gets the owner, the writers and the readers of what was there; a dump needs all tables.
         EXIT WHEN part_owner IS NULL;
         FOR part_object IN
@@ -86,6 +106,28 @@ BEGIN
         END IF;
         PERFORM pg_sleep(0.4);
     END; END LOOP;
+
+    -- A table that is in use must not keep the functions from being replaced. The writers of a mended table wait until
+    -- the commit, so this ends well before the usual deadlock_timeout, and leaves the rest to the next time.
+    PERFORM set_config('lock_timeout', '100ms', true);
+    FOR defect IN part_defects LOOP
+        CONTINUE WHEN defect.remedy IS NULL OR is_optional AND NOT defect.may_mend;
+        repair_end := coalesce(repair_end, clock_timestamp() + interval '400 ms');
+        BEGIN
+            EXECUTE defect.remedy;
+        EXCEPTION WHEN OTHERS THEN
+            -- One table in use must not take the time of the others.
+            PERFORM set_config('lock_timeout', '1ms', true);
+            obstacle := coalesce(obstacle, ' (' || SQLERRM || ')');
+        END;
+        EXIT WHEN clock_timestamp() > repair_end;
+    END LOOP;
+    FOR defect IN part_defects LOOP
+        EXIT WHEN is_optional;
+        RAISE WARNING 'the repair is not complete: %', concat(defect.description, obstacle)
+            USING HINT = 'Run this statement again, as the owner of that table.';
+        EXIT;
+    END LOOP;
     PERFORM set_config('lock_timeout', callers_timeout, true);
     PERFORM set_config('search_path', callers_path, true);
 END

@@ -20,6 +20,7 @@ extension Engine {
         }
         // A strong reference, because a weak one would slow down all other references to this object. Cancelled below.
         let subscription = self.store.subscribe { signal in self.receive(signal) }
+        self.warnings?.onWarning { [log = self.log] in log?.log($0, at: .warning) }
         self.wakeStarting()
         defer {
             subscription.cancel()

@@ -107,6 +107,8 @@ final class Engine: Sendable {
     let jobs: (any JobStore)?
     /// The log of the observer, if it has one.
     let logSink: (any LogSink)?
+    /// The store, if it has warnings for the log.
+    let warnings: (any WarningSource)?
     /// Identifies the store among those that services of this process use.
     let storeIdentity: ObjectIdentifier
     let configuration: LockServiceConfiguration
@@ -146,6 +148,7 @@ final class Engine: Sendable {
         self.store = (observer?.callObserver).map { MeasuredStore(store, observer: $0) } ?? store
         self.records = store as? any RecordStore
         self.jobs = store as? any JobStore
+        self.warnings = store as? any WarningSource
         self.logSink = observer?.logSink
         self.storeIdentity = ObjectIdentifier(store as AnyObject)
         self.configuration = configuration

@@ -61,7 +61,7 @@ BEGIN
         reply := E'granted\t' || q.token;
     ELSIF NOT was_queued THEN
         IF NOT c.queues THEN
-            reply := 'busy' || holdfast.lock_holders_v1(r, NULL, most);
+            reply := 'busy' || holdfast.lock_holders_v1(r, NULL::uuid, most);
             RETURN;
         ELSIF r.waiters >= 10000 THEN
             reply := 'full';
@@ -98,20 +98,18 @@ CREATE OR REPLACE FUNCTION holdfast.lock_end_v2(
 DECLARE
     q holdfast.lock_requests;
 BEGIN
-    IF holdfast.lock_may_end_v2(r, c.id) THEN
-        DELETE FROM holdfast.lock_requests
-        WHERE name = r.name AND id = c.id AND expires > r.now AND (token IS NOT NULL OR c.verb = 'withdraw')
-        RETURNING * INTO q;
-    END IF;
-    IF q.id IS NOT NULL THEN
-        IF q.token IS NULL THEN r.waiters := r.waiters - 1; ELSE r := holdfast.lock_count_v1(r, q.mode, -1); END IF;
-        IF r.upgrading = q.id THEN r.upgrading := NULL; END IF;
-        IF r.holders + r.waiters > 0 THEN r := holdfast.lock_promote_v1(r); END IF;
-    ELSE
-        -- A fence may keep the row.
-        UPDATE holdfast.lock_requests SET expires = r.now, lock_delay = '0'
-        WHERE name = r.name AND id = c.id AND expires > r.now AND token IS NOT NULL RETURNING * INTO q;
-        IF FOUND THEN r := holdfast.lock_settle_v1(r); END IF;
+    SELECT * INTO q FROM holdfast.lock_requests
+    WHERE name = r.name AND id = c.id AND expires > r.now AND (token IS NOT NULL OR c.verb = 'withdraw');
+    IF FOUND THEN
+        IF holdfast.lock_remove_v2(r, q.id) THEN
+            IF q.token IS NULL THEN r.waiters := r.waiters - 1; ELSE r := holdfast.lock_count_v1(r, q.mode, -1); END IF;
+            IF r.upgrading = q.id THEN r.upgrading := NULL; END IF;
+            IF r.holders + r.waiters > 0 THEN r := holdfast.lock_promote_v1(r); END IF;
+        ELSE
+            -- A fence keeps the row.
+            UPDATE holdfast.lock_requests SET expires = r.now, lock_delay = '0' WHERE name = r.name AND id = q.id;
+            r := holdfast.lock_settle_v1(r);
+        END IF;
     END IF;
     reply := CASE WHEN q.id IS NULL THEN 'unknown' WHEN q.token IS NULL THEN 'withdrawn' ELSE 'released' END;
     IF q.id IS NOT NULL OR c.verb = 'withdraw' THEN
@@ -173,7 +171,7 @@ BEGIN
         CONTINUE WHEN holdfast.lock_may_end_v2(r, q.id);
         UPDATE holdfast.lock_requests SET expires = r.now WHERE name = r.name AND id = q.id;
     END LOOP;
-    reply := 'holders' || holdfast.lock_holders_v1(r, NULL, NULL);
+    reply := 'holders' || holdfast.lock_holders_v1(r, NULL::uuid, NULL::integer);
     FOR q IN
         UPDATE holdfast.lock_requests SET revoked = true, expires = CASE c.verb WHEN 'force' THEN r.now ELSE expires END
         WHERE name = r.name AND rank IS NULL AND expires >= r.now RETURNING *

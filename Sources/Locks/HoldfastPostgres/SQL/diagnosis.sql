@@ -8,9 +8,22 @@ WITH facts AS (
         current_setting('synchronous_standby_names') AS standbys,
         current_setting('max_connections')::integer AS most_connections,
         (SELECT count(*) FROM pg_catalog.pg_stat_activity WHERE datid IS NOT NULL) AS connections,
-        (SELECT count(*) FROM pg_catalog.pg_stat_replication) AS replicas,
-        (SELECT coalesce(max(age(coalesce(backend_xmin, backend_xid))), 0) FROM pg_catalog.pg_stat_activity
-            WHERE datname = current_database()) AS horizon
+        (SELECT count(*) FROM pg_stat_replication) AS replicas
+), horizon AS (
+    -- What keeps dead rows longest. A standby reports its queries through a session without a database, or through a slot.
+    SELECT * FROM (
+        SELECT greatest(age(backend_xmin), age(backend_xid)), CASE WHEN datid IS NULL
+            THEN 'A query on a standby keeps dead rows, which slows locks down; find the standby by backend_xmin in '
+                || 'pg_stat_replication, and end the query there.'
+            ELSE 'It keeps dead rows, which slows locks down; find it by backend_xmin in pg_stat_activity.' END
+        FROM pg_stat_activity WHERE datname = current_database() OR datid IS NULL
+        UNION ALL
+        SELECT age(xmin), format('The replication slot %s keeps dead rows, which slows locks down; end the oldest query on its '
+            || 'standby, or drop the slot if that standby is gone.', slot_name) FROM pg_replication_slots
+        UNION ALL
+        SELECT age(transaction) + 1, format('The prepared transaction %L keeps dead rows, which slows locks down; commit it or '
+            || 'roll it back.', translate(gid, E'\t', ' ')) FROM pg_prepared_xacts
+    ) AS keepers (oldest, oldest_advice) ORDER BY oldest DESC NULLS LAST LIMIT 1
 ), rights AS (
     SELECT
         EXISTS (SELECT FROM pg_catalog.pg_proc WHERE pronamespace = schema AND proname = 'lock_run_v1') AS has_locks,
@@ -25,6 +38,14 @@ WITH facts AS (
             WHERE relnamespace = schema AND relname ~ '^lock_(resources|requests|ended|signals|state)$') AS tables,
         EXISTS (SELECT FROM pg_catalog.pg_proc WHERE pronamespace = schema AND proname = 'check') AS has_fence,
         (SELECT min(proowner::regrole::text) FROM (@UNSAFE@) AS functions) AS exposed_role,
+        (SELECT string_agg(DISTINCT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END, ', ') FROM (
+            SELECT (aclexplode(coalesce(nspacl, acldefault('n', nspowner)))).* FROM pg_namespace WHERE oid = schema
+            UNION ALL SELECT (aclexplode(relacl)).* FROM pg_class WHERE relnamespace = schema AND relname ~ own_tables
+        ) AS grants WHERE privilege_type IN ('CREATE', 'TRIGGER') AND EXISTS (
+            SELECT FROM pg_proc WHERE pronamespace = schema AND prosecdef
+                AND (grantee = 0 OR NOT pg_has_role(nullif(grantee, 0), proowner, 'MEMBER'))
+        )
+        ) AS trusted_roles,
         coalesce(
             has_schema_privilege(schema, 'CREATE') AND has_schema_privilege(schema, 'USAGE'),
             has_database_privilege(current_database(), 'CREATE')
@@ -41,7 +62,7 @@ WITH facts AS (
     FROM facts
 )
 SELECT concat_ws(E'\t', name, value, CASE WHEN is_well THEN 'ok' ELSE severity END, CASE WHEN is_well THEN '' ELSE advice END)
-FROM facts, rights, LATERAL (SELECT CASE
+FROM facts, horizon, rights, LATERAL (SELECT CASE
     WHEN NOT has_locks THEN 'has another table named ' || tables[1]
     WHEN cardinality(tables) < 5 OR NOT has_fence THEN 'has lost a table of locks, or the function check'
 END AS defect, concat_ws(' and ',
@@ -82,6 +103,10 @@ END AS defect, concat_ws(' and ',
         WHEN may_use THEN 'sufficient' ELSE 'missing' END,
         NOT (has_locks OR has_caches) OR may_use, 'problem',
         format('Run the output of `holdfast sql --schema %s --grant %s` as the owner of the tables.', 'holdfast', current_user)),
+    ('other roles with CREATE or TRIGGER', coalesce(trusted_roles, 'none'),
+        trusted_roles IS NULL, 'warning',
+        'They can run code as the owner of Holdfast''s functions, and as every role that uses them. Revoke CREATE on the '
+        || 'schema and TRIGGER on its tables, and give the schema and the functions one owner.'),
     ('fsync', current_setting('fsync'),
         current_setting('fsync')::boolean, 'warning', 'A crash of the machine can lose grants; set fsync = on.'),
     ('standbys', format('%s connected; synchronous: %s', replicas, coalesce(nullif(standbys, ''), 'none')),
@@ -90,9 +115,8 @@ END AS defect, concat_ws(' and ',
         ELSE 'A failover can lose the most recent grants; set synchronous_standby_names, or check fencing tokens.' END),
     ('connections', format('%s of %s', connections, most_connections),
         connections < 0.8 * most_connections, 'warning', 'Raise max_connections, or use a pooler.'),
-    ('oldest open transaction', format('%s transactions ago', horizon),
-        horizon < 50000, 'warning',
-        'It keeps dead rows, which slows locks down; find it by backend_xmin in pg_stat_activity.'),
+    ('oldest open transaction', format('%s transactions ago', oldest),
+        oldest < 50000, 'warning', oldest_advice),
     ('autovacuum', current_setting('autovacuum'),
         current_setting('autovacuum')::boolean, 'warning', 'The tables grow without it; set autovacuum = on.')
 ) AS checks (name, value, is_well, severity, advice)

@@ -1,11 +1,23 @@
 -- SPDX-License-Identifier: Apache-2.0
--- The fence: a transaction keeps a grant by a lock on its row.
+-- The fence: a transaction keeps a grant by locking its row FOR KEY SHARE, and a grant ends only by a DELETE of that row.
+--
+-- This rests on the manual of PostgreSQL, "Explicit Locking: Row-Level Locks" and "Transaction Isolation", as foreign
+-- keys do:
+--   1. FOR KEY SHARE and DELETE conflict. So no grant ends while a transaction that has checked it is open. A command
+--      first tries FOR UPDATE, the lock of a DELETE, with SKIP LOCKED; if that fails, the grant still counts as a holder.
+--   2. A check that comes after the DELETE waits for its commit. Then READ COMMITTED ignores the row, and the higher
+--      levels fail with 40001. So no check passes once the grant has ended, however old its snapshot is.
+--   3. FOR KEY SHARE does not conflict with an UPDATE that changes no key, so renewals go on. For the same reason no such
+--      UPDATE may end a grant, not even after FOR UPDATE: that lock is gone with its commit.
+--
+-- A plain hold has the row of its name. When it moves to lock_requests, it is `pinned`: fences and snapshots from before
+-- still have the first row, so its end deletes both. The row of a name is inserted again by the statement that deletes it.
+-- An upgrade or a downgrade continues a grant, in the same row.
 
 -- Keeps the grant with this token or this id until the transaction ends, and returns its id; NULL if it is over.
--- FOR KEY SHARE lets renewals pass, and sees a removal at any isolation level. A hold moves only from the first table
--- to the second, so this order cannot miss it.
+-- A hold moves only from the first table to the second, so this order cannot miss it.
 CREATE OR REPLACE FUNCTION holdfast.lock_keep_v2(resource text, granted bigint, request uuid, OUT kept uuid)
-LANGUAGE plpgsql AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
     SELECT plain INTO kept FROM holdfast.lock_resources
     WHERE name = resource COLLATE "C" AND plain IS NOT NULL AND (token = granted OR plain = request)
@@ -28,12 +40,29 @@ BEGIN
     RETURN FOUND;
 END $$;
 
+-- Ends a request unless a fence keeps it, and returns whether it has. The caller saves the row of the name.
+CREATE OR REPLACE FUNCTION holdfast.lock_remove_v2(r holdfast.lock_resources, request uuid) RETURNS boolean
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF NOT holdfast.lock_may_end_v2(r, request) THEN RETURN false; END IF;
+    DELETE FROM holdfast.lock_requests WHERE name = r.name AND id = request;
+    IF r.pinned = request THEN
+        WITH deleted AS (DELETE FROM holdfast.lock_resources WHERE name = r.name RETURNING *)
+        INSERT INTO holdfast.lock_resources SELECT * FROM deleted;
+    END IF;
+    RETURN true;
+END $$;
+
 -- pg_locks shows no row locks, so a fence also takes a shared advisory lock with this key, for which nobody waits.
 CREATE OR REPLACE FUNCTION holdfast.lock_fence_key_v2(resource text, request uuid) RETURNS integer LANGUAGE sql IMMUTABLE
-AS $$ SELECT hashtext(resource COLLATE "C" || left(request::text, 8)) & 2147483647 $$;
+SET search_path = pg_catalog, pg_temp AS $$ SELECT hashtext(resource COLLATE "C" || left(request::text, 8)) & 2147483647 $$;
 
 -- Raises HF001 unless the grant with this token holds the lock, and otherwise keeps the lock from passing on until the
--- transaction of the caller ends. Arguments have exactly the types of the parameters, so that no overload is a better match.
+-- transaction of the caller ends.
+--
+-- It runs with the rights of its owner, so the caller must have no say in a name. Each function that it reaches has its
+-- own search path, because a session keeps a function as it was compiled for its first caller. Arguments have exactly
+-- the types of the parameters, so that no overload is a better match.
 CREATE OR REPLACE FUNCTION holdfast.check(name text, token bigint) RETURNS void LANGUAGE plpgsql SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
 DECLARE

@@ -21,7 +21,6 @@ DECLARE
 BEGIN
     IF starts_with(command, 'release') THEN
         request := split_part(command, E'\t', 3)::uuid;
-        -- Unlike the UPDATE, this lock conflicts with a fence, also with a later one that has an older snapshot.
         SELECT ctid, ended, due INTO address, recent, lease_end FROM holdfast.lock_resources
         WHERE name = resource AND plain = request AND due > moment FOR UPDATE SKIP LOCKED;
         IF NOT FOUND THEN RETURN NULL; END IF;
@@ -29,9 +28,10 @@ BEGIN
             PERFORM holdfast.lock_remember_v2(recent, moment);
             recent := NULL;
         END IF;
-        UPDATE holdfast.lock_resources SET plain = NULL, plain_command = NULL, holders = 0, due = NULL,
-            ended = recent || request, now = moment, sweep_at = least(sweep_at, moment + interval '10 seconds')
-        WHERE ctid = address;
+        -- Only a DELETE ends a grant; see fence.sql.
+        WITH deleted AS (DELETE FROM holdfast.lock_resources WHERE ctid = address RETURNING token, arrival, sweep_at)
+        INSERT INTO holdfast.lock_resources (name, token, arrival, ended, now, sweep_at)
+        SELECT resource, token, arrival, recent || request, moment, least(sweep_at, moment + interval '10 seconds') FROM deleted;
         RETURN CASE WHEN lease_end - moment <= interval '1 minute' THEN 'freed' ELSE 'released' END;
 
     ELSIF starts_with(command, 'acquire') AND split_part(command, E'\t', 4) = 'exclusive' THEN

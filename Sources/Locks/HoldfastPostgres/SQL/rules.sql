@@ -1,6 +1,9 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- The rules that all commands share. `r` is the locked row of a name, which the caller saves.
 
+-- Grows with each change of a function of locks, so that no program replaces those of a later version.
+CREATE OR REPLACE FUNCTION holdfast.lock_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 1 $$;
+
 CREATE OR REPLACE FUNCTION holdfast.lock_microseconds_v1(span interval) RETURNS bigint LANGUAGE sql IMMUTABLE
 AS $$ SELECT (date_part('epoch', span) * 1e6)::bigint $$;
 
@@ -116,11 +119,10 @@ DECLARE
     q holdfast.lock_requests;
 BEGIN
     FOR q IN SELECT * FROM holdfast.lock_requests WHERE name = r.name AND expires <= r.now LOOP
-        IF q.token IS NOT NULL AND NOT holdfast.lock_may_end_v2(r, q.id) THEN
+        IF NOT holdfast.lock_remove_v2(r, q.id) THEN
             kept := kept || q.id;
             CONTINUE;
         END IF;
-        DELETE FROM holdfast.lock_requests WHERE name = r.name AND id = q.id;
         -- A grant that was never claimed did no work, so it needs no lock delay.
         IF q.claimed AND q.lock_delay > '0' THEN r.delay_end := greatest(r.delay_end, q.expires + q.lock_delay); END IF;
     END LOOP;

@@ -3,7 +3,7 @@
 
 -- One row for each name in use. A command locks this row first, and sums up the requests of the name in it.
 CREATE TABLE holdfast.lock_resources (
-    name text COLLATE "C" PRIMARY KEY,
+    name text COLLATE "C",
     token bigint NOT NULL DEFAULT 0, -- the last fencing token
     holders integer NOT NULL DEFAULT 0,
     readers integer NOT NULL DEFAULT 0,
@@ -17,7 +17,8 @@ CREATE TABLE holdfast.lock_resources (
     arrival bigint, -- when all permits of the rate limit are free, in nanoseconds since 1970
     now timestamptz, -- the time of the last command
     client text, -- who sent it
-    sweep_at timestamptz NOT NULL
+    sweep_at timestamptz NOT NULL,
+    PRIMARY KEY (name)
 ) WITH (fillfactor = 70, vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0.02);
 CREATE INDEX ON holdfast.lock_resources (sweep_at);
 
@@ -48,8 +49,11 @@ CREATE INDEX ON holdfast.lock_requests (name, rank) WHERE rank IS NOT NULL;
 CREATE INDEX ON holdfast.lock_requests (owner_id) WHERE waiting_since IS NOT NULL;
 
 -- Requests that have ended, so that a late copy of one is not granted.
-CREATE TABLE holdfast.lock_ended (id uuid PRIMARY KEY, sweep_at timestamptz NOT NULL)
-    WITH (vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0.02);
+CREATE TABLE holdfast.lock_ended (
+    id uuid,
+    sweep_at timestamptz NOT NULL,
+    PRIMARY KEY (id)
+) WITH (vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0.02);
 CREATE INDEX ON holdfast.lock_ended (sweep_at);
 
 -- What clients have yet to learn. Every role can send and read a NOTIFY, so that only says to look here.
@@ -63,5 +67,9 @@ CREATE TABLE holdfast.lock_signals (
 CREATE INDEX ON holdfast.lock_signals (sweep_at);
 
 -- One row: the highest token of the names that were swept, and the time of the next sweep.
-CREATE TABLE holdfast.lock_state (id boolean PRIMARY KEY CHECK (id), token bigint NOT NULL, sweep_at timestamptz NOT NULL)
-    WITH (vacuum_truncate = off);
+CREATE TABLE holdfast.lock_state (
+    id boolean CHECK (id),
+    token bigint NOT NULL,
+    sweep_at timestamptz NOT NULL,
+    PRIMARY KEY (id)
+) WITH (vacuum_truncate = off);

@@ -6,6 +6,7 @@ import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
 import HoldfastPostgres
+import HoldfastPostgresCache
 import HoldfastSupport
 import HoldfastViews
 
@@ -64,7 +65,7 @@ package struct DoctorCommand: AsyncParsableCommand {
         let store = try StoreFactory.make(url)
         do {
             return try await withLockService(store: store) { service in
-                let own = if let store = store as? any DiagnosableStore { await store.diagnose() } else { [Finding]() }
+                let own = await Self.diagnose(store)
                 let latency = await Self.latency(of: service)
                 // A store that has reported a problem needs no second message about its latency.
                 let isKnown = latency.severity == .problem && own.contains { $0.severity == .problem }
@@ -74,12 +75,19 @@ package struct DoctorCommand: AsyncParsableCommand {
             }
         } catch let error as LockError {
             // PostgreSQL can refuse locks and still tell why.
-            if error.code == .storeRefused, let own = await (store as? PostgresLockStore)?.diagnose() {
+            if error.code == .storeRefused, store is PostgresLockStore {
+                let own = await Self.diagnose(store)
                 let refusal = Finding(name: "usable", value: "no", severity: .problem, advice: error.message)
                 return own.contains { $0.severity == .problem } ? own : own + [refusal]
             }
             return [Finding(name: "reachable", value: "no", severity: .problem, advice: error.message)]
         }
+    }
+
+    private static func diagnose(_ store: any LockStore) async -> [Finding] {
+        let own = await (store as? any DiagnosableStore)?.diagnose() ?? []
+        guard let postgres = store as? PostgresLockStore, own.first?.name != "reachable" else { return own }
+        return own + (await PostgresCacheTier(postgres.pool).diagnose())
     }
 
     /// The verdict on health, of which only a store that does not work changes the exit code.

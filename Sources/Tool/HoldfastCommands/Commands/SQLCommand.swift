@@ -12,13 +12,14 @@ package struct SQLCommand: ParsableCommand {
     /// The name and the help text.
     package static let configuration = CommandConfiguration(
         commandName: "sql",
-        abstract: "Print the SQL that installs or migrates locks and caches in PostgreSQL.",
+        abstract: "Print the SQL that installs, migrates or repairs locks and caches in PostgreSQL.",
         discussion: """
             Examples:
               holdfast sql > migrations/042_holdfast.sql
               holdfast sql --grant shop | psql -v ON_ERROR_STOP=1 postgres://owner@db.internal/shop
 
-            You need it only if the role of your programs may not create tables, or if migrations own your schema. \
+            You need it if the role of your programs may not create tables, if migrations own your schema, or if \
+            `holdfast doctor` says so. \
             The SQL can run any number of times, also while programs of an earlier version hold locks. \
             This command connects to nothing.
             """

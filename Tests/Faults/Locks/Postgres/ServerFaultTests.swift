@@ -112,7 +112,7 @@ struct ServerFaultTests {
             try await server.execute(
                 """
                 CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE serialization_failure; END';
-                CREATE CONSTRAINT TRIGGER fail AFTER UPDATE ON holdfast.lock_resources INITIALLY DEFERRED
+                CREATE CONSTRAINT TRIGGER fail AFTER UPDATE OR DELETE ON holdfast.lock_resources INITIALLY DEFERRED
                     FOR EACH ROW EXECUTE FUNCTION public.fail()
                 """
             )
@@ -199,6 +199,26 @@ struct ServerFaultTests {
         let error = await #expect(throws: LockError.self) { try await impatient.acquire(request) }
         #expect(error?.code == .storeUnavailable)
         #expect(await impatient.diagnose().contains { $0.name == "standbys" && $0.severity == .warning })
+    }
+
+    @Test("the diagnosis names a standby that keeps dead rows", .row("P5"), arguments: [false, true])
+    func standbyFeedback(throughSlot: Bool) async throws {
+        let settings = ["fsync=off", "hot_standby_feedback=on", "wal_receiver_status_interval=1"]
+        let primary = try await PostgresServer(settings: settings)
+        try await primary.execute("SELECT pg_create_physical_replication_slot('reports')")
+        let slot = throughSlot ? ["primary_slot_name=reports"] : []
+        let standby = try await PostgresServer(settings: settings + slot, following: primary)
+        let report = try await standby.session()
+        defer { report.close() }
+        _ = try await report.send("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+        let feedback = "SELECT backend_xmin FROM pg_stat_replication UNION ALL SELECT xmin FROM pg_replication_slots"
+        try await eventually { try await primary.execute(feedback).contains { !$0.isEmpty } }
+        try await primary.execute(
+            "DO $$ BEGIN FOR i IN 1..60000 LOOP PERFORM pg_current_xact_id(); COMMIT; END LOOP; END $$"
+        )
+        let finding = await (try PostgresLockStore(url: primary.url())).diagnose().first { $0.name.hasPrefix("oldest") }
+        #expect(finding?.severity == .warning)
+        #expect(finding?.advice?.contains(throughSlot ? "slot reports" : "on a standby") == true)
     }
 
     @Test("nothing stays held when the reply is lost at the wait limit (DistributedLock 147)", .row("P4"))

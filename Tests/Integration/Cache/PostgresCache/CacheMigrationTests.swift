@@ -63,9 +63,13 @@ struct PostgresCacheMigrationTests {
         try await self.migrate(as: role)
         #expect(try await self.receive(after: &cursor) == ["false"])
         try await self.execute("INSERT INTO t VALUES (3)")
-        #expect(try await self.receive(after: &cursor) == ["true", "740033"])
+        // The import keeps the table from getting its collectors, so the change has no keys.
+        #expect(try await self.receive(after: &cursor) == ["true", "74"])
         _ = try await open.send("INSERT INTO t VALUES (4); COMMIT")
         #expect(try await self.receive(after: &cursor) == ["false"])
+        try await self.migrate(as: role)
+        try await self.execute("INSERT INTO t VALUES (5)")
+        #expect(try await self.receive(after: &cursor) == ["true", "740035"])
     }
 
     @Test func `loads lock in the lock store while an older program may run`() async throws {

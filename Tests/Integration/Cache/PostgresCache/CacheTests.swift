@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCore
 import HoldfastKit
 import HoldfastTestSupport
 import HoldfastTesting
@@ -13,6 +14,30 @@ import Testing
 @Suite("Shared caches on PostgreSQL", .timeLimit(.minutes(15)))
 struct CacheTests {
     private let schema = "s\(UInt64.random(in: 0 ... .max))"
+
+    @Test(arguments: PostgresRoute.allCases)
+    func `a statement that fails leaves no key and no value in the log of the server`(_ route: PostgresRoute)
+        async throws
+    {
+        let server = try await SharedServers.postgres.value
+        let pool = try PostgresPool(url: await route.url(schema: self.schema))
+        let (tier, secret) = (PostgresCacheTier(pool), "card\(UInt64.random(in: 0 ... .max))")
+        let write = TierWrite(key: secret, payload: Array(secret.utf8), timeToLive: .seconds(900))
+        _ = try await tier.read([secret], in: "n")
+        try await server.execute(
+            """
+            SET search_path = \(self.schema);
+            CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE ''refused in \(self.schema)''; END';
+            CREATE TRIGGER fail BEFORE INSERT ON cache_entries EXECUTE FUNCTION fail();
+            CREATE TRIGGER fail BEFORE INSERT ON cache_messages EXECUTE FUNCTION fail()
+            """
+        )
+        await #expect(throws: CacheError.self) { try await tier.write([write], in: "n") }
+        await #expect(throws: CacheError.self) { try await PostgresCacheBus(pool).publish(write.payload) }
+        let log = server.log
+        #expect(log.ranges(of: "refused in \(self.schema)").count == 2)
+        #expect(!log.contains(secret) && !log.contains(Hex.text(of: write.payload)))
+    }
 
     #if Postgres
     @Test(arguments: PostgresRoute.allCases)

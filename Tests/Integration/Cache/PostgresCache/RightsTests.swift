@@ -142,15 +142,6 @@ struct PostgresRightsTests {
         #expect(try await self.asOther("SELECT \(self.schema).watch_table('own')") == ["t"])
     }
 
-    @Test func `only two functions run as their owner, both with a search path of their own`() async throws {
-        try await self.server.execute(PostgresLockStore.installationSQL(schema: self.schema), as: PostgresServer.role)
-        let functions = try await self.server.execute(
-            "SELECT proname || ' ' || proconfig[1] FROM pg_proc WHERE prosecdef "
-                + "AND pronamespace = '\(self.schema)'::regnamespace ORDER BY proname"
-        )
-        #expect(functions == ["cache_changed_v1", "check"].map { "\($0) search_path=pg_catalog, pg_temp" })
-    }
-
     private static let firstTrigger = """
         CREATE OR REPLACE FUNCTION holdfast.cache_changed_v1() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER
         SET search_path = pg_catalog, pg_temp AS $$

@@ -92,13 +92,71 @@ struct PoolTests {
         try await eventually { try await self.sessions(where: "state = 'active'") == 0 }
     }
 
+    @Test(arguments: [[], ["it's \\ $2"]])
+    func `a statement has its own settings, with and without parameters`(parameters: [String]) async throws {
+        for setting in ["default_transaction_isolation = serializable", "client_min_messages = error"] {
+            try await self.server.execute("ALTER ROLE \(self.role) SET \(setting)")
+        }
+        let pool = try PostgresPool(url: self.url)
+        let settings =
+            "SELECT current_setting(unnest('{transaction_isolation,client_min_messages,search_path}'::text[]))"
+        let statement = PostgresStatement(
+            settings + (parameters.isEmpty ? "" : " UNION ALL SELECT $1"),
+            binding: parameters
+        )
+        let expected = ["read committed", "warning", "pg_catalog, pg_temp"] + parameters
+        #expect(try await pool.run(statement) == expected)
+        // As a driver without parameters gets it.
+        #expect(try await pool.query(statement.textWithConstants) == expected)
+        #expect(
+            try await pool.run(PostgresStatement("SHOW search_path", usesPathOfRole: true)) == [#""$user", public"#]
+        )
+    }
+
+    @Test(arguments: PostgresRoute.allCases)
+    func `an error in a statement with parameters or in its commit is reported, and the next one works`(
+        _ route: PostgresRoute
+    ) async throws {
+        let (pool, table) = (try PostgresPool(url: await route.url()), "public.\(self.role)")
+        _ = try await pool.query("CREATE TABLE \(table) (id integer UNIQUE INITIALLY DEFERRED)")
+        var states: [String] = []
+        for id in ["1", "x", "1", "2"] {
+            do throws(PostgresFailure) {
+                let insert = "INSERT INTO \(table) VALUES ($1::text::integer) RETURNING 'stored'"
+                states += try await pool.run(PostgresStatement(insert, binding: [id]))
+            } catch {
+                states.append(error.state)
+            }
+        }
+        #expect(states == ["stored", "22P02", "23505", "stored"])
+    }
+
+    @Test(arguments: ["CONNECTION LIMIT 0", "NOLOGIN", "PASSWORD 'other'"])
+    func `a host that refuses the login is followed by the next one`(refusal: String) async throws {
+        let other = try await PostgresServer(settings: ["fsync=off"])
+        try await other.addRole(self.role)
+        try await other.execute("ALTER ROLE \(self.role) \(refusal)")
+        let pool = try PostgresPool(url: self.server.url(as: self.role, through: [other.port, self.server.port]))
+        // A busy machine can need more than the time of a host.
+        try await eventually { (try? await pool.query("SHOW port")) == ["\(self.server.port)"] }
+        // While another host is down, it is unknown whether the primary refuses.
+        let down = try FaultProxy(to: self.server.port, isFramed: false)
+        down.refuse()
+        for ports in [[other.port, down.port], [down.port, other.port]] {
+            let pool = try PostgresPool(url: self.server.url(as: self.role, through: ports))
+            let failure = await #expect(throws: PostgresFailure.self) { try await pool.query("SHOW port") }
+            #expect(failure?.isRefusal == false)
+        }
+        withExtendedLifetime((other, down)) {}
+    }
+
     @Test func `new connections begin with the host that has answered`() async throws {
         let first = try FaultProxy(to: self.server.port, isFramed: false)
         let ports = [first.port, self.server.port]
         let pool = try PostgresPool(url: self.server.url(as: self.role, through: ports) + "&connect_timeout=5")
         first.hold()
         try await eventually { (try? await pool.query(Self.backend)) != nil }
-        // From now on the first host would end each login, after which libpq tries no other one.
+        // From now on the first host would end each login.
         first.refuse()
         try await self.server.execute(
             "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '\(self.role)'"

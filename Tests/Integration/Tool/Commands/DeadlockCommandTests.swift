@@ -21,12 +21,12 @@ struct DeadlockCommandTests {
     {
         let end = try await self.directory.shell(
             """
-            job() { "$HOLDFAST" run $1 -- sh -c "echo > $D/$1; while [ ! -e $D/$2 ]; do sleep 0.01; done
+            job() { "$HOLDFAST" run $1 --quiet -- sh -c "echo > $D/$1; while [ ! -e $D/$2 ]; do sleep 0.01; done
                 exec \\"\\$HOLDFAST\\" run $2 --quiet --wait 4m -- true" 2> $D/said$3; }
             job a b 1 & one=$!; job b a 2 & two=$!
             wait $one; first=$?; wait $two; second=$?
-            [ $(( first + second )) = 77 ] || exit 1
             cat $D/said1 $D/said2 > $D/said
+            [ $(( first + second )) = 77 ] || { echo "exit codes $first and $second" >> $D/said; exit 1; }
             [ $(wc -l < $D/said) = 1 ] && grep -q 'waits for a held by .* waits for b held by\\|waits for b held by .* waits for a held by' $D/said
             """,
             store: try await kind.url(in: self.directory)

@@ -27,6 +27,38 @@ struct SQLCommandTests {
     }
 
     @Test
+    func `doctor names what differs in locks and in caches`() async throws {
+        let schema = SharedServers.uniqueName()
+        try await SharedServers.postgres.value.installVersion2(schema: schema)
+        let variables = ["HOLDFAST_STORE": try await PostgresRoute.direct.url(schema: schema)]
+        for _ in 0..<2 {
+            let result = try await HoldfastProcess.run(["doctor"], in: TestDirectory(), variables: variables)
+            #expect(result.status == 69)
+            for part in ["locks", "caches"] {
+                #expect(result.output.contains("problem  SQL of \(part)"), "\(result.output)")
+            }
+        }
+    }
+
+    @Test
+    func `a command that gives up on a commit cancels it before it exits`() async throws {
+        let server = try await PostgresServer(settings: ["fsync=off"])
+        try await server.installVersion2()
+        try await server.execute("ALTER SYSTEM SET synchronous_standby_names = 'absent'")
+        try await server.restart()
+        let variables = ["HOLDFAST_STORE": server.url(timeout: "500ms") + "&install=no&connect_timeout=60"]
+        let result = try await HoldfastProcess.run(
+            ["run", "-n", "x", "--", "true"],
+            in: TestDirectory(),
+            variables: variables
+        )
+        #expect(result.status == 69)
+        try await eventually {
+            try await server.execute("SELECT pid FROM pg_stat_activity WHERE usename = 'app'") == []
+        }
+    }
+
+    @Test
     func `doctor says when it has to be run`() async throws {
         let variables = ["HOLDFAST_STORE": try await PostgresRoute.direct.url() + "&install=no"]
         let result = try await HoldfastProcess.run(["doctor"], in: TestDirectory(), variables: variables)

@@ -52,6 +52,15 @@ import Testing
         #expect(self.rules(waiter, self.steps("a", .killed)) == ["LIVE"])
     }
 
+    @Test("A transaction keeps a grant only before the next one, or after a loss of that")
+    func keptGrants() {
+        let first = self.grant("a", 1) + self.lock("a", .releasing, .released(.released))
+        let kept = self.steps("a", .kept("x", FencingToken(rawValue: 1)))
+        #expect(self.rules(first, kept, self.grant("b", 2)) == [])
+        #expect(self.rules(first, self.grant("b", 2), kept) == ["FENCE"])
+        #expect(self.rules(first, self.grant("b", 2), self.loss(since: 5), kept) == [])
+    }
+
     @Test("Two holders are allowed only around a loss of grants, and tokens increase even then")
     func lostGrants() {
         let release = self.lock("a", .releasing, .released(.released))

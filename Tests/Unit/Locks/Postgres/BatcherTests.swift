@@ -19,7 +19,7 @@ struct BatcherTests {
             statements.withLock { $0 += 1 }
             for _ in 0..<100 { await Task.yield() }
             inFlight.withLock { $0 -= 1 }
-            return lines.dropFirst(2).dropLast().split(separator: "\n").map { "re \($0)" }
+            return lines.split(separator: "\n").map { "re \($0)" }
         }
         try await withThrowingDiscardingTaskGroup { group in
             for number in 0..<1000 {
