@@ -166,10 +166,14 @@ extension PostgresPool {
 
     /// Compares a part with what this version expects, and changes nothing.
     ///
-    /// - Returns: Nothing if the part is missing or cannot be read, or if its tables are not migrated.
+    /// - Returns: Nothing if the part is missing, or if its tables are not migrated.
     package func diagnose(_ script: PostgresScript) async -> [Finding] {
-        guard let found = try? await self.installer.read(script, in: self), found.hasAllSteps else { return [] }
         let name = "SQL of \(script.subject)s"
+        let installation: PostgresInstallation?
+        do { installation = try await self.installer.read(script, in: self) } catch {
+            return [Finding(name: name, value: "not checked", severity: .warning, advice: self.message(for: error))]
+        }
+        guard let found = installation, found.hasAllSteps else { return [] }
         guard !found.isCurrent else { return [Finding(name: name, value: "as this version expects")] }
         let isGrave = found.defects.contains(where: \.isGrave)
         let advice =

@@ -192,6 +192,13 @@ struct RepairTests {
         #expect(try await self.use(self.url()) == [])
     }
 
+    @Test func `a comparison that fails is reported`() async throws {
+        let pool = try PostgresPool(url: self.server.url(in: "absent"))
+        let findings = await PostgresCacheTier(pool).diagnose()
+        #expect(findings.map(\.value) == ["not checked"])
+        #expect(findings.first?.severity == .warning && findings.first?.advice?.contains("does not exist") == true)
+    }
+
     @Test func `the functions of a later version stay`() async throws {
         let later = "CREATE OR REPLACE FUNCTION lock_revision() RETURNS integer LANGUAGE sql AS 'SELECT 1000';"
         try await self.execute(self.installation + later + self.installation)
