@@ -16,7 +16,9 @@ package final class Libpq: @unchecked Sendable {
         let server: [String]
     }
 
-    /// Asks the server to cancel what a connection runs; any thread may do that.
+    /// Asks the server to cancel what a connection runs.
+    ///
+    /// Any thread may do that: the pointer is a copy of the connection's key and address, which `PQcancel` only reads.
     @safe final class Canceller: @unchecked Sendable {
         private let pointer: OpaquePointer?
 

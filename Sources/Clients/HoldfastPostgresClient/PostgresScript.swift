@@ -85,7 +85,7 @@ package struct PostgresScript: Sendable {
             let lines = step.files.flatMap { Self.text($0, for: schema).parts(between: "\n") }.map { line in
                 guard line.hasPrefix("@LOCK ") else { return line }
                 return Self.text(PackageResources.exclusive_sql, for: schema)
-                    .replacing("@TABLE@", with: line.dropFirst("@LOCK ".count).dropLast())
+                    .filling(["@TABLE@": String(line.dropFirst("@LOCK ".count).dropLast())])
             }
             return "IF '\(step.marker)' <> ALL (old_functions) THEN\n\(lines.joined(separator: "\n"))END IF;\n"
         }
@@ -110,9 +110,13 @@ package struct PostgresScript: Sendable {
             Set(SQLOutline(definitions).names(of: [kind])).sorted().map { "\"\(schema)\".\($0)" }
                 .joined(separator: ",\n    ")
         }
-        return Self.text(PackageResources.grant_sql, for: schema).replacing("@SCHEMA@", with: "\"\(schema)\"")
-            .replacing("@TABLES@", with: list("TABLE")).replacing("@FUNCTIONS@", with: list("FUNCTION"))
-            .replacing("@SEQUENCES@", with: list("SEQUENCE")).replacing("@ROLE@", with: "\"\(quoted)\"")
+        return Self.text(PackageResources.grant_sql, for: schema).filling([
+            "@SCHEMA@": "\"\(schema)\"",
+            "@TABLES@": list("TABLE"),
+            "@FUNCTIONS@": list("FUNCTION"),
+            "@SEQUENCES@": list("SEQUENCE"),
+            "@ROLE@": "\"\(quoted)\"",
+        ])
     }
 
     /// Fills in what this version expects of an installed part.

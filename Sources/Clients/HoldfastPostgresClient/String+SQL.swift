@@ -21,7 +21,8 @@ extension String {
 
     /// Splits at an ASCII text, byte by byte: each program does this to all the SQL at its start.
     func parts(around separator: String) -> [String] {
-        let (bytes, pattern) = (Array(self.utf8), Array(separator.utf8))
+        let bytes = Array(self.utf8)
+        let pattern = Array(separator.utf8)
         var parts: [String] = []
         var start = 0
         var index = 0
