@@ -54,7 +54,7 @@ COMPRESSIONS := liblz4-dev libsnappy-dev libzstd-dev
 SERVERS := less tmux xz-utils redis-server postgresql pgbouncer memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples test traits optimised conformance server-faults faults chaos mutants fuzz sanitize lint api release portability docs check-docs check-manifests format bench instructions command program install install-server package clean
+.PHONY: help demo examples check-examples test traits optimised conformance server-faults faults chaos soak mutants fuzz sanitize lint api release portability docs check-docs check-manifests format bench instructions command program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -88,18 +88,19 @@ traits: ## Test what needs further packages: macros, Hummingbird, encryption, �
 		libzookeeper-java libslf4j-java openjdk-17-jre-headless
 	@.ci/say "$(TRAITS_BUILD)" "compiling with swift-syntax, hummingbird, swift-crypto and others" "15 minutes"
 	@Tests/Traits/Values/Python/Partners/install
+	@case "$(ONLY)" in "" | *macros*) HOLDFAST_TESTS=plugin $(COMPILE) .ci/quietly $(SWIFT) test $(EXTRAS) --disable-xctest ;; esac
 	@HOLDFAST_TESTS=trait,$(ALSO) $(COMPILE) .ci/quietly $(SWIFT) build $(EXTRAS) --build-tests
 	@[ -n "$(ONLY)" ] || Tests/Documentation/check.py "$(TRAITS_BUILD)/debug/Modules" --traits
 	@HOLDFAST_TESTS=trait,$(ALSO) .ci/quietly $(SWIFT) test $(EXTRAS) --skip-build --disable-xctest --filter 'TraitTests\.' \
 		--skip 'BrowserTests|ClientTableTests' --experimental-maximum-parallelization-width 4
 	@[ -n "$(ONLY)" ] || PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Examples/run CacheGuard Shop
 
-# Without traits and debug information, and only the modules of HoldfastKit.
+# Without debug information, and only the modules of HoldfastKit.
 optimised: ## Check locks and shared caches on SQLite and Redis in a program that is compiled with -O
-	@.ci/bootstrap libhiredis-dev libsqlite3-dev redis-server
+	@.ci/bootstrap libhiredis-dev libpq-dev libsqlite3-dev redis-server
 	@echo "compiling an optimised program" >&2
 	@HOLDFAST_TESTS=optimised $(COMPILE) .ci/quietly $(SWIFT) build --scratch-path "$(OPTIMISED_BUILD)" -c release \
-		-debug-info-format none $(UNCHECKED) --product HoldfastOptimisedChecks
+		-debug-info-format none $(UNCHECKED) --traits Postgres --product HoldfastOptimisedChecks
 	@Tests/Optimised/run "$(OPTIMISED_BUILD)/release/HoldfastOptimisedChecks"
 
 conformance: ## Test the page in Chromium, and the server against openapi.yaml, after `make traits`
@@ -129,6 +130,18 @@ chaos: ## Check processes under random faults for 15 minutes (ONLY=redis,…, SE
 	@.ci/say "$(BUILD)" "compiling the workers" "4 minutes"
 	@HOLDFAST_TESTS=fault $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) --product HoldfastChaos
 	@exec "$(BUILD)/debug/HoldfastChaos" "ONLY=$(ONLY)" "WORK=$(WORK)" "SEED=$(SEED)" "DURATION=$(DURATION)" PAGE=$(CHAOS_PAGE)
+
+# Only the service is optimised; its clients, its judge and `holdfast serve` share the build of `make traits`.
+soak: ## Judge a service that uses all parts together, for 14 minutes (ONLY=postgres or redis, SEED=, DURATION=, WRITE=yes)
+	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) redis-server postgresql
+	@.ci/say .build-soak "compiling the service and its judge" "25 minutes"
+	@HOLDFAST_TESTS=fault,soak $(COMPILE) .ci/quietly $(SWIFT) build --scratch-path .build-soak -c release -debug-info-format none \
+		$(UNCHECKED) --traits Logging,Postgres,Hummingbird --product SoakShop
+	@for program in holdfast holdfast-serve HoldfastChaos; do \
+		HOLDFAST_TESTS=fault,soak $(COMPILE) .ci/quietly $(SWIFT) build $(EXTRAS) --product $$program || exit; \
+	done
+	@exec "$(TRAITS_BUILD)/debug/HoldfastChaos" soak .build-soak/release/SoakShop "$(TRAITS_BUILD)/debug/holdfast" \
+		"ONLY=$(ONLY)" "SEED=$(SEED)" "DURATION=$(DURATION)" PAGE=$(if $(filter yes,$(WRITE)),Docs/Reference/Performance.md)
 
 mutants: ## Plant bugs in a copy of the sources, which `make chaos` must find (ONLY=release,…; WRITE=yes; 20 minutes)
 	@.ci/bootstrap python3 $(LIBRARIES) $(CHAOS_SERVERS)
@@ -198,8 +211,8 @@ bench: command ## Measure the rates of the README: in memory, on SQLite and on R
 	@.ci/bootstrap redis-server
 	@python3 -B Benchmarks/headline.py .build/release/holdfast
 
-instructions: optimised ## Compare the instructions of a lock cycle, a hit, a write and misses with the baseline (WRITE=yes renews it)
-	@.ci/bootstrap python3 valgrind
+instructions: optimised ## Compare the instructions of a lock cycle, hits, a write and misses, and the statements of a miss, with the baseline (WRITE=yes renews it)
+	@.ci/bootstrap python3 valgrind postgresql
 	@python3 -B Benchmarks/instructions.py "$(OPTIMISED_BUILD)/release/HoldfastOptimisedChecks" $(if $(filter yes,$(WRITE)),--write)
 
 # The optimised `holdfast`, for `bench`.
@@ -226,4 +239,4 @@ package: program ## Build a Debian package with all that `make install` installs
 	@Packaging/package .build/release/holdfast "$(OUTPUT)"
 
 clean: ## Remove what was built
-	@rm -rf .build .build-chaos .build-demo .build-docs .build-tls .build-optimised .build-traits .build-fuzz .build-thread .build-address
+	@rm -rf .build .build-chaos .build-soak .build-demo .build-docs .build-tls .build-optimised .build-traits .build-fuzz .build-thread .build-address

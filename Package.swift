@@ -158,7 +158,7 @@ area("Locks") {
     module("HoldfastZooKeeper", uses: ["CZooKeeper"] + logging, isUnsafe: true)
 }
 area("Cache") {
-    module("HoldfastCache", uses: locks + heap + telemetry)
+    module("HoldfastCache", uses: locks + deque + heap + telemetry)
     module("HoldfastRedisCache", uses: cache + ["HoldfastRedisClient"] + nio, embeds: "Scripts")
     module("HoldfastFileCache", uses: cache + ["HoldfastSQLiteClient"])
     module("HoldfastMemcached", uses: cache + ["HoldfastMemcachedClient", "HoldfastKeyValue"] + nio)
@@ -270,7 +270,7 @@ tests("Integrations/Alerts", .unit, .integration, uses: ["HoldfastAlerts"])
 tests("Integrations/Prometheus", .unit, uses: ["HoldfastPrometheus"] + recorders)
 tests("Integrations/GRDB", .integration, uses: ["HoldfastGRDB"])
 tests("Integrations/Recipes", .integration, uses: ["HoldfastKit", "RedisTestSupport"])
-tests("Integrations/Macros", .trait, uses: ["HoldfastMacros", "HoldfastMacrosPlugin"] + syntax)
+tests("Integrations/Macros", .trait, uses: ["HoldfastMacros"])
 tests("Integrations/HTTPClient", .trait, uses: ["HoldfastHTTPClient"])
 tests("Integrations/Hummingbird", .trait, uses: ["WebTestSupport", "HoldfastGRDB", "HoldfastMacros"] + redis)
 tests("Server/Access", .unit, uses: ["HoldfastAccess"])
@@ -282,7 +282,7 @@ if isLinux {
     tests("Locks/Stores", .integration, .fault, uses: stores + ["HoldfastSQLite", "HoldfastViews"] + servers)
     tests("Locks/ZooKeeper", .integration, uses: ["ZooKeeperTestSupport"] + recorders)
     tests("Locks/SQLite", .fault, uses: ["HoldfastSQLite"] + commands)
-    tests("Cache/Tiers", .integration, uses: ["TierTestSupport"] + commands + nio)
+    tests("Cache/Tiers", .integration, uses: ["TierTestSupport", "CacheTestSupport"] + commands + nio)
     tests("Cache/Tiers", .trait, uses: ["TierTestSupport"])
     let workers: Uses = ["TierTestSupport", "CacheTestSupport", "CacheWorker"]
     tests("Cache/Tiers", .fault, uses: workers + commands, scripts: ["Partners"])
@@ -291,12 +291,29 @@ if isLinux {
     tests("Tool/Commands", .unit, .integration, .fault, uses: commands + ["RedisTestSupport"])
 }
 
-if kinds.contains("fault") {
+// Beside a test that imports the plugin, SwiftPM compiles all tests and all that they use a second time, for the host.
+if kinds.contains("plugin") {
+    let uses: Uses = ["HoldfastMacrosPlugin"] + syntax
+    let target = Target.testTarget(name: "MacrosPluginTests", dependencies: uses, swiftSettings: strict())
+    target.path = "Tests/Traits/Integrations/MacrosPlugin"
+    package.targets.append(target)
+}
+if kinds.contains("fault") || kinds.contains("trait") {
     let uses: Uses = cache + tiers + ["HoldfastTesting", "CacheTestSupport"]
     package.targets.append(program("CacheWorker", uses: uses, at: "Tests/Support/CacheWorker"))
-    package.targets.append(
-        program("HoldfastChaos", uses: uses + stores + ["PostgresTestSupport"], at: "Tests/Chaos/Runner")
-    )
+    let chaos = program("HoldfastChaos", uses: uses + stores + ["PostgresTestSupport", "ShopAPI"], at: "Tests/Chaos")
+    chaos.exclude = ["mutants.py", "Soak/API", "Soak/C", "Soak/Service"]
+    package.targets += [chaos, .target(name: "ShopAPI", path: "Tests/Chaos/Soak/API", swiftSettings: strict())]
+    tests("Tool/Soak", .trait, uses: ["HoldfastChaos", "ShopAPI"])
+}
+// The service of `make soak`, which needs the kind `fault` too. Like a user's program, it sees only the public API.
+if kinds.contains("soak") {
+    let uses: Uses =
+        ["HoldfastKit", "HoldfastHummingbird", "HoldfastPostgresCache", "HoldfastRedisCache"] + hummingbird
+    let service = Target.executableTarget(name: "SoakShop", path: "Tests/Chaos/Soak/Service", packageAccess: false)
+    service.dependencies = uses + ["ShopAPI", "CShop"]
+    service.swiftSettings = [.treatAllWarnings(as: .error)]
+    package.targets += [service, .systemLibrary(name: "CShop", path: "Tests/Chaos/Soak/C")]
 }
 if kinds.contains("optimised") {
     let checks = program("HoldfastOptimisedChecks", uses: cache + ["HoldfastKit"], at: "Tests/Optimised")

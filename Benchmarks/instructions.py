@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Counts the instructions of a lock cycle, a hit, a write and both misses, and fails at 5 % more than instructions.json has.
+"""Counts the instructions of a lock cycle, hits, a write and both misses, and fails at 5 % more than instructions.json has.
 
 The counts are those of the client without the kernel, and vary far less than rates. They hold for one compiler and architecture.
+The last rows are the statements that PostgreSQL gets for 100 cold misses of one process, alone and beside nine idle ones.
 """
 
 import argparse
@@ -13,6 +14,7 @@ import sys
 import tempfile
 
 from locks import private_stores
+from statements import per_hundred_misses
 
 BASELINE = pathlib.Path(__file__).with_suffix(".json")
 TOLERANCE = 1.05
@@ -23,6 +25,7 @@ ROWS = [
     ("lock", "SQLite", 2_000),
     ("lock", "Redis", 2_000),
     ("hit", "memory", 400_000),
+    ("batch", "memory", 400_000),
     ("write", "memory", 100_000),
     ("miss", "memory", 10_000),
     ("cold", "Redis", 1_000),
@@ -50,13 +53,18 @@ def main() -> None:
     options = parser.parse_args()
     baseline = json.loads(BASELINE.read_text(encoding="utf-8"))
     counts: dict[str, int] = {}
+
+    def note(name: str, count: int) -> None:
+        counts[name] = count
+        print(f"{name:28}{count:10,} ({count / baseline.get(name, count):.2f})", flush=True)
+
     with private_stores() as stores:
         # A caller that polls spends instructions on waiting, and under valgrind a first call takes seconds.
         stores["Redis"] += "?poll=off&timeout=20s"
         for operation, store, calls in ROWS:
-            name = f"{operation}, {store}"
-            counts[name] = per_call([options.program, stores[store], operation], calls)
-            print(f"{name:16}{counts[name]:10,} ({counts[name] / baseline.get(name, counts[name]):.2f})", flush=True)
+            note(f"{operation}, {store}", per_call([options.program, stores[store], operation], calls))
+    note("statements, 1 process", per_hundred_misses(options.program, processes=1))
+    note("statements, 10 processes", per_hundred_misses(options.program, processes=10))
     if options.write:
         BASELINE.write_text(json.dumps(counts, indent=2) + "\n", encoding="utf-8")
     elif worse := [name for name, count in counts.items() if count > baseline[name] * TOLERANCE]:

@@ -26,6 +26,9 @@ CREATE TABLE {SCHEMA}.watched (LIKE {SCHEMA}.unwatched INCLUDING ALL);
 INSERT INTO {SCHEMA}.unwatched SELECT generate_series(0, 15), 0;
 INSERT INTO {SCHEMA}.watched TABLE {SCHEMA}.unwatched;
 SELECT {SCHEMA}.watch_table('{SCHEMA}.watched');
+CREATE TABLE {SCHEMA}.whole (LIKE {SCHEMA}.unwatched INCLUDING ALL);
+INSERT INTO {SCHEMA}.whole TABLE {SCHEMA}.unwatched;
+SELECT {SCHEMA}.watch_whole_table('{SCHEMA}.whole');
 """
 
 
@@ -71,6 +74,7 @@ def main() -> None:
         "their hand-over in µs": lambda: holdfast("cont16", processes=16, figure="handoff_p50_us"),
         "pgbench, unwatched": lambda: updates("unwatched"),
         "pgbench, watched": lambda: updates("watched"),
+        "pgbench, whole table": lambda: updates("whole"),
     }
     run("psql", url, "--command", f"CREATE SCHEMA {SCHEMA}")
     try:

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastKit
+import HoldfastSystem
 
 /// The calls whose instructions `make instructions` counts, as the module of a user makes them.
 enum Operations: String {
-    case lock, hit, write, miss, cold
+    case lock, hit, batch, write, miss, cold
+    /// Only listens to the bus, for as many seconds.
+    case idle
 
     private struct Product: Codable {
         let id: Int
@@ -31,8 +34,19 @@ enum Operations: String {
         switch self {
         case .lock: for _ in ids { try await service.locks.withLock("counted") { _ in } }
         case .hit: for id in ids { _ = try await cache.value(for: id % 1000) { Product(id: id) } }
+        case .batch:
+            // Counted for each key.
+            let keys = Array(0..<100)
+            for id in keys { try cache.set(Product(id: id), for: id) }
+            for _ in 0..<count / keys.count { _ = try await cache.values(for: keys) { _ in [:] } }
         case .write: for id in ids { try cache.set(Product(id: id), for: id) }
         case .miss: for id in ids { _ = try await cache.value(for: id) { Product(id: id) } }
+        case .idle:
+            _ = try service.caches.sharedCache("shared", configure: configure)
+            while !service.caches.isListening { try await Task.sleep(for: .milliseconds(10)) }
+            print("listening")
+            fflush(nil)
+            try await Task.sleep(for: .seconds(count))
         case .cold:
             let shared = try service.caches.sharedCache("shared", configure: configure)
             for id in ids { _ = try await shared.value(for: id) { Product(id: id) } }

@@ -74,6 +74,8 @@ public struct LockRequest: Sendable, Hashable, Identifiable {
     ///
     /// The store then does not wait for its replicas. Otherwise all processes would load while a replica is missing.
     package var isExpendable = false
+    /// A command that follows the request.
+    package var companion: RequestCompanion?
 
     /// Creates a request.
     ///

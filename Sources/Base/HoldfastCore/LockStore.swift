@@ -240,6 +240,15 @@ public struct StoreCapabilities: Sendable, Hashable, Codable {
     public var maximumLease: Duration
     /// Whether fencing tokens are microseconds since 1970; `nil` if the store does not say.
     package private(set) var hasTimesAsTokens: Bool?
+    /// Whether each grant is a durable commit of a database server; `nil` if the store does not say.
+    package private(set) var commitsEachGrant: Bool?
+
+    /// The same description, of a store that commits each grant.
+    package var committingEachGrant: StoreCapabilities {
+        var capabilities = self
+        capabilities.commitsEachGrant = true
+        return capabilities
+    }
 
     /// The same description, of a store whose fencing tokens are microseconds since 1970.
     package var withTimesAsTokens: StoreCapabilities {

@@ -15,6 +15,7 @@ public import Synchronization
 ///   began before the key was changed or one of its tags was invalidated.
 /// - All callers of a load get the same value or the same error.
 /// - A value that was loaded before an invalidation is not stored after it.
+/// - What a loader returns after its cancellation is not stored.
 /// - A loader that never returns frees its key at ``CacheOptions/hardTimeout``.
 ///
 /// The cache may evict any entry, does not notice changes of the source between invalidations, and cannot stop a loader
@@ -66,6 +67,7 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// The writer of the source; `nil` unless ``CacheConfiguration/writing`` is set.
     let source: SourceAccess<Key, Value>?
     let shards: [LockedShard<Key, Value>]
+    let shardAccess: ShardAccess
     /// The same shards without reference counting, which would make threads that use one shard wait for each other.
     @usableFromInline
     let unretainedShards: [Unmanaged<LockedShard<Key, Value>>]
@@ -83,8 +85,10 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         configuration: CacheConfiguration<Key, Value>,
         service: CacheService,
         tierClient: TierClient? = nil,
-        peers: BusPeers<Key>? = nil
+        peers: BusPeers<Key>? = nil,
+        shardAccess: ShardAccess = ShardAccess()
     ) {
+        self.shardAccess = shardAccess
         self.name = name
         self.tierClient = tierClient
         self.peers = peers
@@ -218,6 +222,7 @@ extension Cache: ServedCache {
     func sweep() {
         let now = self.service.clock.now
         self.changeAll { $0.expire(now: now, removed: &$1) }
+        self.tierClient?.retention?.sweep(in: self.service)
     }
 
     func stop() {
@@ -341,28 +346,61 @@ extension Cache {
     ///   - loader: Loads the missing values.
     /// - Returns: The values of the keys that have one.
     /// - Throws: The error of the loader, ``CacheError`` or `CancellationError`, when any of the keys cannot be read.
+    @inlinable
     public func values(
         for keys: some Sequence<Key>,
         options: CacheOptions? = nil,
         loader: @escaping BatchLoader
     ) async throws -> [Key: Value] {
-        let options = options ?? self.options
-        try options.validate()
-        let keys = Set(keys).map { key in
-            let boxed = self.box(key)
-            if !AccessContext.isPrefetch { self.observe(key, hash: boxed.hash) }
-            return boxed
+        try await self.readValues(for: keys, options: options, tags: { _ in [] }, loader: loader)
+    }
+
+    /// Takes the fresh values from memory, and passes only the other keys on.
+    @inlinable
+    func readValues(
+        for keys: some Sequence<Key>,
+        options: CacheOptions?,
+        tags: (Key) -> Set<String>,
+        loader: @escaping BatchLoader
+    ) async throws -> [Key: Value] {
+        try options?.validate()
+        var values = [Key: Value](minimumCapacity: keys.underestimatedCount)
+        var others: Set<Key> = []
+        // A fast read would count a prefetch as a use.
+        let isPrefetch = self.isPrefetching
+        let level = options?.consistency
+        for key in keys {
+            if !isPrefetch, case .hit(let value) = self.fastRead(key, hash: Self.hash(key), at: level) {
+                values.updateValue(value, forKey: key)
+            } else {
+                others.insert(key)
+            }
         }
+        if others.isEmpty { return values }
+        try await self.addValues(for: others, to: &values, options: options ?? self.options, tags: tags, loader: loader)
+        return values
+    }
+
+    @usableFromInline
+    var isPrefetching: Bool { AccessContext.isPrefetch }
+
+    @usableFromInline
+    func addValues(
+        for keys: Set<Key>,
+        to values: inout [Key: Value],
+        options: CacheOptions,
+        tags: (Key) -> Set<String>,
+        loader: @escaping BatchLoader
+    ) async throws {
         var read = BatchRead(cache: self, options: options) { running in
             let keys = running.loads.map { $0.key.unboxed(as: Key.self) }
             let values = try await loader(keys, LoadContext(running))
             return keys.map { values[$0].map(self.box(value:)) ?? .notFound }
         }
-        var values: [Key: Value] = [:]
-        for (key, content) in try await read.contents(of: keys) where content.hasValue {
+        let contents = try await read.contents(of: keys.map { self.box($0) }) { tags($0.unboxed()) }
+        for (key, content) in contents where content.hasValue {
             values.updateValue(try content.get(as: Value.self), forKey: key.unboxed())
         }
-        return values
     }
 
     /// Returns the values of several keys, and loads the missing ones together.
@@ -373,6 +411,7 @@ extension Cache {
     ///   - loader: Loads the missing values.
     /// - Returns: The values of the keys that have one.
     /// - Throws: As ``values(for:options:loader:)-(_,_,Cache<Key,Value>.BatchLoader)``.
+    @inlinable
     public func values(
         for keys: some Sequence<Key>,
         options: CacheOptions? = nil,

@@ -90,6 +90,11 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     ///
     /// Renewed during the load. When the process dies, another one loads after this time at the latest. 5 s by default.
     public var loadLease: Duration = .seconds(5)
+    /// The most invalidated tags that the shared tier keeps apart; 250,000 by default.
+    ///
+    /// A tag is kept for as long as an entry can live. Beyond this number the oldest ones are forgotten, and the entries
+    /// with any tags from before their invalidation are loaded again.
+    public var maximumInvalidatedTags = 250_000
 
     /// The former name of ``loadLease``.
     @available(*, deprecated, renamed: "loadLease")
@@ -147,6 +152,9 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
         }
         guard self.loadLease >= .milliseconds(100), self.loadLease <= CacheLimits.longestLoad else {
             throw CacheError(.invalidArgument, "loadLease must be from 100 ms to an hour")
+        }
+        guard (1...100_000_000).contains(self.maximumInvalidatedTags) else {
+            throw CacheError(.invalidArgument, "maximumInvalidatedTags must be 1 to 100,000,000")
         }
         try self.writing?.validate()
         try self.options.validate()

@@ -27,8 +27,8 @@ import Tracing
 ///
 /// **Loaders.** The task of a load usually begins on the thread of its first caller. Neither a timeout nor a
 /// cancellation frees that caller before the loader first suspends, so begin a long computation with `await
-/// Task.yield()`. The task begins on another thread for a background refresh, with a `softTimeout`, for a caller with
-/// an executor preference, and before macOS 26. It never occupies the actor of a caller.
+/// Task.yield()`. The task begins on another thread in a shared cache, for a background refresh, with a `softTimeout`,
+/// for a caller with an executor preference, and before macOS 26. It never occupies the actor of a caller.
 ///
 /// **A lock inside a load.** If a load has to wait for a lock that one of its callers holds, that caller runs the
 /// loader in its own task and re-enters the lock. The part of the loader before the lock then runs twice. Other loads
@@ -46,6 +46,7 @@ import Tracing
 ///
 /// Removals whose failure no caller has seen are repeated in the first three cases. After `drainTimeout`, the service
 /// cancels what is left and reports any loss to the observer. Callers of a cancelled load get `notRunning`.
+/// Last, it reports the size and lifetime of its latest entries to the tier, for which a silent one costs a timeout.
 public final class CacheService: Sendable {
     enum Phase: Sendable {
         case idle, running, draining, stopped
@@ -60,7 +61,7 @@ public final class CacheService: Sendable {
         var ended: [EndedCache] = []
         var starting: [UInt64: Wakeup] = [:]
         var nextStart: UInt64 = 0
-        /// Loads in progress, except abandoned ones.
+        /// The operations that load, until they have released their claims.
         var loads = 0
         /// Woken when all loads have ended.
         var drained: Wakeup?
@@ -68,6 +69,8 @@ public final class CacheService: Sendable {
         var failure: (any Error)?
         /// The parts whose failure was reported to the observer.
         var failing: Set<CachePart> = []
+        /// Why change feeds that invalidate caches of this service do not work.
+        var feedErrors: [ObjectIdentifier: any Error] = [:]
         /// A lock service beside that of the loads, which profiles for operators include.
         var otherLocks: LockService?
     }
@@ -77,11 +80,10 @@ public final class CacheService: Sendable {
     typealias Job = ServiceTasks.Job
 
     let configuration: CacheServiceConfiguration
-    private let guardedLocks: GuardedLocks?
+    /// Where loads claim their keys; `nil` without a tier.
+    let claims: ClaimLocator?
     /// The locks of writes, whose tokens the source compares for ever, so they cannot come from a tier.
     let writeLocks: GuardedLocks?
-    /// The service behind ``locks`` if they are kept in the tier; this service runs it.
-    let tierLocks: LockService?
     /// The name of this process in the entries that it writes to the tier.
     let name: String
     /// The tag of the entries that this process makes of tagged values of its shared caches; see ``MissedInvalidations``.
@@ -92,7 +94,7 @@ public final class CacheService: Sendable {
     let responder: OperatorResponder?
     let clock: CacheClock
     let timers: CacheTimers
-    let graph = LoadGraph()
+    let loaders: LoaderLimit
     let observer: (any CacheObserver)?
     /// Whether failures go to standard error.
     let logsFailures = Atomic(false)
@@ -143,14 +145,15 @@ public final class CacheService: Sendable {
             tasks.addImmediately(Self.inContext($0))
         }
         let limit = tier?.timeout ?? CacheLimits.longestWait
-        let locksInTier = locks == nil || locks?.capabilities.name == tier?.traits.replacedLockStore?.name
-        self.tierLocks = locksInTier ? try TierLockStore.service(on: tier, clock: clock) : nil
-        let writeLocks = locks.map { GuardedLocks($0, host: host, limit: limit) }
-        self.writeLocks = writeLocks
-        self.guardedLocks = self.tierLocks.map { GuardedLocks($0, host: host, limit: limit) } ?? writeLocks
+        self.writeLocks = locks.map { GuardedLocks($0, host: host, limit: limit) }
+        self.loaders = LoaderLimit(configuration.maximumLoads)
         var generator = generator
         let origin = generator.next()
-        self.name = (locks?.identity ?? .current(instance: origin)).name
+        let process = locks?.identity ?? .current(instance: origin)
+        self.name = process.name
+        self.claims = tier.map { [writeLocks] in
+            ClaimLocator(tier: $0, locks: writeLocks, process: process, clock: time)
+        }
         self.sourceTag = CacheLimits.sourceTagPrefix + String(origin, radix: 16)
         self.generator = Mutex(generator)
         self.tier = tier.map { tier in
@@ -191,17 +194,27 @@ public final class CacheService: Sendable {
     /// - Returns: The cache.
     /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` when the name is in use or a setting is
     ///   out of range.
+    @inlinable
     public func cache<Key: Hashable & Sendable, Value: Sendable>(
         _ name: String,
         of value: Value.Type = Value.self,
         keyedBy key: Key.Type = Key.self,
         configure: (inout CacheConfiguration<Key, Value>) -> Void = { _ in }
     ) throws(CacheError) -> Cache<Key, Value> {
+        try self.makeCache(name, shardAccess: Cache<Key, Value>.ShardAccess(), configure: configure)
+    }
+
+    @usableFromInline
+    func makeCache<Key, Value>(
+        _ name: String,
+        shardAccess: Cache<Key, Value>.ShardAccess,
+        configure: (inout CacheConfiguration<Key, Value>) -> Void
+    ) throws(CacheError) -> Cache<Key, Value> {
         var configuration = CacheConfiguration<Key, Value>()
         configure(&configuration)
         try configuration.validate()
         try Self.check(name)
-        let cache = Cache(name: name, configuration: configuration, service: self)
+        let cache = Cache(name: name, configuration: configuration, service: self, shardAccess: shardAccess)
         return try self.add(cache) { for key in $0 { cache.remove(key) } }
     }
 
@@ -295,13 +308,10 @@ public final class CacheService: Sendable {
     /// ``CacheServiceConfiguration/sweepInterval``.
     public var isListening: Bool { self.bus?.isListening ?? false }
 
-    // MARK: - For caches
+    /// The tiers that keep the entries of shared caches.
+    package var servers: [any CacheTier] { self.tier?.traits.servers.map(\.tier) ?? [] }
 
-    /// The locks of loads; `nil` if there are none.
-    var locks: GuardedLocks? {
-        if let locks = self.writeLocks, self.tier?.traits.replacedLockStore?.isStillUsed() == true { return locks }
-        return self.tierLocks == nil || self.tier?.tier.keepsLoadLocks == true ? self.guardedLocks : nil
-    }
+    // MARK: - For caches
 
     /// All caches.
     var caches: [any ServedCache] { self.state.withLock { $0.caches.values + $0.ended.compactMap(\.cache) } }
@@ -313,13 +323,13 @@ public final class CacheService: Sendable {
 
     func random() -> UInt64 { self.generator.withLock { $0.next() } }
 
-    /// Reserves a slot for a load, if the service runs and a slot is free.
+    /// Counts an operation that loads, if the service runs.
     ///
     /// Call it under the lock of the shard where the load is registered: `stop()` then finds all loads that were
     /// admitted.
     func admitLoad() -> Bool {
         self.state.withLock { state in
-            guard state.phase == .running, state.loads < self.configuration.maximumLoads else { return false }
+            guard state.phase == .running else { return false }
             state.loads += 1
             return true
         }
@@ -381,13 +391,20 @@ public final class CacheService: Sendable {
 
     /// Passes the warnings of the tier and the bus to the log; no call and no event tells of them.
     private func logWarnings() {
-        // A HoldfastService decides whether failures go to standard error.
-        let isAlone = self.state.withLock { $0.otherLocks == nil }
-        let log = self.observer?.logSink ?? (isAlone ? StandardErrorLog.shared : self.failureLog?.sink)
-        let tiers = self.tier?.traits.servers.map { $0.tier as? any WarningSource } ?? []
+        let log = self.warningLog
+        let tiers = self.servers.map { $0 as? any WarningSource }
         for source in tiers + [self.bus?.bus as? any WarningSource] {
             source?.onWarning { log?.log($0, at: .warning) }
         }
+    }
+
+    /// Logs what no call and no event tells of.
+    func warn(_ message: String) { self.warningLog?.log(message, at: .warning) }
+
+    private var warningLog: (any LogSink)? {
+        // A HoldfastService decides whether failures go to standard error.
+        let isAlone = self.state.withLock { $0.otherLocks == nil }
+        return self.observer?.logSink ?? (isAlone ? StandardErrorLog.shared : self.failureLog?.sink)
     }
 
     /// Standard error, if failures go there.
@@ -399,6 +416,8 @@ public final class CacheService: Sendable {
 /// A cache as the service sees it, whatever the types of its keys and values.
 protocol ServedCache: AnyObject, Sendable {
     var name: String { get }
+    /// The shared tier; `nil` for a cache of this process only.
+    var tierClient: TierClient? { get }
     /// Repeats removals that failed; `nil` for a cache of this process only.
     var recovery: InvalidationRecovery? { get }
     /// The parts of the cache that do not work now.
@@ -407,6 +426,8 @@ protocol ServedCache: AnyObject, Sendable {
     func requireRevalidation()
     /// Does the same, and invalidates what other caches have made of the entries.
     func messagesWereLost()
+    /// Begins to compare memory with the tier; `nil` for a cache without one.
+    func beginMemoryCheck() -> MemoryCheck?
     /// Invalidates what may depend on lost messages without asking the tier, because the service stops.
     func abandonSearch()
     /// Treats every entry of the tier as newer than memory, because the tier switched to another store.
@@ -482,6 +503,7 @@ extension CacheService {
                 group.addTask { try await self.sweep(from: start) }
                 group.addTask {
                     await self.awaitStop()
+                    await self.finishUpkeep()
                     await self.responder?.signOff(self)
                 }
                 group.addTask { _ = await self.abortRequest.wait() }
@@ -490,7 +512,6 @@ extension CacheService {
                     group.addTask { try await self.hold { await tier.run() } }
                     group.addTask { await tier.watch { self.caches.first { $0.recovery != nil }?.name } }
                 }
-                if let locks = self.tierLocks { group.addTask { try await locks.runUntilStopped() } }
                 if let bus = self.bus { group.addTask { await self.listen(bus) } }
                 if let responder = self.responder { group.addTask { await responder.run(for: self) } }
                 defer {
@@ -511,19 +532,13 @@ extension CacheService {
     private func sweep(from start: Int64) async throws {
         var nextSweep = start.after(self.configuration.sweepInterval)
         var nextReport = start.after(self.configuration.reportInterval)
-        var lastRevalidation = start
+        var revalidation = Revalidation(from: start)
         while true {
             try await self.clock.sleeper.sleep(until: self.clock.instant(of: nextSweep), tolerance: nil)
             let now = self.clock.now
             nextSweep = now.after(self.configuration.sweepInterval)
-            let isDue = self.configuration.revalidationInterval.map { now >= lastRevalidation.after($0) } ?? false
-            // Without messages, memory is checked against the tier after each sweep.
-            let revalidates = self.bus.map { isDue || !$0.isListening } ?? false
-            if revalidates { lastRevalidation = now }
-            for cache in self.caches {
-                cache.sweep()
-                if revalidates { cache.requireRevalidation() }
-            }
+            for cache in self.caches { cache.sweep() }
+            revalidation.advance(to: now, in: self)
             self.reportHealth()
             guard now >= nextReport else { continue }
             nextReport = now.after(self.configuration.reportInterval)
@@ -582,6 +597,17 @@ extension CacheService {
             }
         }
         await self.bus?.drained(by: end)
+    }
+
+    /// Does for the last writes what would have followed in the background, which a short program never reaches.
+    private func finishUpkeep() async {
+        guard let tier = self.tier, tier.error == nil, !Task.isCancelled else { return }
+        await withDiscardingTaskGroup { group in
+            group.addTask { await tier.traits.enforceSizeLimits() }
+            for retention in self.caches.compactMap(\.tierClient?.retention) {
+                group.addTask { await retention.finish() }
+            }
+        }
     }
 
     /// Waits for an error that ends the service, and throws it.

@@ -4,12 +4,13 @@ import HoldfastCore
 
 /// Limits and intervals of a cache service.
 public struct CacheServiceConfiguration: Sendable {
-    /// The maximum number of loads in progress, over all caches.
+    /// The maximum number of loaders that run at a time, over all caches.
     ///
     /// 4096 by default.
     ///
-    /// Further loads return a stale value, or fail with ``CacheError/Code/bulkheadFull``. The limit bounds the memory
-    /// that a slow source costs the process.
+    /// Further loads return a stale value, or fail with ``CacheError/Code/bulkheadFull``. A loader of several keys
+    /// counts once, and a cancelled one only if it still runs a second later. Reads of the tier and waits for other
+    /// processes do not count.
     public var maximumLoads = 4096
     /// The maximum number of abandoned loaders that still run, for each cache.
     ///
@@ -18,7 +19,7 @@ public struct CacheServiceConfiguration: Sendable {
     /// A loader that ignores cancellation cannot be stopped. It counts after its hard timeout, or one second after its
     /// last caller has left. A loader of several keys counts once.
     public var maximumAbandoned = 64
-    /// The maximum number of abandoned loaders that still run, for each key.
+    /// The maximum number of abandoned loaders that still run, for each key; they count as for ``maximumAbandoned``.
     ///
     /// 2 by default.
     public var maximumAbandonedPerKey = 2
@@ -44,8 +45,9 @@ public struct CacheServiceConfiguration: Sendable {
     ///
     /// 60 s by default, rounded up to ``sweepInterval``.
     ///
-    /// It limits the effect of a lost message that nobody can notice, such as that of a process that was killed. A check
-    /// costs one read of the tier, or a load if the tier does not have the entry.
+    /// It limits the effect of a lost message that nobody can notice, such as that of a process that was killed. On Redis
+    /// and PostgreSQL, the versions of up to 100,000 entries of each cache are compared in the background. For any other
+    /// entry, the next use costs one read of the tier, or a load if the tier does not have it.
     public var revalidationInterval: Duration? = .seconds(60)
     /// How often an observer gets a report, rounded up to ``sweepInterval``.
     ///

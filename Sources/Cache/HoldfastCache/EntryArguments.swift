@@ -25,6 +25,27 @@ extension Cache {
         return try await self.valueOnSlowPath(for: key, hash: hash, options: options) { _ in try await loader() }
     }
 
+    /// Returns the values of several keys, and loads the missing ones together, each with tags of its own.
+    ///
+    /// The tags that a loader sets in its context go to all keys of its call, so that each invalidates them all.
+    ///
+    /// - Parameters:
+    ///   - keys: The keys.
+    ///   - tags: Returns the tags of the entry of a key, in addition to those of the options.
+    ///   - options: Options of the entries; `nil` for the cache's options.
+    ///   - loader: Loads the missing values.
+    /// - Returns: The values of the keys that have one.
+    /// - Throws: As ``Cache/values(for:options:loader:)-(_,_,Cache<Key,Value>.BatchLoader)``.
+    @inlinable
+    public func values(
+        for keys: some Sequence<Key>,
+        tags: (Key) -> Set<String>,
+        options: CacheOptions? = nil,
+        loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]
+    ) async throws -> [Key: Value] {
+        try await self.readValues(for: keys, options: options, tags: tags) { keys, _ in try await loader(keys) }
+    }
+
     /// Stores a value with tags or a lifetime of its own, as ``set(_:for:options:)`` does.
     ///
     /// - Parameters:
@@ -60,6 +81,27 @@ extension SharedCache {
         loader: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
         try await self.memory.value(for: key, tags: tags(), timeToLive: timeToLive, loader: loader)
+    }
+
+    /// Returns the values of several keys, and loads the missing ones together, each with tags of its own.
+    ///
+    /// The tags that a loader sets in its context go to all keys of its call, so that each invalidates them all.
+    ///
+    /// - Parameters:
+    ///   - keys: The keys.
+    ///   - tags: Returns the tags of the entry of a key, in addition to those of the options.
+    ///   - options: Options of the entries; `nil` for the cache's options.
+    ///   - loader: Loads the missing values.
+    /// - Returns: The values of the keys that have one.
+    /// - Throws: As ``Cache/values(for:options:loader:)-(_,_,Cache<Key,Value>.BatchLoader)``.
+    @inlinable
+    public func values(
+        for keys: some Sequence<Key>,
+        tags: (Key) -> Set<String>,
+        options: CacheOptions? = nil,
+        loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]
+    ) async throws -> [Key: Value] {
+        try await self.memory.values(for: keys, tags: tags, options: options, loader: loader)
     }
 
     /// Stores a value with tags or a lifetime of its own, as ``set(_:for:options:)`` does.

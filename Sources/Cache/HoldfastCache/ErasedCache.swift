@@ -59,6 +59,20 @@ extension EntryAccess {
 }
 
 extension Cache: ErasedCache {
+    /// The way from a boxed key to its shard, which is specialised in the module that creates the cache.
+    @usableFromInline
+    struct ShardAccess: Sendable {
+        @usableFromInline
+        let run: @Sendable (Cache, BoxedKey, inout EntryAccess, (inout EntryAccess, inout EntryTable) -> Void) -> Void
+
+        @inlinable
+        init() {
+            self.run = { cache, key, access, body in
+                cache.locked(key.hash) { $0.access(key, by: &access, onRemoval: cache.onRemoval, body: body) }
+            }
+        }
+    }
+
     var clock: CacheClock { self.service.clock }
     var isBroadcast: Bool { self.peers != nil }
     var writesBehind: Bool { self.source?.behind != nil }
@@ -71,9 +85,7 @@ extension Cache: ErasedCache {
     func box(value: Value) -> BoxedContent { BoxedContent(value, isOptional: self.isOptional) }
 
     func access(_ key: BoxedKey, by access: inout EntryAccess, body: (inout EntryAccess, inout EntryTable) -> Void) {
-        self.shards[Int(truncatingIfNeeded: key.hash & self.mask)].withLock {
-            $0.access(key, by: &access, onRemoval: self.onRemoval, body: body)
-        }
+        self.shardAccess.run(self, key, &access, body)
         access.afterUnlock?()
     }
 

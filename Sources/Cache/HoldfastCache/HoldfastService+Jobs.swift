@@ -62,10 +62,37 @@ extension HoldfastService {
         try self.locks.checkNotStopped()
         try self.jobs.add(election.job(work), named: name)
     }
+
+    /// Invalidates the entries that are made from changed tables, for as long as this service runs.
+    ///
+    /// Call it in every process, before or after the start. The guarantees are those of ``ChangeFeedInvalidator``. A
+    /// feed that fails is logged, shown in ``CacheService/failures`` and tried again.
+    ///
+    /// - Parameters:
+    ///   - feed: The changes.
+    ///   - caches: The caches, each a `Cache` or a `SharedCache`.
+    ///   - tags: The tags of their entries.
+    /// - Throws: `LockError` when the service has stopped.
+    public func follow(_ feed: some ChangeFeed, invalidating caches: [any TaggedCache], tags: TableTags = TableTags())
+        throws(LockError)
+    {
+        let service = self.caches
+        let invalidator = ChangeFeedInvalidator(feed, invalidating: caches, tags: tags, clock: service.clock.sleeper) {
+            // A failure that lasts is logged as that of a part.
+            if let error = $0, service.failures[.feed] == nil { service.warn("\(error)") }
+        }
+        try self.jobs.add { await invalidator.follow() }
+    }
 }
 
-/// The schedules and campaigns of a service.
+/// The schedules, campaigns and change feeds of a service.
 final class ServiceJobs: Sendable {
+    private enum Item {
+        case job(BackgroundJob, isOfStart: Bool)
+        /// Work that handles its own errors.
+        case task(@Sendable () async -> Void)
+    }
+
     private struct State {
         var names: Set<Resource> = []
         /// The work of the jobs that were added before the start; `nil` after the end.
@@ -75,7 +102,7 @@ final class ServiceJobs: Sendable {
     }
 
     private let state = Mutex(State())
-    private let added = AsyncStream.makeStream(of: (job: BackgroundJob, isOfStart: Bool).self)
+    private let added = AsyncStream.makeStream(of: Item.self)
 
     /// Whether each job that was added before the start has had an answer or an outage.
     var haveTried: Bool { self.state.withLock { $0.starting?.allSatisfy(\.hasTried) ?? true } }
@@ -84,14 +111,20 @@ final class ServiceJobs: Sendable {
 
     func add(_ job: BackgroundJob, named name: Resource) throws(LockError) {
         try self.state.withLock { state throws(LockError) in
-            guard state.starting != nil else { throw LockError(.notRunning, "the HoldfastService was shut down") }
+            guard state.starting != nil else { throw Self.stopped }
             guard state.names.insert(name).inserted else {
                 throw LockError(.invalidArgument, "the service already has a schedule or an election named \(name)")
             }
             if state.hasBegun { job.work.skipStart() } else { state.starting?.append(job.work) }
-            self.added.continuation.yield((job, !state.hasBegun))
+            self.added.continuation.yield(.job(job, isOfStart: !state.hasBegun))
         }
     }
+
+    func add(_ task: @escaping @Sendable () async -> Void) throws(LockError) {
+        if case .terminated = self.added.continuation.yield(.task(task)) { throw Self.stopped }
+    }
+
+    private static var stopped: LockError { LockError(.notRunning, "the HoldfastService was shut down") }
 
     /// Notes the start of the service, after which no refusal of a new job ends it.
     func begin() { self.state.withLock { $0.hasBegun = true } }
@@ -107,12 +140,16 @@ final class ServiceJobs: Sendable {
     /// - Parameter onRefusal: Gets the error of a job that was added before the start, and that the store refuses.
     func run(onRefusal: @escaping @Sendable (any Error) -> Void) async {
         await withDiscardingTaskGroup { group in
-            for await (job, isOfStart) in self.added.stream where self.state.withLock({ $0.starting != nil }) {
+            for await item in self.added.stream where self.state.withLock({ $0.starting != nil }) {
                 group.addTask {
-                    do { try await job.run() } catch {
-                        guard !Task.isCancelled else { return }
-                        job.reportEnd(error)
-                        if isOfStart, !job.work.hasStarted { onRefusal(error) }
+                    switch item {
+                    case .task(let work): await work()
+                    case .job(let job, let isOfStart):
+                        do { try await job.run() } catch {
+                            guard !Task.isCancelled else { return }
+                            job.reportEnd(error)
+                            if isOfStart, !job.work.hasStarted { onRefusal(error) }
+                        }
                     }
                 }
             }

@@ -29,8 +29,9 @@ import HoldfastSupport
 /// the lock service or the bus is down, caches work without it; statistics and events report that.
 /// ``CacheOptions/consistency`` makes reads ask the tier or the source instead.
 ///
-/// **Loads.** If a loader throws, the callers in its process get the error, and each other process tries until its own
-/// deadline. A background refresh that finds the lock taken leaves the load to the holder.
+/// **Loads.** If a loader throws, the callers in its process get the error, and each process that has waited returns a
+/// stale value or calls its own loader at once. They also load at once after a value that is not shared. With
+/// ``CacheOptions/lockOutage`` set to `fail`, they take turns instead. A background refresh that finds the lock taken leaves the load to the holder.
 ///
 /// **Outages.** After a timeout or three failures in a row, the service stops calling the tier and probes it once a
 /// second. A load waits at most 20 ms for a probe. A value that is loaded meanwhile stays in this process, so it cannot
@@ -71,7 +72,7 @@ public final class SharedCache<Key: CacheKey, Value: Sendable>: Sendable {
     /// Returns the value of a key from memory or the tier, and loads it if it is missing.
     ///
     /// A value in memory needs no round trip. A value in the tier needs one, and one more if it has tags. A load adds
-    /// two on one Redis server and on PostgreSQL: for the lock, and for the write.
+    /// two on one Redis server, for the lock and the write. On PostgreSQL, the read of a missing key takes its lock.
     ///
     /// - Parameters:
     ///   - key: The key.
@@ -111,7 +112,8 @@ public final class SharedCache<Key: CacheKey, Value: Sendable>: Sendable {
     /// Returns the values of several keys, and loads those together that are neither in memory nor in the tier.
     ///
     /// The loader is called once, with the keys that no other process is loading. All keys share the round trips to the
-    /// tier; their locks are requested at the same time.
+    /// tier; their locks are requested at the same time. Keys that another process leaves unloaded are loaded together
+    /// in a further call.
     ///
     /// - Parameters:
     ///   - keys: The keys, in any order and any number.
@@ -119,6 +121,7 @@ public final class SharedCache<Key: CacheKey, Value: Sendable>: Sendable {
     ///   - loader: Loads the missing values. Keys that are missing in the result have no value.
     /// - Returns: The values of the keys that have one.
     /// - Throws: As ``Cache/values(for:options:loader:)-(_,_,Cache<Key,Value>.BatchLoader)``.
+    @inlinable
     public func values(
         for keys: some Sequence<Key>,
         options: CacheOptions? = nil,
@@ -135,6 +138,7 @@ public final class SharedCache<Key: CacheKey, Value: Sendable>: Sendable {
     ///   - loader: Loads the missing values.
     /// - Returns: The values of the keys that have one.
     /// - Throws: As ``Cache/values(for:options:loader:)-(_,_,Cache<Key,Value>.BatchLoader)``.
+    @inlinable
     public func values(
         for keys: some Sequence<Key>,
         options: CacheOptions? = nil,

@@ -14,11 +14,15 @@ enum GenerationKind: Int64 {
     case prefix = 2
     /// The generation of a tag.
     case tag = 3
+    /// The generation of the tags without a row; one row with an empty `text`.
+    case otherTags = 4
 }
 
 extension CacheTransaction {
     /// How many generations that have ended are removed with each invalidation.
     private static let generationSweep = 8
+    /// How long the row of a forgotten tag stays, for a program of 0.3 that has just read an entry and reads its tags next.
+    static let graceOfTags: Duration = .seconds(10)
 
     /// The generations that concern all entries of a namespace.
     func generations(of namespace: [UInt8]) throws -> TierMarks {
@@ -38,17 +42,21 @@ extension CacheTransaction {
                     generations.all = max(generations.all, generation, other)
                 }
                 generations.prefixes[prefix] = generation
-            case .tag, nil: break
+            case .tag, .otherTags, nil: break
             }
             return true
         }
         return generations
     }
 
-    /// The generation of a tag, or 0.
+    /// The generation of a tag.
     func generation(of tag: String, in namespace: [UInt8]) throws -> UInt64 {
         let generation = try self.database.integer(
-            "SELECT mark FROM marks WHERE namespace = ? AND kind = \(GenerationKind.tag.rawValue) AND text = ? AND ends > ?",
+            """
+            SELECT coalesce(
+                (SELECT mark FROM marks WHERE namespace = ?1 AND kind = \(GenerationKind.tag.rawValue) AND text = ?2 AND ends > ?3),
+                (SELECT mark FROM marks WHERE namespace = ?1 AND kind = \(GenerationKind.otherTags.rawValue)), 0)
+            """,
             binding: [namespace, Array(tag.utf8), self.now]
         )
         return UInt64(bitPattern: generation ?? 0)
@@ -56,11 +64,7 @@ extension CacheTransaction {
 
     /// Sets a new generation; see `CacheTier`.
     func invalidate(_ scope: InvalidationScope, in namespace: [UInt8], keepFor: Duration) throws -> UInt64 {
-        try self.database.run(
-            "DELETE FROM marks WHERE (namespace, kind, text) IN "
-                + "(SELECT namespace, kind, text FROM marks WHERE ends <= ? LIMIT \(Self.generationSweep))",
-            binding: [self.now]
-        )
+        try self.removeEndedGenerations(atMost: Self.generationSweep)
         let generation = Int64(bitPattern: try self.nextVersion())
         try self.set(.current, of: "", to: generation, until: .max, in: namespace)
         let end = self.end(after: keepFor)
@@ -80,6 +84,66 @@ extension CacheTransaction {
             }
         }
         return UInt64(bitPattern: generation)
+    }
+
+    /// Removes some generations of any namespace that have ended, and returns the time until the next one ends.
+    @discardableResult
+    func removeEndedGenerations(atMost count: Int) throws -> Duration {
+        try self.database.run(
+            "DELETE FROM marks WHERE (namespace, kind, text) IN "
+                + "(SELECT namespace, kind, text FROM marks WHERE ends <= ? LIMIT \(count))",
+            binding: [self.now]
+        )
+        return .nanoseconds(
+            (try self.database.integer("SELECT ends FROM marks ORDER BY ends LIMIT 1") ?? .max) - self.now
+        )
+    }
+
+    /// A tag and its generation.
+    typealias InvalidatedTag = (text: [UInt8], generation: Int64)
+
+    /// Returns the tags that are too old or too many, and the time until the next one is; see `TagTrimmingTier`.
+    func oldTags(in namespace: [UInt8], olderThan age: Duration, keepingAtMost count: Int) throws
+        -> (tags: [InvalidatedTag], next: Duration?)
+    {
+        // Caches ask for `markLife`, so the end of a generation tells its age.
+        let lastEnd = self.end(after: CacheLimits.markLife - age)
+        let rows = "FROM marks WHERE namespace = ?1 AND kind = \(GenerationKind.tag.rawValue) AND +ends > ?2"
+        let graceEnd = self.end(after: Self.graceOfTags)
+        let number =
+            try self.database.integer(
+                "SELECT max(count(*) - ?3, count(*) FILTER (WHERE ends <= ?4)) \(rows)",
+                binding: [namespace, graceEnd, Int64(count), lastEnd]
+            ) ?? 0
+        var tags: [InvalidatedTag] = []
+        var next: Duration?
+        try self.database.forEachRow(
+            of: "SELECT text, mark, ends \(rows) ORDER BY +ends LIMIT ?3",
+            binding: [namespace, graceEnd, number + 1]
+        ) { row in
+            if tags.count < number {
+                tags.append((row.optionalBytes(0) ?? [], row.integer(1)))
+            } else {
+                next = .nanoseconds(row.integer(2) - lastEnd)
+            }
+            return true
+        }
+        return (tags, next)
+    }
+
+    /// Replaces the generations of tags by that of all tags, and by that of everything, which programs of 0.3 know.
+    func forget(_ tags: [InvalidatedTag], in namespace: [UInt8]) throws {
+        let present = try self.generations(of: namespace)
+        let highest = min(tags.map(\.generation).max() ?? 0, Int64(bitPattern: present.current))
+        for kind in [GenerationKind.all, .otherTags] {
+            try self.set(kind, of: "", to: max(highest, Int64(bitPattern: present.all)), until: .max, in: namespace)
+        }
+        for tag in tags {
+            try self.database.run(
+                "UPDATE marks SET ends = ? WHERE namespace = ? AND kind = \(GenerationKind.tag.rawValue) AND text = ? AND mark <= ?",
+                binding: [self.end(after: Self.graceOfTags), namespace, tag.text, highest]
+            )
+        }
     }
 
     private func set(

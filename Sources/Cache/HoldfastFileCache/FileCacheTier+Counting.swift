@@ -44,9 +44,12 @@ extension CacheTransaction {
             SELECT namespace, sum(live), sum(live * size), sum(NOT live AND blocked > ?1), 0
                 FROM (SELECT namespace, size, blocked, ends > ?1 AND size > 0 AS live FROM entries) GROUP BY namespace
             UNION ALL
-            SELECT namespace, 0, 0, 0, count(*) FROM marks WHERE ends > ?1 AND kind != ?2 GROUP BY namespace
+            SELECT namespace, 0, 0, 0, count(*) FROM marks WHERE ends > ?1 AND kind NOT IN (?2, ?3) GROUP BY namespace
             """
-        try self.database.forEachRow(of: query, binding: [self.now, GenerationKind.current.rawValue]) { row in
+        try self.database.forEachRow(
+            of: query,
+            binding: [self.now, GenerationKind.current.rawValue, GenerationKind.otherTags.rawValue]
+        ) { row in
             var part = KeyCounts()
             (part.entries, part.bytes) = (row.integer(1), row.integer(2))
             (part.tombstones, part.marks) = (row.integer(3), row.integer(4))

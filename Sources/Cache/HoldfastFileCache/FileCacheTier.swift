@@ -57,7 +57,12 @@ public final class FileCacheTier: CacheTier {
     /// `file`.
     public let name = "file"
     /// Counts its keys for operators.
-    public var traits: TierTraits { TierTraits(counting: self) }
+    public var traits: TierTraits {
+        TierTraits(server: self) { server in
+            server.counter = self
+            server.trimmer = self
+        }
+    }
     /// Identifies this machine since its last boot.
     public let keyspace: String
     /// How long a call waits for transactions of other processes.
@@ -378,5 +383,26 @@ public final class FileCacheTier: CacheTier {
             defer { uses = Uses() }
             return uses.ids
         }
+    }
+}
+
+extension FileCacheTier: TagTrimmingTier {
+    package var trimmingEndsUntaggedEntries: Bool { true }
+
+    package func trimTags(in namespace: String, olderThan age: Duration, keepingAtMost count: Int) async throws
+        -> Duration?
+    {
+        let space = Array(namespace.utf8)
+        let old = try await self.read(space) { try $0.oldTags(in: space, olderThan: age, keepingAtMost: count) }
+        for batch in old.tags.batches {
+            try Task.checkCancellation()
+            try await self.writer.withRoom { try await self.change(space) { try $0.forget(batch, in: space) } }
+        }
+        var nextEnd = Duration.zero
+        while nextEnd <= .zero {
+            try Task.checkCancellation()
+            nextEnd = try await self.change(space) { try $0.removeEndedGenerations(atMost: CacheLimits.maximumBatch) }
+        }
+        return nextEnd <= CacheTransaction.graceOfTags ? min(nextEnd, old.next ?? nextEnd) : old.next
     }
 }

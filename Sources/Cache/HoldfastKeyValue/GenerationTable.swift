@@ -69,7 +69,12 @@ package struct GenerationTable: Sendable {
     /// Returns the generation of a tag.
     package func generation(of tag: String) -> UInt64 { self.tags[Self.hash(tag)]?.generation ?? self.otherTags }
 
-    private static func hash(_ tag: String) -> UInt64 { PlacementHash.mixed(FNV1a.hash(tag.utf8)) }
+    /// Returns the generation of a tag; `nil` if it may be in the archive, and is not among some that were read there.
+    func generation(of tag: String, besides archived: [UInt64: UInt64]) -> UInt64? {
+        self.otherTags == 0 || self.lists(tag) ? self.generation(of: tag) : archived[Self.hash(tag)]
+    }
+
+    static func hash(_ tag: String) -> UInt64 { PlacementHash.mixed(FNV1a.hash(tag.utf8)) }
 
     /// Adds invalidations, and returns the generation of each.
     package mutating func add(_ batch: [Invalidation], now: ContinuousClock.Instant) -> [UInt64] {
@@ -159,9 +164,14 @@ package struct GenerationTable: Sendable {
         archive.prefixes = [:]
         archive.tags.merge(self.tags) { Entry(generation: max($0.generation, $1.generation), end: max($0.end, $1.end)) }
         archive.dropTags(now: now)
+        self.removeTags()
+        return archive
+    }
+
+    /// Gives all tags the highest generation of those that are listed.
+    mutating func removeTags() {
         self.otherTags = self.tags.values.reduce(self.otherTags) { max($0, $1.generation) }
         self.tags = [:]
-        return archive
     }
 
     // MARK: - Bytes

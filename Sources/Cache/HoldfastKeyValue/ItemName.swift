@@ -48,6 +48,11 @@ package struct ItemName: Sendable {
         }
     }
 
+    /// Returns the name of the entry of a key.
+    package static func entry(_ key: String, in namespace: String) -> String {
+        Self(.entry(key: key), in: namespace).text
+    }
+
     /// Returns the start of the names of all namespaces, of one, or of those of its entries whose keys have a prefix.
     package static func start(of namespace: String?, keyPrefix: String? = nil) -> String {
         guard let namespace else { return "" }

@@ -17,6 +17,9 @@ package protocol KeyValueStore: Sendable {
     /// How often ``get(_:)`` has found that the server came back with older data, so that removals may be missing.
     var rollbacks: Int { get }
 
+    /// The server, if it archives tags itself.
+    var tagArchive: (any TagArchive)? { get }
+
     /// Reads the clock of the server, as the time since 1970.
     func time() async throws -> Duration
 
@@ -57,6 +60,9 @@ package protocol KeyValueStore: Sendable {
 }
 
 extension KeyValueStore {
+    /// Clients keep the archive in an item.
+    package var tagArchive: (any TagArchive)? { nil }
+
     /// The store cannot tell.
     package var rollbacks: Int { 0 }
 
@@ -79,6 +85,8 @@ package struct KeyValueItem: Sendable {
     package let value: ArraySlice<UInt8>
     /// What the server compares in a swap, in an encoding of the store's own; `nil` if it does not know the name.
     package let revision: [UInt8]?
+    /// The generations of the tags of an entry, if the server has sent them.
+    package var tags: ArchivedTags?
 
     package init(name: String, value: ArraySlice<UInt8> = [], revision: [UInt8]? = nil) {
         self.name = name

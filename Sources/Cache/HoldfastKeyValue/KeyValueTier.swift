@@ -7,6 +7,8 @@ package import HoldfastCache
 /// The client reads an item, decides by the rules of ``EntryRecord``, and writes on the condition that the item has not
 /// changed. A read takes one round trip, and a change two, or three if the store has to reserve the name first.
 package struct KeyValueTier: Sendable {
+    /// Reads items as ``KeyValueStore/get(_:)`` does: the entries of a read in order, and then their generations.
+    package typealias Get = @Sendable ([String]) async throws -> [KeyValueItem]
     /// A swap, and the position of its key in the call.
     private typealias IndexedSwap = (index: Int, swap: KeyValueSwap)
 
@@ -32,14 +34,15 @@ package struct KeyValueTier: Sendable {
         do { _ = try await self.now() } catch let error as CacheError where error.code != .tierRefused {}
     }
 
-    package func read(_ keys: [String], in namespace: String) async throws -> TierReading {
+    package func read(_ keys: [String], in namespace: String, by get: Get? = nil) async throws -> TierReading {
         try CacheLimits.check(keys, in: namespace)
-        let names = keys.map { ItemName(.entry(key: $0), in: namespace).text }
+        let names = keys.map { ItemName.entry($0, in: namespace) }
         let start = try await self.now()
-        let reading = try await self.generations.read(namespace, with: names, at: start)
+        let hasArchive = self.store.tagArchive != nil
+        let reading = try await self.generations.read(namespace, with: names, at: start, by: get)
         self.recentReads?.note(reading, in: namespace)
         // The items of one call are read in any order, so they can be older than generations that have just changed.
-        let items = reading.wasKnown ? reading.items : try await self.store.get(names)
+        let items = reading.wasKnown || hasArchive ? reading.items : try await self.store.get(names)
         let now = try await self.now()
         let entries = items.map { item in
             // Caches count a payload that is no envelope as unreadable, and replace it.
@@ -47,13 +50,33 @@ package struct KeyValueTier: Sendable {
         }
         let miss = Misses.Miss(time: .microseconds(start.earliest), tableRevision: reading.tableRevision)
         for (name, entry) in zip(names, entries) where entry.version == 0 { self.misses.note(miss, at: name) }
+        let table = reading.table
+        var result = TierReading(entries: entries, marks: table.marks)
+        if hasArchive {
+            let parts = items.compactMap { $0.tags?.generations(completing: table) }
+            let archived = parts.reduce(into: [:]) { $0.merge($1, uniquingKeysWith: max) }
+            result.generationOfTag = { table.generation(of: $0, besides: archived) }
+        }
+        return result
+    }
+
+    /// Reads for `TierReadPurpose.versions`; of an entry, `get` returns version, epoch and the start of the envelope.
+    package func readVersions(_ keys: [String], in namespace: String, by get: @escaping Get) async throws -> TierReading
+    {
+        let names = keys.map { ItemName.entry($0, in: namespace) }
+        let reading = try await self.generations.read(namespace, with: names, at: self.now(), by: get)
+        let entries = reading.items.map { item -> TierEntry in
+            var reader = ByteReader(item.value)
+            guard let version = reader.number(8), reader.number(8) == reading.table.epoch else { return .absent }
+            return TierEntry(payload: Array(reader.rest), version: version)
+        }
         return TierReading(entries: entries, marks: reading.table.marks)
     }
 
     package func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
         try CacheLimits.check(writes.map(\.key), in: namespace)
         guard !writes.isEmpty else { return [] }
-        let names = writes.map { ItemName(.entry(key: $0.key), in: namespace).text }
+        let names = writes.map { ItemName.entry($0.key, in: namespace) }
         let now = try await self.now()
         let recent = self.recentReads?.take(names, for: writes, in: namespace)
         let reading = if let recent { recent } else { try await self.generations.read(namespace, with: names, at: now) }
@@ -77,7 +100,7 @@ package struct KeyValueTier: Sendable {
 
     package func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
         try CacheLimits.check(keys, in: namespace)
-        let items = try await self.store.get(keys.map { ItemName(.entry(key: $0), in: namespace).text })
+        let items = try await self.store.get(keys.map { ItemName.entry($0, in: namespace) })
         let id = EntryRecord.WriteID()
         let replies = try await self.change(items, id: id) { _, record, now in
             .store(record.removed(for: keepFor, id: id, at: now))

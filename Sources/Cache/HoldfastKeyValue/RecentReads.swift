@@ -9,13 +9,14 @@ import Synchronization
 /// entry under the epoch of a lost table is not valid.
 final class RecentReads: Sendable {
     private struct State {
-        /// Items without their payloads; names share the slots.
-        var heads = [KeyValueItem?](repeating: nil, count: RecentReads.slots)
+        /// Items without their payloads, by name; the older half is forgotten when the younger one is full.
+        var young: [String: KeyValueItem] = [:]
+        var old: [String: KeyValueItem] = [:]
         /// The generation tables, by the bytes of their namespaces.
         var tables: [[UInt8]: StoredGenerations.Reading] = [:]
     }
 
-    private static let slots = 4096
+    private static let limit = 2048
 
     private let state = Mutex(State())
 
@@ -27,15 +28,12 @@ final class RecentReads: Sendable {
         self.state.withLock { state in
             // A server that has lost one table has usually lost all.
             let isLost = state.tables[name].map { $0.table.epoch != reading.table.epoch } ?? false
-            if isLost || state.tables.count >= Self.slots { state.tables = [:] }
+            if isLost || state.tables.count >= Self.limit { state.tables = [:] }
             state.tables[name] = table
             for item in reading.items {
                 let head = Array(item.value.prefix(EntryRecord.payloadOffset))[...]
-                state.heads[Self.slot(of: item.name)] = KeyValueItem(
-                    name: item.name,
-                    value: head,
-                    revision: item.revision
-                )
+                if state.young.count >= Self.limit { state.old = exchange(&state.young, with: [:]) }
+                state.young[item.name] = KeyValueItem(name: item.name, value: head, revision: item.revision)
             }
         }
     }
@@ -45,14 +43,12 @@ final class RecentReads: Sendable {
         self.state.withLock { state in
             var reading = state.tables[Array(namespace.utf8)]
             for (name, write) in zip(names, writes) {
-                let slot = Self.slot(of: name)
-                let head = state.heads[slot]?.name == name ? state.heads[slot].take() : nil
+                let older = state.old.removeValue(forKey: name)
+                let head = state.young.removeValue(forKey: name) ?? older
                 guard write.purpose == .expendable, head != nil || write.condition == .version(0) else { return nil }
                 reading?.items.append(head ?? KeyValueItem(name: name))
             }
             return reading
         }
     }
-
-    private static func slot(of name: String) -> Int { name.hashValue & (Self.slots - 1) }
 }

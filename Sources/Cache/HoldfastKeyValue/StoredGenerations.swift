@@ -7,7 +7,8 @@ import Synchronization
 /// The generations of all namespaces in a key-value store.
 ///
 /// Each read of entries also reads the generation table of their namespace, so the table has only the most recent tags.
-/// The others are in an archive, which a process reads once after each change. The server may lose either item:
+/// The others are in an archive, which a process reads once after each change, or in the server's ``TagArchive``.
+/// The server may lose either item:
 ///
 /// - A new table has another epoch, which ends all entries. A process that knew the old one may still have loads in
 ///   flight, and invalidates everything once more.
@@ -48,7 +49,7 @@ final class StoredGenerations: Sendable {
         }
     }
 
-    /// The result of ``read(_:with:at:)``.
+    /// The result of ``read(_:with:at:by:)``.
     struct Reading: Sendable {
         fileprivate let record: Record
         fileprivate let item: KeyValueItem
@@ -76,11 +77,13 @@ final class StoredGenerations: Sendable {
     init(in store: any KeyValueStore, pauses: any LeaseClock) { (self.store, self.pauses) = (store, pauses) }
 
     /// Reads the table of a namespace and other items, usually in one round trip.
-    func read(_ namespace: String, with names: [String] = [], at now: ServerTime) async throws -> Reading {
+    func read(_ namespace: String, with names: [String] = [], at now: ServerTime, by get: KeyValueTier.Get? = nil)
+        async throws -> Reading
+    {
         let name = ItemName(.generations, in: namespace).text
         return try await untilSwapped(on: self.pauses) { () -> Reading? in
             let before = self.known.withLock { $0[name] }
-            var items = try await self.store.get(names + [name])
+            var items = try await (get ?? self.store.get)(names + [name])
             let item = items.removeLast()
             let record = Record(item.value)
             let rollbacks = self.store.rollbacks
@@ -136,6 +139,12 @@ final class StoredGenerations: Sendable {
     func generations(of tags: [String], in namespace: String, at now: ServerTime) async throws -> [UInt64] {
         let table = try await self.read(namespace, at: now).table
         let needsArchive = table.otherTags > 0 && !tags.allSatisfy(table.lists)
+        if needsArchive,
+            let archived = try await self.store.tagArchive?.archivedTags(tags.map(GenerationTable.hash), in: namespace)?
+                .generations(completing: table)
+        {
+            return tags.map { table.generation(of: $0, besides: archived) ?? table.otherTags }
+        }
         let archive = needsArchive ? try await self.archive(of: table, in: namespace) : nil
         return tags.map { (table.lists($0) ? table : archive ?? table).generation(of: $0) }
     }
@@ -157,6 +166,10 @@ final class StoredGenerations: Sendable {
     {
         guard table.tagCount >= Self.recentTags else { return table }
         var table = table
+        guard self.store.tagArchive == nil else {
+            table.removeTags()
+            return table
+        }
         let item = try await self.store.get([ItemName(.tags, in: namespace).text])[0]
         let archive = table.moveTags(to: Record(item.value)?.table, now: Record.instant(of: now))
         return try await self.replace(item, with: archive, at: now) ? table : nil

@@ -5,16 +5,19 @@ import HoldfastPostgresClient
 
 /// The tables and functions that the tier, the bus and the feed share.
 enum CacheSchema {
-    /// The function by which version 2 is known.
+    /// The functions by which versions 2 and 3 are known.
     static let version2 = "cache_receive_v2"
+    static let version3 = "cache_claim_v3"
     static let script = PostgresScript(
         steps: [
             .init(marker: "cache_swap_v1", files: [PackageResources.tables1_sql]),
             .init(marker: version2, files: [PackageResources.tables2_sql]),
+            .init(marker: version3, files: [PackageResources.tables3_sql]),
         ],
         functions: [
             PackageResources.entries_sql, PackageResources.upkeep_sql, PackageResources.messages_sql,
-            PackageResources.trigger_sql, PackageResources.feed_sql,
+            PackageResources.trigger_sql, PackageResources.feed_sql, PackageResources.claims_sql,
+            PackageResources.tags_sql,
         ],
         mainTable: "cache_messages",
         hasLoggedTables: false,
@@ -46,6 +49,9 @@ extension PostgresPool {
     func hasCacheVersion2() async throws -> Bool {
         try await self.reporting { try await self.installation(of: CacheSchema.script).has(CacheSchema.version2) }
     }
+
+    /// Whether the caches were last seen with claims and tags in their tables.
+    var hasCacheVersion3: Bool { self.lastInstallation(of: CacheSchema.script)?.has(CacheSchema.version3) == true }
 
     /// Does work with the database, and throws its failure as that of a cache.
     func reporting<Reply>(_ work: () async throws -> Reply) async throws -> Reply {

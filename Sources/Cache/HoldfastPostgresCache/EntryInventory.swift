@@ -79,6 +79,22 @@ struct EntryInventory: Sendable {
         return (page, others)
     }
 
+    /// Counts the archived tags by namespace.
+    func countTags(_ namespace: String?) async throws -> [[UInt8]: Int64] {
+        let rows = try await self.query(
+            """
+            SELECT pg_catalog.concat(namespace, E'tags\\t', count) FROM "\(self.pool.settings.schema)".cache_tags
+            WHERE tag = 0 AND count > 0 AND pg_catalog.starts_with(namespace, $1)
+            """,
+            within: [ItemName.start(of: namespace)]
+        )
+        return rows.map { $0.parts(between: "\t") }.reduce(into: [:]) { counts, fields in
+            if let name = ItemName(text: fields[0]) {
+                counts[Array(name.namespace.utf8)] = fields.last.flatMap { Int64($0) }
+            }
+        }
+    }
+
     /// Adds up the entries of a namespace by key group, and finds the largest ones.
     func sizes(of namespace: String) async throws -> TierSizes {
         let start = ItemName.start(of: namespace, keyPrefix: "")

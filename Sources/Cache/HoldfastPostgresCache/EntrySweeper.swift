@@ -22,7 +22,6 @@ final class EntrySweeper: Sendable {
     /// The bytes that this process has written and not reported.
     private let written = Atomic(0)
     private let wakeup = Wakeup()
-    private let isRunning = Atomic(false)
 
     init(of tier: KeyValueTier, table: EntryTable, in pool: PostgresPool) {
         (self.tier, self.table, self.pool) = (tier, table, pool)
@@ -30,21 +29,17 @@ final class EntrySweeper: Sendable {
 
     /// Counts writes as `cache_weight_v2` does, and ends the pause after many.
     func count(_ writes: [TierWrite], in namespace: String) {
-        guard namespace != TierLockStore.namespace else { return }
+        guard namespace != ClaimRecords.namespace else { return }
         let bytes = writes.reduce(0) { $0 + $1.payload.count + 3 * (namespace.utf8.count + $1.key.utf8.count) + 180 }
         let many = min((self.pool.settings.cacheSize ?? .max) / 32, 1 << 20)
         if self.written.add(bytes, ordering: .relaxed).newValue >= many { self.wakeup.wake(.signal) }
     }
 
-    /// Sweeps until the task is cancelled; of several calls, one does that.
+    /// Sweeps until the task is cancelled.
     ///
     /// - Throws: `CacheError` if the server accepts swaps and refuses a step, as for a missing right.
     func run() async throws {
-        while self.isRunning.exchange(true, ordering: .acquiring) {
-            guard (try? await Task.sleep(for: Self.idlePause)) != nil else { return }
-        }
-        defer { self.isRunning.store(false, ordering: .releasing) }
-        // A short program does not sweep.
+        // A short program only evicts, at its end.
         var (pause, nextPlan) = (Duration.seconds(1), ContinuousClock.now)
         while await !self.wakeup.wait(until: .now + pause, on: ContinuousClock()).contains(.cancelled) {
             pause = Self.idlePause
@@ -69,14 +64,24 @@ final class EntrySweeper: Sendable {
         return isEvicting ? Self.busyPause : pause
     }
 
+    /// Reports what this process has written, and evicts until the entries are within the limit.
+    func enforceLimit() async throws {
+        guard self.written.load(ordering: .relaxed) > 0, try await self.pool.hasCacheVersion2() else { return }
+        // Other programs may go on writing.
+        let end = ContinuousClock.now + self.pool.settings.timeout
+        while try await self.evict(), .now < end { try await Task.sleep(for: Self.busyPause) }
+    }
+
     /// Returns whether there is more to do.
     private func evict() async throws -> Bool {
-        let (written, limit) = (self.written.load(ordering: .relaxed), self.pool.settings.cacheSize)
+        let limit = self.pool.settings.cacheSize
+        var written = self.written.exchange(0, ordering: .relaxed)
+        defer { self.written.add(written, ordering: .relaxed) }
         let rows = try await self.call(
             "cache_evict_v2(\(written)::bigint, \(limit.map(String.init) ?? "NULL")::bigint)"
         )
         guard let hasMore = rows.first else { return written > 0 }
-        self.written.subtract(written, ordering: .relaxed)
+        written = 0
         try await self.tier.discard(rows.dropFirst().map(EntryTable.item))
         return hasMore == "true"
     }

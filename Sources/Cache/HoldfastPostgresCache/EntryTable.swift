@@ -6,11 +6,11 @@ import HoldfastKeyValue
 import HoldfastPostgresClient
 import Synchronization
 
-/// The table `cache_entries`.
+/// The tables `cache_entries` and `cache_tags`.
 ///
 /// The revision of an item is a random UUID, so none comes back after the table was emptied. Each statement with swaps
 /// has a deadline instead of placeholders, which would double the rows that are written.
-struct EntryTable: KeyValueStore {
+struct EntryTable: KeyValueStore, TagArchive {
     /// The size of the commands from which a call is split, far below the 1 GB of a statement.
     private static let mostBytes = 16 << 20
 
@@ -19,16 +19,14 @@ struct EntryTable: KeyValueStore {
     private let reads: PostgresBatcher
     private let swaps: PostgresBatcher
     let deadlines: SwapDeadlines
-    let olderPrograms = OlderPrograms()
 
     var timeResolution: Duration { .milliseconds(1) }
+    var tagArchive: (any TagArchive)? { self.pool.hasCacheVersion3 ? self : nil }
 
     init(in pool: PostgresPool) {
         self.pool = pool
-        self.reads = PostgresBatcher { [programs = self.olderPrograms] lines, count throws(PostgresFailure) in
-            let rows = try await pool.call(newest: "cache_read", with: [lines])
-            programs.mayRun = rows.dropFirst(count) != ["false"]
-            return Array(rows.prefix(count))
+        self.reads = PostgresBatcher { lines, _ throws(PostgresFailure) in
+            try await pool.call("cache_read_v1($1)", binding: [lines])
         }
         let deadlines = SwapDeadlines(timeout: pool.settings.timeout)
         self.deadlines = deadlines
@@ -50,9 +48,20 @@ struct EntryTable: KeyValueStore {
 
     func get(_ names: [String]) async throws -> [KeyValueItem] {
         guard !names.isEmpty else { return [] }
-        return try zip(names, try await self.read(names.map { "get\t\($0)" })).map { name, row in
-            row.isEmpty ? KeyValueItem(name: name) : try Self.item(row)
-        }
+        let verb = self.pool.hasCacheVersion3 ? "tagged" : "get"
+        return try zip(names, try await self.read(names.map { "\(verb)\t\($0)" })).map(Self.item(named:in:))
+    }
+
+    /// Reads the versions of entries, and the whole last item; see `KeyValueTier.readVersions`.
+    func versions(_ names: [String]) async throws -> [KeyValueItem] {
+        guard let last = names.last else { return [] }
+        let rows = try await self.read(["get\t\(last)"] + names.dropLast().map { "version\t\($0)" })
+        let entries = zip(names, rows.dropFirst()).map { KeyValueItem(name: $0, value: Hex.bytes(of: $1)?[...] ?? []) }
+        return entries + [try Self.item(named: last, in: rows[0])]
+    }
+
+    func archivedTags(_ hashes: [UInt64], in namespace: String) async throws -> ArchivedTags? {
+        try Self.tags(try await self.read(["tags\t\(ItemName.start(of: namespace))\t\(Self.array(of: hashes))"])[0])
     }
 
     func swap(_ swaps: [KeyValueSwap]) async throws -> [Bool] {
@@ -60,8 +69,10 @@ struct EntryTable: KeyValueStore {
         var (replies, lines, bytes): ([Bool], [String], Int) = ([], [], 0)
         for (index, swap) in swaps.enumerated() {
             let revision = String(decoding: swap.item.revision ?? [], as: UTF8.self)
+            let tags = swap.tagHashes
             lines.append(
                 "\(swap.item.name)\t\(revision)\t\(swap.timeToLive.components.seconds + 1)\t\(Hex.text(of: swap.value))"
+                    + (tags.isEmpty ? "" : "\t" + Self.array(of: tags))
             )
             bytes += 2 * swap.value.count
             guard bytes >= Self.mostBytes || index == swaps.count - 1 else { continue }
@@ -89,19 +100,36 @@ struct EntryTable: KeyValueStore {
     /// Reads a line with an item.
     static func item(_ line: String) throws -> KeyValueItem {
         let fields = line.parts(between: "\t")
-        guard fields.count == 3, let value = Hex.bytes(of: fields[2]) else { throw CacheSchema.unreadable }
-        return KeyValueItem(name: fields[0], value: value[...], revision: Array(fields[1].utf8))
+        guard fields.count >= 3, let value = Hex.bytes(of: fields[2]) else { throw CacheSchema.unreadable }
+        var item = KeyValueItem(name: fields[0], value: value[...], revision: Array(fields[1].utf8))
+        if fields.count > 3 { item.tags = try Self.tags(fields[3]) }
+        return item
     }
-}
 
-/// What the last read has told of programs that know only version 1.
-final class OlderPrograms: Sendable {
-    private let state = Atomic(true)
+    /// Reads a line that is empty if there is no item.
+    static func item(named name: String, in line: String) throws -> KeyValueItem {
+        line.isEmpty ? KeyValueItem(name: name) : try Self.item(line)
+    }
 
-    /// Whether one was seen lately, or the schema is not migrated.
-    var mayRun: Bool {
-        get { self.state.load(ordering: .relaxed) }
-        set { self.state.store(newValue, ordering: .relaxed) }
+    /// Reads a result of `cache_generations_v3`.
+    private static func tags(_ text: String) throws -> ArchivedTags? {
+        guard !text.isEmpty else { return nil }
+        let pairs = try text.parts(between: " ").chunked(by: 2).map { pair in
+            guard pair.count == 2, let first = Int64(pair[0]), let second = UInt64(pair[1]) else {
+                throw CacheSchema.unreadable
+            }
+            return (UInt64(bitPattern: first), second)
+        }
+        let (epoch, highest) = pairs[0]
+        return ArchivedTags(
+            epoch: epoch,
+            highest: highest,
+            generations: Dictionary(pairs.dropFirst(), uniquingKeysWith: max)
+        )
+    }
+
+    private static func array(of hashes: [UInt64]) -> String {
+        "{\(hashes.map { String(Int64(bitPattern: $0)) }.joined(separator: ","))}"
     }
 }
 

@@ -4,6 +4,7 @@ public import HoldfastCache
 public import HoldfastCore
 package import HoldfastKeyValue
 public import HoldfastPostgresClient
+import Synchronization
 
 /// A cache tier in an unlogged table of PostgreSQL.
 ///
@@ -16,8 +17,8 @@ public import HoldfastPostgresClient
 /// the table, which costs loads and never makes a removed or invalidated value valid again. Above
 /// `PostgresSettings.cacheSize`, the entries that were written first are evicted.
 ///
-/// A miss waits for three statements, and for more if its key was loaded in the last minute. It waits for no disk and
-/// no standby. Running cache services share the deletion of entries, in small steps:
+/// A miss takes two statements, and three if the table has a stale or invalidated entry. It waits for no disk and no
+/// standby. Running cache services share the deletion of entries, in small steps:
 ///
 /// - Expired entries go about a minute after their end, and after the timeout of a load that could still replace them.
 /// - A search for invalidated entries begins within about 10 s, and reads at most 1,000 entries a second where it finds
@@ -26,21 +27,27 @@ public import HoldfastPostgresClient
 ///   briefly. A program without `cache_size=` follows the limit that another one has named within the last hour.
 /// - A deleted value leaves a row with its key for up to two minutes, or longer with a longer `hardTimeout`. `remove`
 ///   leaves one for an hour. These rows refuse late writes, and do not count towards the limit.
-public final class PostgresCacheTier: CacheTier, CountingTier {
+public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, TagTrimmingTier, SizeLimitedTier {
     /// The connections.
     public let pool: PostgresPool
     let sweeper: EntrySweeper
-    private let olderPrograms: OlderPrograms
+    private let entryClaims: EntryClaims
+    private let table: EntryTable
     private let tier: KeyValueTier
+    private let isRunning = Atomic(false)
 
     /// `postgres`.
     public var name: String { "postgres" }
-    /// Counts its keys for operators, and keeps the locks of loads in place of a lock store in PostgreSQL.
+    /// Counts its keys for operators.
     public var traits: TierTraits {
-        var traits = TierTraits(counting: self)
-        traits.replacedLockStore = ("postgres", { [programs = self.olderPrograms] in programs.mayRun })
+        var traits = TierTraits(server: self) { server in
+            server.counter = self
+            server.trimmer = self
+        }
+        traits.readsVersions = true
         return traits
     }
+    package var claims: (any ClaimStore)? { self.pool.hasCacheVersion3 ? self.entryClaims : nil }
     /// The schema.
     public var keyspace: String { "postgres/\(self.pool.settings.schema)" }
     /// The timeout of a round trip.
@@ -57,7 +64,8 @@ public final class PostgresCacheTier: CacheTier, CountingTier {
         let table = EntryTable(in: pool)
         (self.pool, self.tier) = (pool, KeyValueTier(table, clock: clock, keepsTombstones: true))
         pool.serve(CacheSchema.script)
-        self.olderPrograms = table.olderPrograms
+        self.table = table
+        self.entryClaims = EntryClaims(of: table, in: pool)
         self.sweeper = EntrySweeper(of: self.tier, table: table, in: pool)
     }
 
@@ -73,18 +81,42 @@ public final class PostgresCacheTier: CacheTier, CountingTier {
         try CacheSchema.script.statement(for: schema)
     }
 
-    /// Deletes entries that are expired, invalidated or over the limit of size, until the task is cancelled.
+    /// Deletes entries that are expired, invalidated or over the limit of size, and wakes waiting loads, until the task
+    /// is cancelled.
     ///
     /// - Throws: `CacheError` with code `tierRefused` if the server refuses this client at the start, or the role
     ///   lacks a right for this. A server that cannot be reached is no error.
     public func run() async throws {
         try await self.tier.check()
-        try await self.sweeper.run()
+        // Of several calls, one does the work.
+        while self.isRunning.exchange(true, ordering: .acquiring) {
+            guard (try? await Task.sleep(for: .seconds(5))) != nil else { return }
+        }
+        defer { self.isRunning.store(false, ordering: .releasing) }
+        try await withThrowingDiscardingTaskGroup { group in
+            group.addTask { await self.entryClaims.signals.run() }
+            try await self.sweeper.run()
+        }
     }
 
-    /// Reads entries and generations in one round trip, or two after an invalidation.
+    /// Reads entries and generations, also those of their tags, in one round trip.
     public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
         try await self.tier.read(keys, in: namespace)
+    }
+
+    /// Reads as ``read(_:in:)`` does; the read of a load also claims the keys that have no entry.
+    public func read(_ keys: [String], in namespace: String, for purpose: TierReadPurpose) async throws -> TierReading {
+        if purpose == .versions {
+            // Before the migration nothing is confirmed, and each entry is read when it is used.
+            guard self.pool.hasCacheVersion3 else {
+                return TierReading(entries: keys.map { _ in .absent }, marks: TierMarks())
+            }
+            return try await self.tier.readVersions(keys, in: namespace, by: self.table.versions)
+        }
+        guard let claimant = purpose.claimant else { return try await self.read(keys, in: namespace) }
+        return try await self.tier.read(keys, in: namespace) {
+            try await self.entryClaims.get($0, claiming: keys, for: claimant)
+        }
     }
 
     /// Writes entries, after reading them unless a load has just done so.
@@ -108,6 +140,19 @@ public final class PostgresCacheTier: CacheTier, CountingTier {
         try await self.tier.marks(of: tags, in: namespace)
     }
 
+    package func trimTags(in namespace: String, olderThan age: Duration, keepingAtMost count: Int) async throws
+        -> Duration?
+    {
+        guard self.pool.hasCacheVersion3 else { return nil }
+        let call = "cache_trim_v3($1, interval '1 ms' * \(age.millisecondsRoundedUp)::float8, \(count)::bigint)"
+        let rows = try await self.pool.reporting {
+            try await self.pool.call(call, binding: [ItemName.start(of: namespace)])
+        }
+        return rows.first.flatMap { Int64($0) }.map { .milliseconds($0) }
+    }
+
+    package func enforceSizeLimit() async throws { try await self.sweeper.enforceLimit() }
+
     /// Lists keys, for operators.
     public func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage {
         try await self.tier.keys(in: namespace, prefix: prefix, after: cursor)
@@ -116,6 +161,10 @@ public final class PostgresCacheTier: CacheTier, CountingTier {
     package func countKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage {
         var (page, others) = try await EntryInventory(pool: self.pool).count(namespace, after: cursor)
         for (name, counts) in try await self.tier.count(others) { page.counts[name, default: KeyCounts()].add(counts) }
+        guard cursor == nil, self.pool.hasCacheVersion3 else { return page }
+        for (name, count) in try await EntryInventory(pool: self.pool).countTags(namespace) {
+            page.counts[name, default: KeyCounts()].marks += count
+        }
         return page
     }
 

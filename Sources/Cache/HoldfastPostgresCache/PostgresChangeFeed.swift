@@ -7,21 +7,25 @@ import Synchronization
 /// Reports the commits of any program to tables of PostgreSQL, through triggers.
 ///
 /// ```swift
-/// let feed = PostgresChangeFeed(postgres, watching: ["product"])
-/// group.addTask { await ChangeFeedInvalidator(feed, invalidating: [products]).run() }
+/// try holdfast.follow(PostgresChangeFeed(postgres, watching: ["product"]), invalidating: [products])
 /// ```
 ///
 /// A change names the table without its schema. It names the rows if the primary key is one column of an integer type,
 /// `text`, `varchar` or `uuid`, and a statement has changed at most 64 of them, or 32 with UUIDs, which are reported in
-/// both upper and lower case. A trigger only inserts a row, for which the feed polls every 50 ms, also behind a pooler.
+/// both upper and lower case. A trigger inserts one row, for which the feed polls every 50 ms, also behind a pooler.
+///
+/// To name rows, PostgreSQL keeps a copy of all that a statement changes, beyond `work_mem` in temporary files. After
+/// `SELECT holdfast.watch_whole_table('NAME')` it keeps none, and each change concerns the whole table.
 ///
 /// ### Tables
 ///
 /// - The feed checks its tables every 5 s. If one lost its triggers or its partitions changed, its entries are
 ///   invalidated.
-/// - To add triggers, the feed waits 200 ms for open transactions on the table, which delays its writers. While it
-///   cannot add them, or a table is missing, each check ends in an interruption. The other tables are still followed.
-/// - `TRUNCATE`, and more than 64 rows of a table or 2,000 statements between two reads, are changes of whole tables.
+/// - Triggers are added in steps of 100 ms, each of which waits 200 ms for open transactions. That delays writers.
+/// - A missing table is looked for five times a second, and one that was created anew is noticed within a second.
+/// - A table that lacks triggers for 5 s is reported as a failure, and each check invalidates its entries. The other
+///   tables are still followed.
+/// - `TRUNCATE`, and more than about 1,000 rows or 2,000 statements between two reads, are changes of whole tables.
 /// - A partition is named by its root. With `INHERITS`, a change concerns all tables that can share rows.
 /// - Without `watching:`, call `holdfast.watch_table` again after you add a partition or create a table anew.
 ///   `holdfast.unwatch_table` removes the triggers.
@@ -67,6 +71,7 @@ public struct PostgresChangeFeed: ChangeFeed, ResumableChangeFeed {
         let position = Mutex(try await log.read(after: nil).position)
         return AsyncThrowingStream {
             while (try? await Task.sleep(for: log.pollInterval)) != nil {
+                if let failure = try await log.watchTables() { throw failure }
                 let batch = try await log.read(after: position.withLock { $0 })
                 position.withLock { $0 = batch.position }
                 if !batch.changes.isEmpty { return batch.changes }

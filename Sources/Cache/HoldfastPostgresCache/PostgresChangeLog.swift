@@ -7,34 +7,50 @@ import Synchronization
 
 /// Reads what the triggers have inserted, and keeps the triggers on the watched tables.
 final class PostgresChangeLog: ChangeLog {
-    private static let watchInterval: Duration = .seconds(5)
+    /// How often tables are looked up while none is missing.
+    private static let lookupInterval: Duration = .seconds(1)
 
     let pollInterval: Duration = .milliseconds(50)
     private let pool: PostgresPool
-    private let tables: [String]
-    /// For each table a digest of its partitions, a tab and its name.
-    private let layouts = Mutex((known: Set<String>(), time: ContinuousClock.now))
+    private let tables: [WatchedTable]
+    private let nextLookup = Mutex(ContinuousClock.now)
 
     /// Adds missing triggers.
     init(of tables: [String], in pool: PostgresPool) async throws {
         guard !tables.contains(where: { $0.utf8.contains(0) }) else {
             throw CacheError(.invalidArgument, "the name of a table contains NUL")
         }
-        (self.pool, self.tables) = (pool, tables)
+        self.pool = pool
+        self.tables = tables.map { WatchedTable($0, in: pool) }
         // A feed has no log, and can be the only user of its pool.
         pool.serve(CacheSchema.script) { StandardErrorLog.shared.log($0, at: .warning) }
-        // One table must not keep the others from being followed, so only the next look reports its failure.
-        try await self.watch(skippingFailures: true)
+        _ = try await self.watchTables()
+    }
+
+    func watchTables() async throws -> CacheError? {
+        let identities = await self.identitiesIfDue()
+        for (index, table) in self.tables.enumerated() { try await table.checkIfDue(identity: identities?[index]) }
+        return self.tables.compactMap(\.failure).first
+    }
+
+    /// Returns the OID of each table, by which a new one is noticed; the checks of the tables report any error.
+    private func identitiesIfDue() async -> [String]? {
+        guard !self.tables.isEmpty, self.tables.contains(where: \.isMissing) || self.nextLookup.withLock({ $0 <= .now })
+        else { return nil }
+        self.nextLookup.withLock { $0 = .now + Self.lookupInterval }
+        let query = """
+            SELECT pg_catalog.concat(pg_catalog.to_regclass(name)::pg_catalog.oid)
+            FROM pg_catalog.unnest(ARRAY[\(self.tables.map(\.name.sqlLiteral).joined(separator: ", "))]) AS name
+            """
+        let rows = try? await self.pool.run(PostgresStatement(query, usesPathOfRole: true), priority: .cache)
+        return rows?.count == self.tables.count ? rows : nil
     }
 
     func read(after position: FeedPosition?) async throws -> FeedBatch {
-        if self.layouts.withLock({ $0.time + Self.watchInterval <= .now }) {
-            try await self.watch(skippingFailures: false)
-        }
-        let layouts = self.layouts.withLock { $0.known }
+        let layouts = Set(self.tables.map(\.layout))
         let page = try await MessagePage(of: "changes", after: position?.cursor, in: self.pool)
         // A copy of a database has the same epoch.
-        let source = ["\(self.pool)", "\(page.epoch)"] + self.tables.sorted()
+        let source = ["\(self.pool)", "\(page.epoch)"] + self.tables.map(\.name).sorted()
         var batch = FeedBatch(
             upTo: FeedPosition(source: source.joined(separator: "\n"), cursor: page.cursor, layouts: layouts)
         )
@@ -52,38 +68,6 @@ final class PostgresChangeLog: ChangeLog {
         for message in messages { batch.changes.insert(message: message) }
         return batch
     }
-
-    private func watch(skippingFailures: Bool) async throws {
-        var layouts: Set<String> = []
-        try await self.pool.reporting {
-            for table in self.tables {
-                do throws(PostgresFailure) {
-                    let call = "cache_watch_v1(\(table.sqlLiteral)::pg_catalog.regclass)"
-                    let rows = try await self.pool.call(of: CacheSchema.script, priority: .cache) { _ in
-                        PostgresStatement(call, usesPathOfRole: true)
-                    }
-                    layouts.formUnion(rows)
-                } catch {
-                    guard skippingFailures, !error.endsSession else { throw error }
-                    // No earlier position has this layout, because nothing is known of a table without triggers.
-                    let name = await self.tagName(of: table)
-                    layouts.insert("\(UInt64.random(in: 0 ... .max))" + (name.map { "\t" + $0 } ?? ""))
-                }
-            }
-        }
-        self.layouts.withLock { $0 = (layouts, .now) }
-    }
-
-    /// Returns the name that tags have for a table, which may be missing; `nil` if the server cannot tell.
-    private func tagName(of table: String) async -> String? {
-        let query = """
-            SELECT coalesce((
-                SELECT relname::pg_catalog.text FROM pg_catalog.pg_class
-                WHERE oid OPERATOR(pg_catalog.=) pg_catalog.pg_partition_root(pg_catalog.to_regclass(\(table.sqlLiteral)))
-            ), parts[pg_catalog.cardinality(parts)]) FROM pg_catalog.parse_ident(\(table.sqlLiteral)) AS parts
-            """
-        return try? await self.pool.run(PostgresStatement(query, usesPathOfRole: true), priority: .cache).first
-    }
 }
 
 extension TableChanges {
@@ -98,7 +82,6 @@ extension TableChanges {
         let fields = message.split(separator: 0, omittingEmptySubsequences: false).map {
             String(decoding: $0, as: UTF8.self)
         }
-        if fields.count == 1 { self.insert(table: fields[0]) }
-        for row in fields.dropFirst() { self.insert(row: row, of: fields[0]) }
+        self.formUnion(TableChanges(table: fields[0], rows: fields.count == 1 ? nil : Set(fields.dropFirst())))
     }
 }

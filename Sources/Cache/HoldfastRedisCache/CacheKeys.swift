@@ -17,6 +17,8 @@ struct CacheKeys: Sendable {
     var generations: String { self.shared("m") }
     /// The key of the index of the tags.
     var index: String { self.shared("g") }
+    /// The key of the invalidated tags, sorted by their generations.
+    var invalidatedTags: String { self.shared("q") }
     private let prefix: String
     /// The namespace with its escapes.
     private let namespace: String
@@ -50,6 +52,9 @@ struct CacheKeys: Sendable {
     func tag(_ tag: String) -> [String] {
         [self.shared("t:" + tag), "\(self.index):\(Hex.text(of: FNV1a.hash(tag.utf8)).suffix(2))"]
     }
+
+    /// Returns whether a key has the generation of a tag.
+    func isTag(_ key: String) -> Bool { key.utf8.starts(with: self.shared("t:").utf8) }
 
     /// The slot of all generations, on a cluster.
     var slot: RedisSlot { RedisSlot(of: self.generations) }

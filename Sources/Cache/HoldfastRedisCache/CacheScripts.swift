@@ -38,6 +38,7 @@ package enum CacheScripts {
     )
     static let epoch = RedisScript(common + generations + text(PackageResources.epoch_lua), keys: 2, arguments: 2)
     static let tags = RedisScript(common + generations + text(PackageResources.tags_lua), keys: 4, arguments: 1)
+    static let trim = RedisScript(common + generations + text(PackageResources.trim_lua), keys: 5, arguments: 2)
     static let append = RedisScript(text(PackageResources.append_lua), keys: 1, arguments: 7)
 
     private static func text(_ file: [UInt8]) -> String { String(decoding: file, as: UTF8.self) }

@@ -125,9 +125,11 @@ struct GenerationRecord: Sendable {
         return record
     }
 
-    /// Parses the current generation at the start of the value, or the generation of a tag; `nil` for other bytes.
+    /// Parses the current generation at the start of the value, the lowest one of an index, or that of a tag.
     static func generation(atStartOf bytes: [UInt8]) -> UInt64? {
-        bytes.count == 16 ? CacheRecord.decimal(bytes[...]) : self.parse(Array(bytes.prefix(Self.head)))?.marks.current
+        if bytes.count >= Self.head, bytes.starts(with: "HFC1G ".utf8) { return CacheRecord.decimal(bytes[6..<22]) }
+        return bytes.count == 16
+            ? CacheRecord.decimal(bytes[...]) : self.parse(Array(bytes.prefix(Self.head)))?.marks.current
     }
 
     /// Parses the generation of a tag; a damaged one makes all entries with the tag invalid.

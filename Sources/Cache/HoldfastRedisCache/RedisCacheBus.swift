@@ -38,13 +38,16 @@ public final class RedisCacheBus: CacheBus {
     /// If the server cannot be reached, the bus keeps trying. If the server refuses the connection, it throws.
     ///
     /// - Throws: `CacheError` with code `tierRefused`, for example for a wrong password or a user without permission to
-    ///   subscribe.
+    ///   subscribe; with code `tierUnavailable` while a full server refuses the subscription.
     public func run() async throws {
         while !Task.isCancelled {
             self.listen()
-            switch self.status {
+            switch self.subscription?.finalStatus {
             case .listening: break
             case .forbidden:
+                if let outage = self.subscription?.passingRefusal {
+                    throw CacheError(.tierUnavailable, outage.message, underlying: outage)
+                }
                 throw CacheError(
                     .tierRefused,
                     """
@@ -65,10 +68,10 @@ public final class RedisCacheBus: CacheBus {
         }
     }
 
-    private var status: Subscription.Status? {
+    private var subscription: Subscription? {
         switch self.connection.access.servers {
-        case .one(let master): master.subscription.finalStatus
-        case .cluster(let cluster): cluster.listener?.subscription.finalStatus
+        case .one(let master): master.subscription
+        case .cluster(let cluster): cluster.listener?.subscription
         }
     }
 

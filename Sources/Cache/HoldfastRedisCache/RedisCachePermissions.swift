@@ -8,10 +8,10 @@ public enum RedisCachePermissions {
     /// server counts as one that evicts keys, and what it loses in a failover or a restart is noticed less often.
     /// Without `del`, a server without free memory refuses removals and
     /// invalidations. `scan` lists keys, `select` chooses a database other than 0, and `client|setname` names the
-    /// connection for operators. `wait` is for `replicas=`.
+    /// connection for operators. `wait` is for `replicas=`. Without the last five, invalidated tags stay for 31 days.
     static let commands = [
         "eval", "evalsha", "time", "get", "getrange", "set", "del", "pttl", "scan", "publish", "subscribe", "ping",
-        "client|setname", "info", "role", "select", "wait",
+        "client|setname", "info", "role", "select", "wait", "zadd", "zcard", "zrange", "zrem", "pexpire",
     ]
 
     /// The additional commands of a ``RedisStreamBus``, as rules for `ACL SETUSER`.

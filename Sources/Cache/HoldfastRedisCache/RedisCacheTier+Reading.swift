@@ -87,10 +87,11 @@ extension RedisCacheTier {
     private func fetch(_ keys: [String], names: CacheKeys, for purpose: TierReadPurpose) async throws(LockError)
         -> Found
     {
+        let end = CacheRecord.longestHead + (purpose == .versions ? Envelope.generationEnd - 1 : Self.maximumPayload)
         guard case .one(let master) = self.connection.access.servers else {
-            return try await self.fetchFromCluster(keys, names: names)
+            return try await self.fetchFromCluster(keys, upTo: end, names: names)
         }
-        let commands = [["GET", names.generations]] + keys.map { Self.get($0) } + [["TIME"]]
+        let commands = [["GET", names.generations]] + keys.map { Self.get($0, upTo: end) } + [["TIME"]]
         let replies = try await self.client.read(on: master, commands, isConfirmed: purpose == .confirmation)
         guard replies.count == keys.count + 2 else { throw CacheFailure.unreadable }
         let time = try Self.time(replies[keys.count + 1])
@@ -104,7 +105,7 @@ extension RedisCacheTier {
         case entry(String)
     }
 
-    private func fetchFromCluster(_ keys: [String], names: CacheKeys) async throws(LockError) -> Found {
+    private func fetchFromCluster(_ keys: [String], upTo end: Int, names: CacheKeys) async throws(LockError) -> Found {
         let namespace = Array(names.generations.utf8)
         let before = self.seen.withLock { $0[namespace]?.generation }
         // Use one clock for all ages, that of the node with the generations. The clocks of a cluster agree within about
@@ -114,13 +115,13 @@ extension RedisCacheTier {
             switch question {
             case .time: try await self.client.run(["TIME"], on: .slot(names.slot))
             case .generations: try await self.readGenerations(at: names.generations)
-            case .entry(let key): try await self.get(key)
+            case .entry(let key): try await self.get(key, upTo: end)
             }
         }
         let time = try Self.time(replies[0])
         let record = try Self.generationRecord(replies[1])
         if before == record.marks.current { return Found(record: record, values: replies.dropFirst(2), time: time) }
-        let again = try await self.client.atOnce(keys) { key throws(LockError) in try await self.get(key) }
+        let again = try await self.client.atOnce(keys) { key throws(LockError) in try await self.get(key, upTo: end) }
         return Found(record: record, values: again[...], time: time)
     }
 
@@ -136,9 +137,11 @@ extension RedisCacheTier {
         ["GETRANGE", key, "0", String(end)]
     }
 
-    private func get(_ key: String) async throws(LockError) -> RedisReply {
+    private func get(_ key: String, upTo end: Int = maximumPayload + CacheRecord.longestHead) async throws(LockError)
+        -> RedisReply
+    {
         do throws(LockError) {
-            return try await self.client.run(Self.get(key), on: .slot(RedisSlot(of: key)))
+            return try await self.client.run(Self.get(key, upTo: end), on: .slot(RedisSlot(of: key)))
         } catch {
             guard (error.underlying as? RedisErrorLine)?.kind == "WRONGTYPE" else { throw error }
             return .null

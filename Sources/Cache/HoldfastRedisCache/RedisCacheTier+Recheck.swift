@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Holdfast
 package import HoldfastCache
+import HoldfastCore
 import HoldfastRedisClient
 
 /// The second read of a load, in the pipeline of the request for its lock.
@@ -10,9 +10,7 @@ extension RedisCacheTier: RecheckingTier {
         let seen: UInt64
         let command: FollowingCommand
 
-        func accompany(_ acquire: () async throws -> Lease?) async throws -> Lease? {
-            try await FollowingCommand.$afterLock.withValue(self.command) { try await acquire() }
-        }
+        var companion: RequestCompanion { RequestCompanion(self.command) }
 
         /// Any other reply, such as an error or a new entry, is left to a whole read.
         var version: UInt64? {

@@ -47,6 +47,8 @@ import Synchronization
 /// - After a start from an append-only file, entries stay unless the key of one of the last 32 changes is older, or is
 ///   missing although this process wrote it. Without `INFO`, only an older key shows a loss or a snapshot.
 /// - A new process recognises a snapshot too, unless the server has since turned on `appendonly` or been replaced.
+/// - After `CONFIG RESETSTAT`, a promoted replica looks like a snapshot. Its entries stay if a cache has used it between
+///   the promotion and the reset, and it has kept its scripts.
 /// - Of several shards, only the affected one is loaded again, unless it records the invalidations.
 /// - Values that cannot be loaded again, such as sessions, stay as the server has them.
 /// - Other processes can read the old value until one that knows of the loss reaches the new master. With a bus on
@@ -111,10 +113,13 @@ public final class RedisCacheTier: CacheTier {
 
     /// Counts and measures its keys for operators, and reads replicas if it is configured to.
     public var traits: TierTraits {
-        var traits = TierTraits(server: self) { ($0.counter, $0.gauge) = (self, self) }
+        var traits = TierTraits(server: self) { server in
+            server.counter = self
+            server.gauge = self
+            server.trimmer = self
+        }
+        traits.readsVersions = true
         traits.replicas = self.connection.configuration.readsFromReplicas ? self : nil
-        traits.rechecks = self.connection.configuration.cluster == nil ? self : nil
-        traits.decidesOnLoadLocksLate = true
         return traits
     }
 
@@ -283,7 +288,8 @@ public final class RedisCacheTier: CacheTier {
             key: key,
             namespace: namespace,
             keptFor: write.timeToLive,
-            isExpendable: write.purpose == .expendable
+            isExpendable: write.purpose == .expendable,
+            follower: write.companion?.command as? FollowingCommand
         )
         let outcome = try await id.send { [minimum] guarded throws(LockError) in
             try await self.send(step) { encoder, isKnown, window in
@@ -368,18 +374,18 @@ public final class RedisCacheTier: CacheTier {
         try CacheLimits.check(scope, in: namespace)
         let names = self.keys(namespace)
         let ttl = Self.milliseconds(keepFor)
-        let (tagKeys, word, prefix): ([String], String, String) =
+        let (tagKeys, word, text): ([String], String, String) =
             switch scope {
             case .all: ([], "all", "")
             case .prefix(let prefix): ([], "prefix", prefix)
-            case .tag(let tag): (names.tag(tag), "tag", "")
+            case .tag(let tag): (names.tag(tag) + [names.invalidatedTags], "tag", tag)
             }
         let keys = [names.generations, names.index] + tagKeys
         let step = Step(key: tagKeys.first ?? names.generations, namespace: namespace, keptFor: keepFor)
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             let answer = try await self.send(step) { encoder, isKnown, window in
                 CacheScripts.invalidate.begin(&encoder, keys: keys.count, arguments: 5, isKnown: isKnown)
-                for part in keys + [word, String(ttl), prefix] { encoder.part(part) }
+                for part in keys + [word, String(ttl), text] { encoder.part(part) }
                 window.encode(&encoder)
             }
             guard let generation = answer.reply.version else { throw CacheFailure.unreadable }
@@ -399,6 +405,7 @@ public final class RedisCacheTier: CacheTier {
         let keptFor: Duration
         /// Whether its loss would only cost a load.
         var isExpendable = false
+        var follower: FollowingCommand?
         let start = ContinuousClock.now
     }
 
@@ -409,11 +416,10 @@ public final class RedisCacheTier: CacheTier {
         // A call that fails may have taken effect too.
         defer { self.changes.note(step.key) }
         let slot = RedisSlot(of: step.key)
-        let follower = step.namespace == TierLockStore.namespace ? FollowingCommand.afterLock : nil
         return try await self.client.sendExpiring(
             to: .slot(slot),
             awaitsReplicas: !step.isExpendable,
-            followedBy: follower,
+            followedBy: step.follower,
             encode
         )
     }

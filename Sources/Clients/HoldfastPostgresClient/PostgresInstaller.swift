@@ -159,6 +159,9 @@ extension PostgresPool {
         return try await self.installer.look(for: script, in: self, installs: installs)
     }
 
+    /// Returns what the last call has found of a part.
+    package func lastInstallation(of script: PostgresScript) -> PostgresInstallation? { self.installer.last(script) }
+
     /// Notes that the pool serves a part, and sets who gets the warnings of its defects.
     package func serve(_ script: PostgresScript, onWarning: WarningSource.Handler? = nil) {
         self.installer.onWarning(of: script, call: onWarning)
@@ -166,16 +169,17 @@ extension PostgresPool {
 
     /// Compares a part with what this version expects, and changes nothing.
     ///
-    /// - Returns: Nothing if the part is missing, or if its tables are not migrated.
+    /// - Returns: Nothing if the part is missing, or if it has logged tables that are not migrated.
     package func diagnose(_ script: PostgresScript) async -> [Finding] {
         let name = "SQL of \(script.subject)s"
         let installation: PostgresInstallation?
         do { installation = try await self.installer.read(script, in: self) } catch {
             return [Finding(name: name, value: "not checked", severity: .warning, advice: self.message(for: error))]
         }
-        guard let found = installation, found.hasAllSteps else { return [] }
+        guard let found = installation, found.hasAllSteps || !script.hasLoggedTables else { return [] }
         guard !found.isCurrent else { return [Finding(name: name, value: "as this version expects")] }
-        let isGrave = found.defects.contains(where: \.isGrave)
+        // The functions of an earlier version differ without being wrong.
+        let isGrave = found.hasAllSteps ? found.defects.contains(where: \.isGrave) : found.hasUnsafeFunction
         let advice =
             (isGrave ? "The guarantees do not hold. " : "")
             + "Run the output of `holdfast sql --schema \(self.settings.schema)` as the owner; programs can keep running."

@@ -32,7 +32,7 @@ public final class MemoryCacheTier: CacheTier {
 
     /// The name of the tier in messages.
     public let name: String
-    private let tier: MemoryTier
+    package let tier: MemoryTier
     private let gate: FaultGate
     private let calls = Mutex(Counts())
 

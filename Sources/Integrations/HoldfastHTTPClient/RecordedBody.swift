@@ -31,7 +31,8 @@ final class RecordedBody: AsyncSequence, Sendable {
                 throw error
             }
             guard let chunk else {
-                if let copy = self.copy { await self.end(with: .body(copy)) }
+                // A stream can end early, and without an error, when its reader is cancelled.
+                if let copy = self.copy { await self.end(with: Task.isCancelled ? .incomplete : .body(copy)) }
                 return nil
             }
             self.copy?.writeImmutableBuffer(chunk)

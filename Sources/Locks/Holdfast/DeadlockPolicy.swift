@@ -13,8 +13,9 @@ public enum DeadlockPolicy: Sendable, Hashable {
     /// Only a request whose owner holds a lock that another request of the cycle waits for can be chosen. Of these, the
     /// one with the lowest priority is chosen, and among equal priorities the one that has waited for the shortest
     /// time. Waiting times can differ between readings, for example in a cluster, with a quorum or with several stores.
-    /// If no request has given up by the third check, the choice ignores waiting times, so that all processes choose
-    /// the same request. A deadlock is confirmed by a second reading before a request fails.
+    /// If that request has not given up 2 s after its next check was due, the choice ignores waiting times, so that all
+    /// processes choose the same request. One that stalls for longer in the middle of its check can then fail too. A
+    /// deadlock is confirmed by a second reading before a request fails.
     case detect(after: Duration)
     /// Reports a deadlock to the service's observer. The requests continue to wait.
     case report(after: Duration)

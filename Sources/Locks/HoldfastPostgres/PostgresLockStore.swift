@@ -52,7 +52,7 @@ public final class PostgresLockStore: LockStore {
         modes: Set(LockMode.Kind.allCases),
         converts: true,
         showsWaits: true
-    ).withTimesAsTokens
+    ).withTimesAsTokens.committingEachGrant
     /// The connections.
     public let pool: PostgresPool
 

@@ -5,7 +5,8 @@ import Synchronization
 
 /// `make chaos`: runs workers against each store while faults happen, and prints what the checkers find.
 ///
-/// The arguments are those of ``Settings``. With `worker ORDER`, the program is one of the workers. The exit code is 0
+/// The arguments are those of ``Settings``. With `worker ORDER`, the program is one of the workers, and with
+/// `soak SERVICE HOLDFAST` before the settings it is ``Soak``. The exit code is 0
 /// without violations, 1 with violations, and 2 if a run could not be made.
 @main
 enum Chaos {
@@ -19,24 +20,35 @@ enum Chaos {
                 try await Worker(JSONDecoder().decode(Order.self, from: Data(arguments[1].utf8))).run()
                 return
             }
-            let settings = try Settings(arguments)
-            let table = try await self.untilInterrupted { try await self.run(settings) }
+            let table = try await self.untilInterrupted {
+                guard arguments.count >= 3, arguments[0] == "soak" else {
+                    return try await self.run(Settings(arguments, of: .chaos))
+                }
+                let programs = Soak.Programs(service: arguments[1], holdfast: arguments[2])
+                return try await Soak.run(Settings(Array(arguments.dropFirst(3)), of: .soak), programs: programs)
+            }
             print(table.markdown)
-            if let page = settings.page { try table.write(into: page) }
-            exit(table.rows.allSatisfy { $0.violations == 0 } ? 0 : 1)
+            if let page = table.settings.page { try table.write(into: page) }
+            exit(table.hasViolations ? 1 : 0)
         } catch {
-            note("chaos: \(error)")
+            note("\(arguments.first == "soak" ? "soak" : "chaos"): \(error)")
             exit(2)
         }
     }
 
     private static func run(_ settings: Settings) async throws -> Table {
-        var table = Table(settings: settings)
+        var rows: [StoreRun.Row] = []
         for store in settings.stores {
             note("\(store.rawValue): about \(settings.duration) s with seed \(settings.seed)")
-            table.rows.append(try await StoreRun(store, settings: settings).result())
+            rows.append(try await StoreRun(store, settings: settings).result())
         }
-        return table
+        let hasViolations = rows.contains { $0.violations > 0 }
+        return Table(
+            titles: StoreRun.Row.titles,
+            rows: rows.map(\.cells),
+            hasViolations: hasViolations,
+            settings: settings
+        )
     }
 
     /// Cancels the work at Ctrl-C, so that it stops its processes and removes its directories.

@@ -26,7 +26,7 @@ enum StoreKind: String, Sendable, CaseIterable {
         case .majority: try await MajorityDeployment()
         case .sentinel: try await SentinelDeployment()
         case .cluster: try await ClusterDeployment()
-        case .postgres, .pgbouncer: try await PostgresDeployment(isPooled: self == .pgbouncer)
+        case .postgres, .pgbouncer: try await PostgresDeployment.beforeMigration(isPooled: self == .pgbouncer)
         case .zookeeper: try await ZooKeeperDeployment()
         case .own: OwnDeployment()
         }

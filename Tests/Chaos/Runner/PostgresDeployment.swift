@@ -10,19 +10,25 @@ final class PostgresDeployment: Deployment {
     let ports: [UInt16]
     private var primary: PostgresServer
     private var standby: PostgresServer
+    /// Whether the former primary has yet to become the standby; clients do not wait for that.
+    private var lacksStandby = false
     private let poolers: [TestServer]
 
-    init(isPooled: Bool) async throws {
+    init(isPooled: Bool, settings: [String]) async throws {
         self.title = isPooled ? "PostgreSQL behind PgBouncer" : "PostgreSQL with a standby"
-        // The store must not rely on this default.
-        let settings = ["synchronous_commit=off"]
         self.primary = try await PostgresServer(settings: settings)
-        // The workers may not migrate yet.
-        try await self.primary.installVersion1(withJobs: true)
-        try await self.primary.execute("REVOKE CREATE ON SCHEMA holdfast FROM app")
         self.standby = try await PostgresServer(settings: settings, following: self.primary)
         self.poolers = isPooled ? [try await self.primary.pooler(), try await self.standby.pooler()] : []
         self.ports = isPooled ? self.poolers.map(\.port) : [self.primary.port, self.standby.port]
+    }
+
+    /// Starts servers with version 1 of the tables, which the workers may not migrate yet.
+    static func beforeMigration(isPooled: Bool) async throws -> PostgresDeployment {
+        // The store must not rely on this default.
+        let deployment = try await PostgresDeployment(isPooled: isPooled, settings: ["synchronous_commit=off"])
+        try await deployment.primary.installVersion1(withJobs: true)
+        try await deployment.primary.execute("REVOKE CREATE ON SCHEMA holdfast FROM app")
+        return deployment
     }
 
     var logs: [String] {
@@ -75,11 +81,23 @@ final class PostgresDeployment: Deployment {
                 try await Task.sleep(for: duration / 4)
                 self.primary.process.kill()
                 try await self.standby.process.start()
-                try await self.standby.promote()
-                swap(&self.primary, &self.standby)
-                try await self.standby.start(following: self.primary)
+                try await self.promoteStandby()
             },
         ]
+    }
+
+    /// A failover that loses no commit.
+    var switchover: ServerFault {
+        ServerFault(name: "the primary shuts down, and the standby takes over") { _, _ in
+            try await self.primary.shutDown()
+            try await self.promoteStandby()
+        }
+    }
+
+    private func promoteStandby() async throws {
+        try await self.standby.promote()
+        swap(&self.primary, &self.standby)
+        self.lacksStandby = true
     }
 
     private func endSessions() async throws {
@@ -90,6 +108,8 @@ final class PostgresDeployment: Deployment {
     func tier(through ports: [UInt16]) -> String? { self.url(through: ports) }
 
     func settle() async throws -> Set<UInt16> {
+        if self.lacksStandby { try await self.standby.start(following: self.primary) }
+        self.lacksStandby = false
         try await self.require("the standby follows the primary") {
             try await self.primary.execute("SELECT state FROM pg_stat_replication") == ["streaming"]
         }

@@ -10,7 +10,7 @@ extension RedisServer: Server {
     fileprivate var isMaster: Bool { (try? self.execute("ROLE"))?.hasPrefix("master") ?? false }
 
     /// Whether it is a replica that has the data of its master.
-    fileprivate var isLinked: Bool { (try? self.execute("INFO", "replication"))?.contains("link_status:up") ?? false }
+    var isLinked: Bool { (try? self.execute("INFO", "replication"))?.contains("link_status:up") ?? false }
 
     func startAgain() async throws { try await self.start() }
 

@@ -2,25 +2,33 @@
 
 import Foundation
 
-/// What to run: the arguments `NAME=VALUE`, which are the variables of `make chaos`.
+/// What to run: the arguments `NAME=VALUE`, which are the variables of `make chaos` and `make soak`.
 struct Settings: Sendable {
+    /// The goal of `make`.
+    enum Goal: Sendable { case chaos, soak }
+
     /// The variable with the URL of the user's own server, which is no argument because `ps` shows those.
     static let storeVariable = "HOLDFAST_CHAOS_STORE"
     /// The value of ``storeVariable``.
     static let ownStore = ProcessInfo.processInfo.environment[storeVariable].flatMap { $0.isEmpty ? nil : $0 }
 
+    let goal: Goal
     /// `SEED`, which decides the faults and the choices of the workers, but not how processes are scheduled.
     private(set) var seed = UInt64.random(in: 1...999_999)
     /// `DURATION`, the seconds for each store.
-    private(set) var duration = 100
+    private(set) var duration: Int
     /// `ONLY`.
-    private(set) var stores = StoreKind.withFaults
+    private(set) var stores: [StoreKind]
     /// `WORK`.
     private(set) var workloads = Workload.allCases
     /// `PAGE`, the page to write the table into.
     private(set) var page: String?
 
-    init(_ arguments: [String]) throws {
+    init(_ arguments: [String], of goal: Goal) throws {
+        let allStores = goal == .chaos ? StoreKind.withFaults : [.postgres, .redis]
+        self.goal = goal
+        self.duration = goal == .chaos ? 100 : 240
+        self.stores = allStores
         for argument in arguments {
             let name = argument.prefix { $0 != "=" }
             let value = String(argument.dropFirst(name.count + 1))
@@ -28,13 +36,13 @@ struct Settings: Sendable {
             case "SEED": self.seed = try Self.number(value, in: 0 ... .max, for: name) ?? self.seed
             case "DURATION": self.duration = try Self.number(value, in: 30...3600, for: name) ?? self.duration
             case "ONLY": self.stores = try Self.choice(value, among: self.stores, for: name)
-            case "WORK": self.workloads = try Self.choice(value, among: self.workloads, for: name)
+            case "WORK" where goal == .chaos: self.workloads = try Self.choice(value, among: self.workloads, for: name)
             case "PAGE": self.page = value.isEmpty ? nil : value
-            default: throw Failure("the arguments are SEED=, DURATION=, ONLY=, WORK= and PAGE=")
+            default: throw Failure("the arguments are SEED=, DURATION=, ONLY=, PAGE= and, for chaos, WORK=")
             }
         }
-        if Self.ownStore != nil { self.stores = [.own] }
-        guard self.page == nil || self.stores == StoreKind.withFaults && self.workloads == Workload.allCases else {
+        if goal == .chaos, Self.ownStore != nil { self.stores = [.own] }
+        guard self.page == nil || self.stores == allStores && self.workloads == Workload.allCases else {
             throw Failure("WRITE=yes needs the whole table; leave out STORE, ONLY and WORK")
         }
     }
@@ -42,7 +50,7 @@ struct Settings: Sendable {
     /// The command that repeats the run of one store.
     func command(for store: StoreKind) -> String {
         let names = self.workloads.map(\.rawValue).joined(separator: ",")
-        return "make chaos \(store == .own ? "STORE=URL" : "ONLY=\(store.rawValue)") SEED=\(self.seed) "
+        return "make \(self.goal) \(store == .own ? "STORE=URL" : "ONLY=\(store.rawValue)") SEED=\(self.seed) "
             + "DURATION=\(self.duration)\(self.workloads == Workload.allCases ? "" : " WORK=\(names)")"
     }
 

@@ -8,6 +8,29 @@ import HoldfastTesting
 
 /// The run of one store: work with faults, work without them, and then the checks.
 final class StoreRun {
+    /// Its row in the table.
+    struct Row: Sendable {
+        static let titles = [
+            "store", "operations", "grants", "jobs", "cache calls", "faults", "locks lost", "violations",
+        ]
+
+        let store: String
+        var grants = 0
+        var jobs = 0
+        var cacheCalls = 0
+        var losses = 0
+        var faults = 0
+        var violations = 0
+
+        var cells: [String] {
+            let operations = self.grants + self.jobs + self.cacheCalls
+            let numbers = [
+                operations, self.grants, self.jobs, self.cacheCalls, self.faults, self.losses, self.violations,
+            ]
+            return [self.store] + numbers.map(\.withCommas)
+        }
+    }
+
     private typealias Violation = ProcessHistoryChecker.Violation
 
     /// The time for the workers to start, or to recover from the last fault; after it, the schedule skips no time.
@@ -31,7 +54,7 @@ final class StoreRun {
 
     deinit { TemporaryDirectory.remove(self.directory) }
 
-    func result() async throws -> Table.Row {
+    func result() async throws -> Row {
         let deployment = try await self.kind.deploy(in: self.directory)
         _ = try await deployment.settle()
         var generator = SeededGenerator(seed: self.settings.seed ^ FNV1a.hash(self.kind.rawValue.utf8))
@@ -74,7 +97,7 @@ final class StoreRun {
             try self.report(violations, in: events, cacheEvents: cacheEvents, logs: deployment.logs)
         }
 
-        var row = Table.Row(store: deployment.title, cacheCalls: cacheEvents.operations)
+        var row = Row(store: deployment.title, cacheCalls: cacheEvents.operations)
         (row.faults, row.violations) = (faults.count, violations.count)
         for event in events {
             switch event.kind {

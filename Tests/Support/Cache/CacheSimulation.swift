@@ -42,13 +42,15 @@ package final class CacheSimulation: RowStorage {
     private let clock: ManualClock
     private let plan: CacheWorkload.Plan
     private let server: Server
+    private let losesTrimmedTags: Bool
     private let tier: MemoryCacheTier
     private let items: SimulatedItems
     private let bus: MemoryCacheBus
     private let journals = (0..<CacheWorkload.processes).map { _ in SimulatedJournal() }
     private let state: Mutex<State>
 
-    private init(_ simulation: Simulation, levels: [CacheOptions.Consistency]) {
+    private init(_ simulation: Simulation, levels: [CacheOptions.Consistency], losesTrimmedTags: Bool) {
+        self.losesTrimmedTags = losesTrimmedTags
         var generator = simulation.makeGenerator()
         self.simulation = simulation
         self.clock = simulation.clock
@@ -77,10 +79,12 @@ package final class CacheSimulation: RowStorage {
     ///
     /// Any 36 seeds in a row have each server with each kind of writing, with and without locks of loads. Reads at the
     /// higher levels repair what memory has, so without `levels`, every other 36 seeds have none.
-    package static func run(seed: UInt64, levels: [CacheOptions.Consistency]? = nil) throws -> CheckedRun {
+    package static func run(seed: UInt64, levels: [CacheOptions.Consistency]? = nil, losesTrimmedTags: Bool = false)
+        throws -> CheckedRun
+    {
         let levels = levels ?? (seed / 36 % 2 == 0 ? [.memory] : [.memory, .confirmed, .confirmed, .source])
         return try Simulation(seed: seed).run(for: .seconds(600)) {
-            try await CacheSimulation($0, levels: levels).run()
+            try await CacheSimulation($0, levels: levels, losesTrimmedTags: losesTrimmedTags).run()
         }
     }
 
@@ -152,7 +156,14 @@ package final class CacheSimulation: RowStorage {
 
     private func tier(behind link: Link) -> any CacheTier {
         let keepsLoadLocks = self.simulation.seed % 4 == 0
-        if self.server == .memory { return LinkedTier(tier: self.tier, link: link, keepsLoadLocks: keepsLoadLocks) }
+        if self.server == .memory {
+            return LinkedTier(
+                tier: self.tier,
+                link: link,
+                keepsLoadLocks: keepsLoadLocks,
+                losesTrimmedTags: self.losesTrimmedTags
+            )
+        }
         return SimulatedKeyValueTier(
             self.items,
             link: link,

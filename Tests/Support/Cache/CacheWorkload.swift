@@ -12,6 +12,7 @@ import Synchronization
 /// - *Hot* rows are read all the time. *Cold* rows are seldom changed and are read from memory only, so that nothing
 ///   repairs a wrong value before it is seen.
 /// - *Counters* have no source, and change only by `update`.
+/// - Eight *neighbours* are caches with the same keys and tags, whose changes share the tier and the bus.
 ///
 /// All processes begin their changes on a common beat, so that calls of a few milliseconds overlap.
 package final class CacheWorkload: Sendable {
@@ -117,6 +118,7 @@ package final class CacheWorkload: Sendable {
 
     /// Runs the service and the work until the end of the plan.
     package func run(_ service: CacheService, journal: some WriteJournal) async {
+        for key in Self.keys { self.record(.changed(key: key, version: UInt64(Self.partialValue), .refused)) }
         do {
             let rows = try service.sharedCache("rows", of: Int.self, keyedBy: String.self) {
                 self.configure(&$0, journal: journal)
@@ -125,6 +127,9 @@ package final class CacheWorkload: Sendable {
                 // Without jitter, equal updates of one process write equal bytes.
                 ($0.options.timeToLive, $0.options.jitter) = (.seconds(3600), 0)
             }
+            let neighbours: [Numbers] = try (0..<8).map {
+                try service.sharedCache("neighbour\($0)") { $0.options.timeToLive = .seconds(1) }
+            }
             try await withCacheService(service) { _ in
                 try await withThrowingDiscardingTaskGroup { group in
                     group.addTask { try await self.keepReading(rows, counters: counters) }
@@ -132,6 +137,7 @@ package final class CacheWorkload: Sendable {
                     group.addTask { try await self.keepSweeping(rows, counters: counters) }
                     group.addTask { try await self.readTierAtEnd(rows) }
                     group.addTask { try await self.keepChanging(rows) }
+                    group.addTask { try await self.keepBusy(neighbours) }
                     group.addTask { try await self.keepCounting(counters) }
                     group.addTask { try await self.keepWatching(service, rows: rows) }
                 }
@@ -153,7 +159,8 @@ package final class CacheWorkload: Sendable {
             configuration.options.refreshAhead = .after(fraction: 0.5)
         }
         switch self.plan.writing {
-        case .aside: break
+        // The tier forgets tags while entries that they have invalidated are still there.
+        case .aside: configuration.maximumInvalidatedTags = 2
         case .through: configuration.writing = .through(self)
         case .behind:
             configuration.writing = .behind(self, journal: journal) {
@@ -191,7 +198,9 @@ package final class CacheWorkload: Sendable {
         at level: CacheOptions.Consistency,
         prefetcher: Prefetcher<String, Int>
     ) async throws -> [String: Int?] {
-        let options = rows.options.with { $0.consistency = level }
+        var options = rows.options.with { $0.consistency = level }
+        // The cache cancels many of these loads.
+        if self.random(8) == 0 { options.hardTimeout = .milliseconds(self.plan.expires ? 60 : 15) }
         do {
             switch self.random(16) {
             case 0...1 where level == .memory: return rows.cached(key).map { [key: $0] } ?? [:]
@@ -259,7 +268,7 @@ package final class CacheWorkload: Sendable {
         }
     }
 
-    private func recordRead(
+    func recordRead(
         of key: String,
         value: Int?,
         since start: Duration,
@@ -299,6 +308,15 @@ package final class CacheWorkload: Sendable {
                 try await self.stagger()
                 try? await rows.invalidate(tag: Self.shop(of: self.nextVersion()))
             }
+        }
+    }
+
+    private func keepBusy(_ neighbours: [Numbers]) async throws {
+        while try await self.nextBeat() {
+            let cache = self.choose(neighbours)
+            let key = self.choose(Self.hotKeys)
+            _ = try? await cache.value(for: key, tags: [Self.tag(key)]) { 0 }
+            try? await cache.invalidate(tag: Self.tag(key))
         }
     }
 

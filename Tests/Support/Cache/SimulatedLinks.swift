@@ -52,12 +52,19 @@ final class Link: Sendable {
 }
 
 /// A tier behind a link.
-struct LinkedTier: CacheTier {
+struct LinkedTier: TagTrimmingTier {
     let tier: MemoryCacheTier
     let link: Link
     let keepsLoadLocks: Bool
+    /// A planted bug: a tag that was trimmed counts as never invalidated.
+    let losesTrimmedTags: Bool
 
     var name: String { self.tier.name }
+    var traits: TierTraits {
+        var traits = TierTraits(server: self) { $0.trimmer = self }
+        traits.readsVersions = true
+        return traits
+    }
     var timeout: Duration? { Link.timeout }
 
     func run() {}
@@ -79,7 +86,12 @@ struct LinkedTier: CacheTier {
     }
 
     func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {
-        try await self.link.call { try await self.tier.marks(of: tags, in: namespace) }
+        let found = try await self.link.call { try await self.tier.marks(of: tags + ["unused"], in: namespace) }
+        return found.dropLast().map { self.losesTrimmedTags && $0 == found.last ? 0 : $0 }
+    }
+
+    func trimTags(in namespace: String, olderThan age: Duration, keepingAtMost count: Int) async throws -> Duration? {
+        try await self.link.call { self.tier.tier.trimTags(in: namespace, olderThan: age, keepingAtMost: count) }
     }
 
     func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage {

@@ -167,10 +167,15 @@ package final class PostgresServer: Sendable {
         self.process.resume()
     }
 
-    /// Shuts the server down in order, and starts it again.
-    package func restart() async throws {
+    /// Shuts the server down in order, which sends all of its log to a standby.
+    package func shutDown() async throws {
         if let pid = self.process.pid { kill(pid, SIGINT) }
         while (try? self.process.running()) != nil { try await Task.sleep(for: .milliseconds(10)) }
+    }
+
+    /// Shuts the server down in order, and starts it again.
+    package func restart() async throws {
+        try await self.shutDown()
         try await self.process.start()
     }
 

@@ -48,7 +48,7 @@ public enum CacheLimits {
     public static let largestValue = 8 << 20
     /// The maximum TTL of an entry in a shared tier, stale time included.
     public static let longestLife: Duration = .seconds(30 * 24 * 60 * 60)
-    /// How long a tier keeps the generation of an invalidation: longer than the TTL of any entry.
+    /// How long a tier keeps the generation of an invalidation at most: longer than the TTL of any entry.
     public static let markLife: Duration = .seconds(31 * 24 * 60 * 60)
     /// The number of attempts to change one entry of a tier that others change at the same time.
     package static let maximumAttempts = 100

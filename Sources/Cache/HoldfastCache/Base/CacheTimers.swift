@@ -128,8 +128,6 @@ final class CacheTimers: Sendable {
 }
 
 extension Wakeup.Reasons {
-    /// The key of a load has changed.
-    static let superseded = Self(rawValue: 1 << 8)
     /// The work that the task waits for has thrown an error.
-    static let failed = Self(rawValue: 1 << 9)
+    static let failed = Self(rawValue: 1 << 8)
 }

@@ -23,8 +23,8 @@ final class BusPort: Sendable {
         var outbox: BusOutbox
         /// Whether a message is being sent.
         var isSending = false
-        /// The number of changes that the bus has accepted.
-        var sent = 0
+        /// For each cache, the number of removals and invalidations that the bus has accepted.
+        var sent: [String: Int] = [:]
         /// Whether a change that is not sent yet was promised to a caller.
         var mustFlush = false
         /// Why the last attempt to send failed.
@@ -78,8 +78,10 @@ final class BusPort: Sendable {
     /// Whether an acknowledged change is still unpublished.
     var mustFlush: Bool { self.state.withLock { $0.mustFlush } }
 
-    /// The number of changes that were ever queued, and of those that are sent, which happens in order.
-    var counts: (queued: Int, sent: Int) { self.state.withLock { ($0.outbox.counts.added, $0.sent) } }
+    /// The number of removals and invalidations of a cache that were ever queued, and of those that are sent, in order.
+    func removalCounts(of namespace: String) -> (queued: Int, sent: Int) {
+        self.state.withLock { ($0.outbox.removalCounts(of: namespace).added, $0.sent[namespace] ?? 0) }
+    }
 
     /// Queues a change for the other processes.
     func publish(_ change: BusMessage.Change, in namespace: String) {
@@ -144,7 +146,7 @@ final class BusPort: Sendable {
                 return message
             }
             if let message {
-                await self.send(message.encoded)
+                await self.send(message)
             } else {
                 self.progress.wake(.signal)
                 _ = await self.wake.wait()
@@ -153,11 +155,14 @@ final class BusPort: Sendable {
     }
 
     /// Sends a message until the bus has it; receivers ignore a message that they have already.
-    private func send(_ message: [UInt8]) async {
+    private func send(_ message: BusMessage) async {
         try? await CacheLimits.pausesOfRecovery.retrying(sleep: self.clock.sleep) {
             do {
-                try await self.bus.publish(message)
-                self.state.withLock { ($0.sendError, $0.sent) = (nil, $0.outbox.counts.removed) }
+                try await self.bus.publish(message.encoded)
+                self.state.withLock { state in
+                    state.sendError = nil
+                    state.sent[message.namespace] = state.outbox.removalCounts(of: message.namespace).removed
+                }
             } catch  where !Task.isCancelled {
                 self.state.withLock { $0.sendError = error }
                 self.progress.wake(.signal)

@@ -17,8 +17,9 @@ public import HoldfastCore
 /// | an invalidation | the entries are forgotten |
 ///
 /// Entries in memory are also checked after a new connection, after every `sweepInterval` while the bus is interrupted,
-/// and otherwise after every `revalidationInterval`. `cached` returns `nil` until another read has made the check. An
-/// entry that the tier does not have is then loaded again, even if it is too large for the tier.
+/// and otherwise after every `revalidationInterval`. Unless that has happened in the background, `cached` returns `nil`
+/// until another read has made the check. An entry that the tier does not have is then loaded again, even if it is
+/// too large for the tier.
 ///
 /// **Inherited tags.** After lost messages, a process asks the tier which tags of the shared entries that it has made
 /// were invalidated, and invalidates those. Where it cannot tell, it invalidates all that it has made, by their tag

@@ -10,8 +10,13 @@ final class KeyWatches: Sendable {
     /// Watches a key from now on.
     func begin(_ key: String) -> KeyWatch {
         let watch = KeyWatch()
-        self.watches.withLock { $0[key, default: [:]][ObjectIdentifier(watch)] = watch }
+        self.add(watch, to: key)
         return watch
+    }
+
+    /// Lets a watch receive the reports of a key from now on.
+    func add(_ watch: KeyWatch, to key: String) {
+        self.watches.withLock { $0[key, default: [:]][ObjectIdentifier(watch)] = watch }
     }
 
     /// Ends a watch.

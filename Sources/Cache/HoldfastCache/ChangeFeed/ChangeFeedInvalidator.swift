@@ -13,6 +13,9 @@ public import ServiceLifecycle
 /// group.addTask { await invalidator.run() }
 /// ```
 ///
+/// `HoldfastService.follow(_:invalidating:tags:)` runs one as a part of a service. While the feed does not work, the
+/// services of its caches report ``CachePart/feed``.
+///
 /// Entries need the tags of ``TableTags``. When the feed begins, and after each interruption, all entries with such tags
 /// are invalidated, because changes before that may have been missed.
 ///
@@ -80,6 +83,7 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
     }
 
     package func follow() async {
+        defer { self.invalidator.report(failure: nil) }
         repeat {
             try? await Self.pauses.retrying(sleep: { try await self.clock.sleep(for: $0) }, self.followOnce)
         } while (try? await self.clock.sleep(for: Self.pauses.base)) != nil
@@ -95,6 +99,7 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
             if let log = try await (self.feed as? any ResumableChangeFeed)?.openLog() {
                 let position = try await log.read(after: nil).position
                 start = self.clock.now
+                self.invalidator.report(failure: nil)
                 try await ChangeLogFollower(
                     log: log,
                     invalidator: self.invalidator,
@@ -103,6 +108,7 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
             } else {
                 let changes = try await self.feed.changes()
                 start = self.clock.now
+                self.invalidator.report(failure: nil)
                 // What was committed before the subscription.
                 self.invalidator.invalidate(.unknown)
                 for try await change in changes {
@@ -114,8 +120,10 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
             failure = error
         }
         try Task.checkCancellation()
+        let reason = failure ?? CacheError(.tierUnavailable, "the change feed has ended")
+        self.invalidator.report(failure: reason)
         self.onInterruption(failure)
-        if !hasWorked { throw failure ?? CacheError(.tierUnavailable, "the change feed has ended") }
+        if !hasWorked { throw reason }
     }
 }
 

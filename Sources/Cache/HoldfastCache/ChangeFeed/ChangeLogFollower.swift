@@ -8,6 +8,8 @@ import HoldfastCore
 struct ChangeLogFollower: Sendable {
     /// The pause between two reads while other processes read for all caches.
     private static let standbyInterval: Duration = .seconds(1)
+    /// The pause between two steps that keep the tables watched.
+    private static let watchInterval: Duration = .milliseconds(200)
 
     let log: any ChangeLog
     let invalidator: TableInvalidator
@@ -27,6 +29,7 @@ struct ChangeLogFollower: Sendable {
                 }
             }
             group.addTask { try await self.poll(from: start, for: inboxes) }
+            group.addTask { try await self.keepWatching() }
             defer { group.cancelAll() }
             try await group.next()
         }
@@ -37,6 +40,19 @@ struct ChangeLogFollower: Sendable {
         let batch = try await self.log.read(after: position)
         if let loss = batch.loss { self.onInterruption(loss) }
         return batch
+    }
+
+    /// Runs beside the reads, so that one table does not delay the changes of the others.
+    private func keepWatching() async throws {
+        var reported: String?
+        while true {
+            try await self.clock.sleep(for: Self.watchInterval)
+            let failure = try await self.log.watchTables()
+            guard failure?.message != reported else { continue }
+            reported = failure?.message
+            self.invalidator.report(failure: failure)
+            if let failure { self.onInterruption(failure) }
+        }
     }
 
     private func poll(from start: FeedPosition, for inboxes: [FeedInbox]) async throws {

@@ -23,6 +23,10 @@ struct ElectedReader {
     private static let interval: Duration = .seconds(1)
     /// How long a record outlasts its last reader.
     private static let recordLife: Duration = .seconds(7 * 24 * 60 * 60)
+    /// The number of tags from which whole tables are invalidated.
+    private static let maximumTags = CacheLimits.maximumPendingScopes
+    /// The number of tags that are sent at once; the commands of callers wait behind those of all caches.
+    private static let concurrentTags = 32
     /// How long a renewal waits for the bus.
     private static let busTimeout: Duration = .milliseconds(500)
 
@@ -114,7 +118,7 @@ struct ElectedReader {
     private mutating func readRecord() async throws -> Record {
         let key = self.key
         let reading = try await self.inbox.tier.probe {
-            try await $0.read([key], in: TierLockStore.namespace, for: .lookup)
+            try await $0.read([key], in: ClaimRecords.namespace, for: .lookup)
         }
         let entry = reading.entries.first ?? .absent
         let record = entry.payload.flatMap { try? JSONCacheCodec<Record>().decode($0[...]) } ?? Record()
@@ -135,7 +139,7 @@ struct ElectedReader {
             condition: .version(self.stored?.version ?? 0)
         )
         let replies = try await self.inbox.tier.probe {
-            try await $0.write([write.expendable], in: TierLockStore.namespace)
+            try await $0.write([write.expendable], in: ClaimRecords.namespace)
         }
         guard case .written(let version)? = replies.first else { return false }
         self.stored = (record, version)
@@ -152,16 +156,23 @@ struct ElectedReader {
         await self.invalidate(try await self.follower.read(after: self.stored?.record.position))
     }
 
-    /// Invalidates all tags at once, so that the tier and the bus can combine them.
+    /// Invalidates many tags at once, so that the tier and the bus can combine them.
     private mutating func invalidate(_ batch: FeedBatch) async {
         let (cache, names) = (self.inbox.cache, self.follower.invalidator.tags)
         let tags = [batch.changes, batch.changes.ofWholeTables].lazy.map(names.invalidated)
-            .first { $0.count <= CacheLimits.maximumBatch }
-        let failed = await withTaskGroup(of: String?.self) { group in
-            for tag in tags ?? [names.anyChange] {
-                group.addTask { (try? await cache.invalidateInTier(tag: tag)) == nil ? tag : nil }
+            .first { $0.count <= Self.maximumTags }
+        var failed: [String] = []
+        var renewal = self.now + Self.interval
+        for part in Array(tags ?? [names.anyChange]).chunked(by: Self.concurrentTags) {
+            if self.now >= renewal {
+                // Otherwise a second reader would add the same work to a tier that is already behind.
+                try? await self.campaign()
+                renewal = self.now + Self.interval
             }
-            return await group.reduce(into: [String]()) { if let tag = $1 { $0.append(tag) } }
+            failed += await withTaskGroup(of: String?.self) { group in
+                for tag in part { group.addTask { (try? await cache.invalidateInTier(tag: tag)) == nil ? tag : nil } }
+                return await group.reduce(into: [String]()) { if let tag = $1 { $0.append(tag) } }
+            }
         }
         for tag in failed { cache.invalidationRecovery.begin(.tag(tag)) }
         self.awaitsRecovery = self.awaitsRecovery || !failed.isEmpty
@@ -172,8 +183,9 @@ struct ElectedReader {
     private mutating func hasDelivered() async throws -> Bool {
         if self.awaitsRecovery, self.inbox.cache.invalidationRecovery.pending.count > 0 { return false }
         self.awaitsRecovery = false
-        let (queued, deadline) = (self.inbox.bus.counts.queued, self.now + Self.busTimeout)
-        while self.inbox.bus.counts.sent < queued {
+        let queued = self.inbox.bus.removalCounts(of: self.inbox.cache.name).queued
+        let deadline = self.now + Self.busTimeout
+        while self.inbox.bus.removalCounts(of: self.inbox.cache.name).sent < queued {
             guard self.now < deadline else { return false }
             try await self.follower.clock.sleep(for: .milliseconds(5))
         }

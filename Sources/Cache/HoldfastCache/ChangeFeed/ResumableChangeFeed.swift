@@ -11,6 +11,9 @@ package protocol ChangeLog: Sendable {
     /// The pause between two reads.
     var pollInterval: Duration { get }
 
+    /// Does what is due to keep the tables watched, and returns why one has not been for some seconds.
+    func watchTables() async throws -> CacheError?
+
     /// Returns what was committed since a position; without one, ``TableChanges/unknown``.
     func read(after position: FeedPosition?) async throws -> FeedBatch
 }

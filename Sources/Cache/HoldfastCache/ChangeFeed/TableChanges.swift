@@ -21,6 +21,9 @@ public struct TableChanges: Sendable, Hashable {
     /// After a change of more rows, it is unknown which ones have changed.
     public static let maximumRows = 64
 
+    /// The same for the statements that a feed reads together, so that a short delay does not invalidate a busy table.
+    private static let maximumCombinedRows = 1024
+
     /// A change of which nothing is known, because a feed may have missed messages: any table may have changed.
     public static let unknown: TableChanges = {
         var changes = TableChanges()
@@ -60,12 +63,12 @@ public struct TableChanges: Sendable, Hashable {
     }
 
     /// Adds other changes.
-    mutating func formUnion(_ other: TableChanges) {
+    package mutating func formUnion(_ other: TableChanges) {
         if other.mayBeIncomplete { self.mayBeIncomplete = true }
         for (table, rows) in other.tables {
             switch rows {
             case .unknown: self.insert(table: table)
-            case .ids(let rows): for row in rows { self.insert(row: row, of: table) }
+            case .ids(let rows): for row in rows { self.insert(row: row, of: table, limit: Self.maximumCombinedRows) }
             }
         }
     }
@@ -81,6 +84,10 @@ public struct TableChanges: Sendable, Hashable {
     ///   - row: The primary key of the row, as text.
     ///   - table: The name of the table.
     public mutating func insert(row: String, of table: String) {
+        self.insert(row: row, of: table, limit: Self.maximumRows)
+    }
+
+    private mutating func insert(row: String, of table: String, limit: Int) {
         switch self.tables[table] {
         case .unknown?: return
         case nil: self.tables[table] = .ids([row])
@@ -88,7 +95,7 @@ public struct TableChanges: Sendable, Hashable {
             // Released first, so that the set is changed in place.
             self.tables[table] = .unknown
             rows.insert(row)
-            if rows.count <= Self.maximumRows { self.tables[table] = .ids(rows) }
+            if rows.count <= limit { self.tables[table] = .ids(rows) }
         }
     }
 }

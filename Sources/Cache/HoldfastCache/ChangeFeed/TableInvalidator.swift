@@ -23,6 +23,14 @@ package final class TableInvalidator: Sendable {
     /// The caches that are invalidated.
     var caches: [any TaggedCache] { self.targets.map(\.cache) }
 
+    /// Tells the services of the caches why changes are not noticed; `nil` if they are.
+    func report(failure: (any Error)?) {
+        for cache in self.caches {
+            let service = (cache as? any TieredCache)?.cacheService ?? (cache as? any ErasedCache)?.service
+            service?.state.withLock { $0.feedErrors[ObjectIdentifier(self)] = failure }
+        }
+    }
+
     /// Whether a cache is one of those that are invalidated.
     package func covers(_ cache: some TaggedCache) -> Bool { self.targets.contains { $0.cache === cache } }
 
@@ -34,7 +42,7 @@ package final class TableInvalidator: Sendable {
         guard !changes.isEmpty else { return }
         let tags = self.tags.invalidated(by: changes)
         for target in self.targets where !others.contains(where: { $0 === target.cache }) {
-            let own = target.isBehind ? self.tags.invalidated(by: changes.ofWholeTables) : tags
+            let own = target.isBehind(with: tags.count) ? self.tags.invalidated(by: changes.ofWholeTables) : tags
             target.invalidate(own, orAll: self.tags.anyChange)
         }
         for tag in tags { self.dependents.invalidate(tag: tag, from: .thisProcess) }
@@ -68,8 +76,9 @@ private final class Target: Sendable {
     init(_ cache: any TaggedCache) { self.cache = cache }
 
     /// Whether rows change faster than the tier takes their invalidations.
-    var isBehind: Bool {
-        (self.cache as? any TieredCache)?.invalidationRecovery.pending.unsent.scopes.count ?? 0 >= Self.maximumUnsent
+    func isBehind(with newTags: Int) -> Bool {
+        guard let unsent = (self.cache as? any TieredCache)?.invalidationRecovery.pending.unsent else { return false }
+        return unsent.scopes.count >= Self.maximumUnsent || newTags > CacheLimits.maximumPendingScopes / 2
     }
 
     /// Invalidates tags.

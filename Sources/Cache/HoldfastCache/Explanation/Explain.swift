@@ -2,6 +2,7 @@
 
 import Holdfast
 import HoldfastCore
+import HoldfastSupport
 import Synchronization
 
 extension Cache {
@@ -34,18 +35,17 @@ extension Cache {
             load: shard.load,
             lastLoad: shard.lastLoad.map { CacheExplanation.PastLoad($0, now: now) },
             abandonedLoads: shard.abandoned,
-            obstacle: self.obstacle(abandoned: shard.abandoned),
+            obstacle: self.obstacle(lingering: shard.lingering),
             isShared: self.tierClient != nil
         )
     }
 
     /// Why no load of a key can begin now.
-    private func obstacle(abandoned: Int) -> CacheExplanation.Obstacle? {
+    private func obstacle(lingering: Int) -> CacheExplanation.Obstacle? {
         let limits = self.service.configuration
-        let (isRunning, loads) = self.service.state.withLock { ($0.phase == .running, $0.loads) }
-        guard isRunning else { return .notRunning }
-        guard loads < limits.maximumLoads else { return .loads }
-        return abandoned >= limits.maximumAbandonedPerKey || self.lingeringLoaders >= limits.maximumAbandoned
+        guard self.service.isRunning else { return .notRunning }
+        guard !self.service.loaders.isReached else { return .loads }
+        return lingering >= limits.maximumAbandonedPerKey || self.lingeringLoaders >= limits.maximumAbandoned
             ? .abandonedLoads : nil
     }
 }
@@ -61,6 +61,7 @@ extension EntryTable {
         var load: CacheExplanation.Load?
         var lastLoad: LoadHistory.Record?
         var abandoned = 0
+        var lingering = 0
     }
 
     /// Reads the state of a key without changing anything.
@@ -71,6 +72,7 @@ extension EntryTable {
         result.historyIsComplete = self.history.isComplete
         result.lastLoad = self.loadHistory.last(of: hash)
         result.abandoned = self.loads.abandoned(key)
+        result.lingering = self.loads.lingering(key)
         if let load = self.loads.open(key) {
             result.load = CacheExplanation.Load(
                 since: .nanoseconds(now - load.startedAt),
@@ -204,7 +206,7 @@ extension Cache {
         var explanation = self.explain(key)
         guard let tierClient = self.tierClient else { return explanation }
         let text = self.box(key).name
-        async let lock = self.lock(tierClient.resource(text))
+        async let lock = self.lock(of: text)
         explanation.tier = await tierClient.examine(text)
         explanation.lock = await lock
         return explanation
@@ -217,10 +219,11 @@ extension Cache {
         return await self.explainWithTier(key)
     }
 
-    private func lock(_ resource: Resource) async -> CacheExplanation.Lock? {
-        guard let locks = self.service.locks else { return nil }
+    private func lock(of key: String) async -> CacheExplanation.Lock? {
+        guard let claims = self.service.claims, claims.location != nil else { return nil }
+        let resource = Resource(loadOf: key, in: self.name)
         do {
-            let status = try await locks.status(of: resource)
+            guard let status = try await claims.status(of: key, in: self.name) else { return nil }
             return .init(resource: resource, holders: status.holders, waiters: status.waiters.count, error: nil)
         } catch {
             return .init(resource: resource, holders: [], waiters: 0, error: ErrorLabel.of(error))

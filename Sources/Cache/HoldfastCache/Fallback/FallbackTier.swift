@@ -129,7 +129,6 @@ public final class FallbackTier: CacheTier {
     public var traits: TierTraits {
         var traits = TierTraits(of: [self.primary])
         traits.fallbacks.append(self)
-        traits.decidesOnLoadLocksLate = false
         return traits
     }
 
@@ -184,6 +183,8 @@ public final class FallbackTier: CacheTier {
             let maximumAge = side == .primary ? self.maximumVerifiedAge : nil
             var reading = try await tier.read(keys, in: namespace, for: purpose)
             if side == .secondary { reading.isOfSecondary = true }
+            // The secondary can have invalidations of tags too.
+            reading.generationOfTag = nil
             for index in reading.entries.indices {
                 if let maximumAge, reading.entries[index].age >= maximumAge { reading.entries[index].payload = nil }
                 reading.entries[index].version = side.outward(reading.entries[index].version)

@@ -72,6 +72,8 @@ package struct Envelope: Sendable, Hashable {
     ///
     /// Longer ones are left out.
     private static let longestEntityTag = 4096
+    /// The length up to the end of the generation.
+    package static let generationEnd = 14
     /// The maximum length of `writer`.
     package static let longestWriter = 255
 
@@ -202,7 +204,7 @@ package struct Envelope: Sendable, Hashable {
     /// The generation of an encoded entry, without decoding the rest; `nil` if the bytes are not an entry.
     package static func generation(of bytes: [UInt8]) -> UInt64? {
         // It follows the magic number, the version, the codec and the flags.
-        guard Self.version(of: bytes) != nil, bytes.count >= Self.magic.count + 11 else { return nil }
+        guard Self.version(of: bytes) != nil, bytes.count >= Self.generationEnd else { return nil }
         return bytes[(Self.magic.count + 3)...].prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }
 

@@ -6,9 +6,6 @@ import Synchronization
 
 // Loads that end without a result, because they timed out or have no callers.
 extension ErasedCache {
-    /// How long a loader may run after its cancellation before it counts as one that ignores cancellation.
-    private static var cancellationGrace: Duration { .seconds(1) }
-
     /// Abandons a load when it times out.
     ///
     /// - Parameters:
@@ -19,8 +16,8 @@ extension ErasedCache {
         self.service.timers.schedule(at: load.startedAt.after(limit)) { [weak self] in
             guard let self, self.abandon(load, when: { true }) else { return }
             let error = CacheError(.deadline, "a loader of \(self.name) did not end within \(limit.brief)")
-            self.end(abandoned: load, with: .overdue(error))
             self.noteLingering(load)
+            self.end(abandoned: load, with: .overdue(error))
         }
     }
 
@@ -33,7 +30,7 @@ extension ErasedCache {
         let isOver = self.abandon(load) { load.callers == 0 && !load.isDetached }
         guard isOver else { return }
         self.end(abandoned: load, with: .failure(CancellationError()))
-        let late = self.now.after(Self.cancellationGrace)
+        let late = self.now.after(LoaderLimit.cancellationGrace)
         _ = self.service.timers.schedule(at: late) { [weak self] in self?.noteLingering(load) }
     }
 

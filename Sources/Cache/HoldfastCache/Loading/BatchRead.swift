@@ -1,61 +1,100 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// One caller's read of several keys, whose missing ones are loaded together.
+/// One caller's read of several keys, whose missing ones are loaded together, also when they have to be read again.
 struct BatchRead {
+    private typealias Wait = (read: KeyRead, step: KeyRead.Step)
+
     private let cache: any ErasedCache
     private let options: CacheOptions
     private let loader: LoadOperation.Loader
-    /// All keys share it: a caller that waits for one of them waits for the loader, and so for all.
-    private let id: LoadID
-    /// The loads that the caller has begun, and those that it has joined and not yet waited for.
-    private var requests: [LoadRequest] = []
-    private var waits: ArraySlice<(read: KeyRead, step: KeyRead.Step)> = []
+    /// The loads that the caller has joined and not yet waited for.
+    private var waits: ArraySlice<Wait> = []
+    /// When the caller gives up; `nil` before it has waited.
+    private var deadline: Int64?
     private var contents: [BoxedKey: BoxedContent] = [:]
 
     init(cache: any ErasedCache, options: CacheOptions, loader: @escaping LoadOperation.Loader) {
-        (self.cache, self.options, self.id) = (cache, options, cache.service.nextLoad())
+        self.cache = cache
+        self.options = options
         self.loader = loader
     }
 
     /// Returns the contents of different keys.
-    mutating func contents(of keys: [BoxedKey]) async throws -> [BoxedKey: BoxedContent] {
+    ///
+    /// - Parameters:
+    ///   - keys: The keys.
+    ///   - tags: Returns the tags that a key has beyond those of the options.
+    /// - Returns: The content of each key.
+    /// - Throws: The first error of a key.
+    mutating func contents(of keys: [BoxedKey], tags: (BoxedKey) -> Set<String>) async throws -> [BoxedKey:
+        BoxedContent]
+    {
         defer { for case (let read, .wait(let load, let caller, _, _)) in self.waits { read.leave(load, as: caller) } }
-        var failure: (any Error)?
-        do { try await self.lookUp(keys) } catch { failure = error }
-        if !self.requests.isEmpty {
-            // Also after an error, because other callers may have joined the loads.
-            let operation = LoadOperation(
-                for: self.cache,
-                requests: self.requests,
-                options: self.options,
-                loader: self.loader
-            )
-            if failure == nil { await operation.start() } else { operation.enqueue() }
-        }
-        if let failure { throw failure }
-        // One soft timeout for all keys together.
-        let soft = self.options.softTimeout.map { self.cache.now.after($0) }
-        for deadline in self.waits.map({ $0.read.deadline(of: $0.step, as: self.id) }) {
-            let (read, step) = self.waits.removeFirst()
-            self.contents[read.key] = try await read.finish(step, by: deadline, soft: soft)
-        }
-        return self.contents
-    }
-
-    private mutating func lookUp(_ keys: [BoxedKey]) async throws {
         let isPrefetch = AccessContext.isPrefetch
         let requirement = self.cache.requirement(isPrefetch ? .memory : self.options.consistency)
         if requirement.isStrict {
             self.contents = try await ConsistentRead(cache: self.cache, requirement: requirement, options: self.options)
                 .begin(keys)
         }
-        for key in keys where self.contents[key] == nil {
+        var reads = try keys.filter { self.contents[$0] == nil }.map { key in
             var read = KeyRead(cache: self.cache, key: key, options: self.options, loader: self.loader)
-            (read.isPrefetch, read.requirement) = (isPrefetch, requirement)
-            // One task loads all keys; the first key reserves a load slot of the service.
-            let (step, request) = try await read.lookUp(isFirst: true, as: self.id, hasLoadSlot: !self.requests.isEmpty)
-            if let request { self.requests.append(request) }
-            if case .serve(let content) = step { self.contents[key] = content } else { self.waits.append((read, step)) }
+            read.isPrefetch = isPrefetch
+            read.requirement = requirement
+            read.ownTags = tags(key)
+            if !read.ownTags.isEmpty { try read.options.validate() }
+            return read
         }
+        while !reads.isEmpty {
+            let deadline = self.deadline ?? self.cache.now.after(self.options.hardTimeout)
+            try await self.lookUp(exchange(&reads, with: []))
+            reads = try await self.finish(by: deadline)
+            self.deadline = deadline
+        }
+        return self.contents
+    }
+
+    /// Reads memory, and starts one operation for the keys that nobody loads.
+    private mutating func lookUp(_ reads: [KeyRead]) async throws {
+        // All keys share it: a caller that waits for one of them waits for the loader, and so for all.
+        let id = self.cache.service.nextLoad()
+        var requests: [LoadRequest] = []
+        do {
+            for read in reads {
+                let isFirst = self.deadline == nil
+                let (step, request) = try await read.lookUp(isFirst: isFirst, as: id, isAdmitted: !requests.isEmpty)
+                if let request { requests.append(request) }
+                self.waits.append((read, step))
+            }
+        } catch {
+            // Other callers may have joined the loads.
+            self.operation(for: requests)?.enqueue()
+            throw error
+        }
+        await self.operation(for: requests)?.start()
+    }
+
+    private func operation(for requests: [LoadRequest]) -> LoadOperation? {
+        guard !requests.isEmpty else { return nil }
+        return LoadOperation(for: self.cache, requests: requests, options: self.options, loader: self.loader)
+    }
+
+    /// Waits for the loads, and returns the keys that have to be read again.
+    private mutating func finish(by deadline: Int64) async throws -> [KeyRead] {
+        // One soft timeout for all keys together.
+        let soft = self.options.softTimeout.map { self.cache.now.after($0) }
+        var again: [KeyRead] = []
+        while !self.waits.isEmpty {
+            var blocked: [(read: KeyRead, stale: StaleValue?)] = []
+            while let (read, step) = self.waits.popFirst() {
+                switch try await read.finish(step, by: deadline, isFirst: self.deadline == nil, soft: soft) {
+                case .content(let content): self.contents[read.key] = content
+                case .readAgain: again.append(read)
+                case .blocked(let stale): blocked.append((read, stale))
+                }
+            }
+            let steps = await KeyRead.loadAsHolder(blocked, options: self.options)
+            self.waits = zip(blocked, steps).map { ($0.read, $1) }[...]
+        }
+        return again
     }
 }

@@ -15,6 +15,15 @@ struct KeyRead: Sendable {
         case wait(InFlightLoad, caller: Int, stale: StaleValue?, RecheckReason? = nil)
     }
 
+    /// How a step ends.
+    enum Ending: Sendable {
+        case content(BoxedContent)
+        /// The load has timed out before the caller, or its result may be older than the call.
+        case readAgain
+        /// The load waits for a lock that the caller holds.
+        case blocked(stale: StaleValue?)
+    }
+
     /// Why the result of a load that began earlier may not be right for a caller that joins it.
     enum RecheckReason: Sendable {
         /// Messages may have been lost since, so the tier has to confirm the value.
@@ -44,7 +53,7 @@ struct KeyRead: Sendable {
 
     /// The result of reading memory under the lock of a shard.
     ///
-    /// ``lookUp(isFirst:as:hasLoadSlot:)`` handles it after the lock is released, and passes only the ``Step`` on.
+    /// ``lookUp(isFirst:as:isAdmitted:)`` handles it after the lock is released, and passes only the ``Step`` on.
     private enum MemoryResult: Sendable {
         /// Take a step without a new load.
         case proceed(Step, CacheEvent.StaleReason?)
@@ -61,7 +70,7 @@ struct KeyRead: Sendable {
 
     let cache: any ErasedCache
     let key: BoxedKey
-    let options: CacheOptions
+    private(set) var options: CacheOptions
     /// Loads this key alone.
     let loader: LoadOperation.Loader
     /// Whether this read is a prefetch.
@@ -71,11 +80,13 @@ struct KeyRead: Sendable {
     /// What the read demands of a load; ``ConsistentRead`` has the steps before those of a strict read.
     var requirement = Requirement.none
 
+    /// The tags of this key of a batch, which its options include.
+    var ownTags: Set<String> = [] { didSet { self.options.tags.formUnion(self.ownTags) } }
+
     /// The description of a load that this read begins now.
     var origin: InFlightLoad.Origin {
         InFlightLoad.Origin(
             key: self.key,
-            isShared: self.cache.tierClient != nil,
             requirement: self.cache.requirement(self.requirement.level),
             tags: self.cache.generations.tags(self.options.tags),
             entityTag: self.function?.entityTag,
@@ -95,15 +106,24 @@ struct KeyRead: Sendable {
     }
 
     private func readOrLoad() async throws -> BoxedContent {
-        let id = self.cache.service.nextLoad()
-        let (step, request) = try await self.lookUp(isFirst: true, as: id)
-        if let request { await self.start(request) }
-        return try await self.finish(step, by: self.deadline(of: step, as: id))
-    }
-
-    /// Starts a load of this key alone.
-    private func start(_ request: LoadRequest) async {
-        await LoadOperation(for: self.cache, requests: [request], options: self.options, loader: self.loader).start()
+        var deadline: Int64?
+        while true {
+            let id = self.cache.service.nextLoad()
+            let isFirst = deadline == nil
+            let (step, request) = try await self.lookUp(isFirst: isFirst, as: id)
+            if let request {
+                await LoadOperation(for: self.cache, requests: [request], options: self.options, loader: self.loader)
+                    .start()
+            }
+            let end = deadline ?? self.deadline(of: step, as: id)
+            var ending = try await self.finish(step, by: end, isFirst: isFirst)
+            if case .blocked(let stale) = ending {
+                let steps = await Self.loadAsHolder([(self, stale)], options: self.options)
+                ending = try await self.finish(steps[0], by: end, isFirst: isFirst)
+            }
+            if case .content(let content) = ending { return content }
+            deadline = end
+        }
     }
 
     // MARK: - Looking into memory
@@ -113,18 +133,18 @@ struct KeyRead: Sendable {
     /// - Parameters:
     ///   - isFirst: Whether the caller reads for the first time, which counts in the statistics.
     ///   - id: The id of a load that begins. Keys that are loaded together share it.
-    ///   - hasLoadSlot: Whether the load is part of an operation that has reserved a load slot of the service.
+    ///   - isAdmitted: Whether the load is part of an operation that the service has admitted.
     /// - Returns: The next step, and the load that the caller has to start.
     /// - Throws: ``CacheError``, the remembered error of an earlier load, or `CancellationError`.
     func lookUp(
         isFirst: Bool,
         as id: LoadID,
-        hasLoadSlot: Bool = false
+        isAdmitted: Bool = false
     ) async throws -> (Step, LoadRequest?) {
         let (cache, service) = (self.cache, self.cache.service)
         var counts = isFirst
         while true {
-            let result = self.readMemory(counts: counts, isFirst: isFirst, as: id, hasLoadSlot: hasLoadSlot)
+            let result = self.readMemory(counts: counts, isFirst: isFirst, as: id, isAdmitted: isAdmitted)
             if counts { cache.groups?.count(self.key) { Self.count(result, in: &$0) } }
             switch result {
             case .proceed(let step, let reason):
@@ -147,7 +167,8 @@ struct KeyRead: Sendable {
     }
 
     func request(_ load: InFlightLoad, stale: StaleValue?) -> LoadRequest {
-        LoadRequest(load: load, stale: stale, alarm: self.cache.scheduleTimeout(load, after: self.options.hardTimeout))
+        let alarm = self.cache.scheduleTimeout(load, after: self.options.hardTimeout)
+        return LoadRequest(load: load, stale: stale, alarm: alarm, tags: self.ownTags)
     }
 
     /// Counts a read for a group of keys, by the same rules as the counts of the memory.
@@ -166,7 +187,7 @@ struct KeyRead: Sendable {
 
     /// Reads the key and registers a load if it needs one, under the lock of its shard.
     @inline(never)
-    private func readMemory(counts: Bool, isFirst: Bool, as id: LoadID, hasLoadSlot: Bool) -> MemoryResult {
+    private func readMemory(counts: Bool, isFirst: Bool, as id: LoadID, isAdmitted: Bool) -> MemoryResult {
         let cache = self.cache
         let now = cache.now
         // Read before memory and before the load begins, so that no invalidation in between is missed.
@@ -177,7 +198,7 @@ struct KeyRead: Sendable {
         let outer = RunningLoader.reading(cache.dependents)
 
         func begin(in loads: inout LoadTable, isBackground: Bool) -> InFlightLoad? {
-            guard self.mayLoad(beside: loads, hasLoadSlot: hasLoadSlot) else { return nil }
+            guard self.mayLoad(beside: loads, isBackground: isBackground, isAdmitted: isAdmitted) else { return nil }
             // A load that this read cannot use must not be stored after its own.
             if self.requirement.isStrict { loads.supersedeLoads(of: self.key) }
             let load = InFlightLoad(
@@ -243,7 +264,7 @@ struct KeyRead: Sendable {
     private func refusal(stale: StaleValue?) -> MemoryResult {
         guard self.cache.service.isRunning else { return .notRunning }
         if let stale { return .proceed(.serve(stale.content), .bulkhead) }
-        return .fail(CacheError(.bulkheadFull, "too many loads are in progress, or were abandoned and still run"))
+        return .fail(LoaderLimit.refusal)
     }
 
     /// Whether the read asks for a confirmed value, and a cache of this process only has a fresh one.
@@ -261,13 +282,15 @@ struct KeyRead: Sendable {
 
     /// Whether another load of the key may begin.
     ///
-    /// Reserves a load slot of the service, unless the operation has one.
-    private func mayLoad(beside loads: LoadTable, hasLoadSlot: Bool) -> Bool {
+    /// Has the service admit the operation, unless it has done so.
+    private func mayLoad(beside loads: LoadTable, isBackground: Bool, isAdmitted: Bool) -> Bool {
         let service = self.cache.service
-        return loads.abandoned(self.key) < service.configuration.maximumAbandonedPerKey
+        // Unless the tier may spare a caller the loader, no task is started only to be refused.
+        if !isAdmitted, isBackground || self.cache.tierClient == nil, service.loaders.isReached { return false }
+        return loads.lingering(self.key) < service.configuration.maximumAbandonedPerKey
             && self.cache.counts.lingeringLoaders < service.configuration.maximumAbandoned
             // Called under the lock of the shard: when the service stops, it finds all loads that were admitted.
-            && (hasLoadSlot ? service.isRunning : service.admitLoad())
+            && (isAdmitted ? service.isRunning : service.admitLoad())
     }
 
     // MARK: - Waiting
@@ -299,50 +322,38 @@ struct KeyRead: Sendable {
         return (load.id == id ? load.startedAt : self.cache.now).after(self.options.hardTimeout)
     }
 
-    /// Completes a read: returns the value, or waits for the load.
-    ///
-    /// When the load times out before the caller, or its result may be older than the call, the caller reads again.
+    /// Takes a step: returns the value, or waits for the load.
     ///
     /// - Parameters:
-    ///   - step: The next step.
+    ///   - step: The step.
     ///   - deadline: When the caller gives up.
+    ///   - isFirst: Whether this is the caller's first load, for whose own timeout it waits.
     ///   - soft: The time from which a stale value is enough; `nil` for ``CacheOptions/softTimeout`` from now on.
-    /// - Returns: The content.
+    /// - Returns: The content, or how the caller goes on.
     /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)``.
-    func finish(_ step: Step, by deadline: Int64, soft: Int64? = nil) async throws -> BoxedContent {
-        var step = step
-        var (limit, soft) = (Int64?.none, soft)
-        while true {
-            switch step {
-            case .serve(let content): return content
-            case .wait(let load, let caller, let stale, let recheck):
-                do {
-                    // The stale value that the load has found in the tier is as doubtful as its result.
-                    let takesOffer = recheck != .lostMessages && !self.requirement.isStrict
-                    let fallback = Fallback(stale: stale, takesOffer: takesOffer, soft: soft)
-                    let end = try await self.wait(for: load, as: caller, fallback: fallback, until: limit)
-                    if case .blocked = end {
-                        self.cache.leave(load, abandonment: self.options.abandonment)
-                        step = await self.loadAsHolder(stale: stale)
-                        continue
-                    }
-                    if case .outcome(let outcome) = end, recheck?.rejects(outcome, of: load) ?? false { break }
-                    let offer = takesOffer ? self.cache.staleValue(offeredBy: load) : nil
-                    let result = Result { try self.result(of: load, after: end, stale: stale ?? offer) }
-                    try self.noteOrigin(load, offer: end.stale ?? offer)
-                    return try result.get()
-                } catch let overdue as Overdue {
-                    // Callers that came almost together with the first one do not begin another load for the little
-                    // time they have left.
-                    let least = self.options.hardTimeout / Self.minimumShare
-                    guard self.cache.now.after(least) < deadline else { throw overdue.error }
-                }
+    func finish(_ step: Step, by deadline: Int64, isFirst: Bool, soft: Int64? = nil) async throws -> Ending {
+        switch step {
+        case .serve(let content): return .content(content)
+        case .wait(let load, let caller, let stale, let recheck):
+            // The stale value that the load has found in the tier is as doubtful as its result.
+            let takesOffer = recheck != .lostMessages && !self.requirement.isStrict
+            let fallback = Fallback(stale: stale, takesOffer: takesOffer, soft: soft)
+            let end = try await self.wait(for: load, as: caller, fallback: fallback, until: isFirst ? nil : deadline)
+            if case .blocked = end {
+                self.cache.leave(load, abandonment: self.options.abandonment)
+                return .blocked(stale: stale)
             }
-            (limit, soft) = (deadline, nil)
-            let id = self.cache.service.nextLoad()
-            let (next, request) = try await self.lookUp(isFirst: false, as: id)
-            if let request { await self.start(request) }
-            step = next
+            if case .outcome(let outcome) = end, recheck?.rejects(outcome, of: load) ?? false { return .readAgain }
+            let offer = takesOffer ? self.cache.staleValue(offeredBy: load) : nil
+            let result = Result { try self.result(of: load, after: end, stale: stale ?? offer) }
+            try self.noteOrigin(load, offer: end.stale ?? offer)
+            guard case .failure(let overdue as Overdue) = result else { return .content(try result.get()) }
+            // Callers that came almost together with the first one do not begin another load for the little time they
+            // have left.
+            guard self.cache.now.after(self.options.hardTimeout / Self.minimumShare) < deadline else {
+                throw overdue.error
+            }
+            return .readAgain
         }
     }
 
@@ -374,14 +385,14 @@ struct KeyRead: Sendable {
         let stale = fallback.stale
         let (cache, service) = (self.cache, self.cache.service)
         let outer = RunningLoader.current?.id
-        if let outer, !service.graph.begin(outer, for: load.id) {
+        if let outer, !LoadGraph.shared.begin(outer, for: load.id) {
             self.leave(load, as: caller)
             throw CacheError(
                 .recursive,
                 "the loader of \(cache.name) reads its own key, directly or through other loaders"
             )
         }
-        defer { if let outer { service.graph.end(outer, for: load.id) } }
+        defer { if let outer { LoadGraph.shared.end(outer, for: load.id) } }
         var alarms: [CacheTimers.ID] = []
         // Only a shared tier can still provide a stale value.
         if stale != nil || cache.tierClient != nil && fallback.takesOffer,
@@ -415,8 +426,11 @@ struct KeyRead: Sendable {
         switch end {
         case .outcome(.content(let content)): return content
         case .outcome(.failure(let error)):
-            let isLockOutage = (error as? CacheError)?.code == .lockUnavailable
-            return try value(isLockOutage ? .lockOutage : .error, otherwise: error)
+            switch (error as? CacheError)?.code {
+            case .lockUnavailable?: return try value(.lockOutage, otherwise: error)
+            case .bulkheadFull?: return try value(.bulkhead, otherwise: error)
+            default: return try value(.error, otherwise: error)
+            }
         case .outcome(.overdue(let error)): return try value(.error, otherwise: Overdue(error: error))
         case .late(let stale):
             self.cache.countStale(.late, of: self.key)

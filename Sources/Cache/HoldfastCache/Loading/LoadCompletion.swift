@@ -37,7 +37,8 @@ struct LoadCompletion {
             // An entry that the tier could not confirm still needs revalidation.
             wasAbandoned = self.cache.access(self.key) { _, table in table.loads.end(self.load) }
         } else if let written = self.result.change, let tierClient = self.cache.tierClient {
-            let change = TierChange(self.cache, tierClient: tierClient, since: self.load.startedAt)
+            var change = TierChange(self.cache, tierClient: tierClient, since: self.load.startedAt)
+            change.isAnnounced = self.result.isAnnounced
             change.commit(written, of: self.key) { wasAbandoned = self.store(content) }
         } else {
             wasAbandoned = self.store(content)
@@ -168,7 +169,8 @@ struct LoadCompletion {
     ///
     /// - Returns: Whether the load had been abandoned.
     private func remember(_ error: any Error) -> Bool {
-        let backoff = self.options.errorBackoff
+        // A limit may admit the next load at once.
+        let backoff = self.result.source == .refused ? .zero : self.options.errorBackoff
         return self.cache.access(self.key) { entry, table in
             let wasAbandoned = table.loads.end(self.load)
             if !wasAbandoned {
@@ -223,6 +225,8 @@ struct LoadResult: Sendable {
         case writeQueue
         /// Nowhere yet: another process is loading the key, and the entry in memory is kept for now.
         case otherProcess
+        /// Nowhere: too many loaders run.
+        case refused
         /// Nowhere: the loader was not called.
         case nowhere
     }
@@ -235,14 +239,15 @@ struct LoadResult: Sendable {
     var source = Source.loader
     /// The version in the tier; `nil` for a version of this process.
     var version: UInt64?
-    /// The lock under which the loader was called.
-    var lease: Lease?
+    /// The claim under which the loader was called.
+    var grant: LoadGuard.Grant?
     /// The lifetime, if it is known already.
     var lifetime: Lifetime?
     /// Whether the tier has a newer value, or an inherited tag was invalidated, so that this value is not stored.
     var isOutdated = false
-    /// The message for the other processes.
+    /// The change of the tier, and whether the other processes are told of it.
     var change: BusMessage.Change?
+    var isAnnounced = true
 
     /// Creates a result.
     init(
@@ -256,7 +261,7 @@ struct LoadResult: Sendable {
     }
 
     /// Which process called the loader.
-    var leader: LoadHistory.Leader { self.source == .tier ? .tier : .own(self.lease?.owner, self.lease?.fencingToken) }
+    var leader: LoadHistory.Leader { self.source == .tier ? .tier : .own(self.grant?.owner, self.grant?.token) }
 
     /// Applies the reply of the tier to the write of the value.
     mutating func note(_ reply: TierWriteReply?, toWriteOf name: String) {

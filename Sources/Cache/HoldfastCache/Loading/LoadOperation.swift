@@ -10,13 +10,11 @@ import Synchronization
 ///
 /// 1. A queued write of the key is newer than the source, and is the result.
 /// 2. Read the tier.
-/// 3. Ask for the lock of the key. A key that another process is loading is waited for on its own.
-/// 4. Read the tier again, because the last holder of the lock may have written the value. A ``TierRecheck`` does
-///    that in the round trip of step 3.
-/// 5. Call the loader.
-/// 6. Write the values to the tier and to memory, resume the callers, and notify the other processes.
+/// 3. Claim the keys without a value; see ``LoadGuard``. For those that another process has, wait and go back to step 2.
+/// 4. Call the loader.
+/// 5. Write the values to the tier and to memory, resume the callers, and release the claims.
 ///
-/// At the level `confirmed` only a fresh entry of the tier ends a load before step 5, and at the level `source` none.
+/// At the level `confirmed` only a fresh entry of the tier ends a load before step 4, and at the level `source` none.
 ///
 /// A tier or lock service that does not respond costs the operation one timeout in all; it then continues without them.
 final class LoadOperation: Sendable {
@@ -30,33 +28,32 @@ final class LoadOperation: Sendable {
         let request: LoadRequest
         /// The entry in the tier; `nil` before the first read, and for a key that cannot be shared.
         var lookup: TierClient.Lookup?
-        /// Receives changes of the key by other processes.
-        var watch: KeyWatch?
+        /// The state of this process before that read.
+        var readAt: Int64 = 0
+        var generation: UInt64 = 0
+        var supersessions = 0
         /// Whether the entry must be read again before the key is loaded.
         var needsRead = false
-        /// The lock, if this process has it.
-        var lease: Lease?
-        /// When the lock was requested.
-        var lockAskedAt: Int64 = 0
+        /// The claim, if this process has it.
+        var grant: LoadGuard.Grant?
 
         /// The name of the key in the tier.
         var name: String { self.request.key.name }
+
+        /// Whether memory or the tier had a stale value.
+        var hadValue: Bool {
+            if case .found(let found)? = self.lookup, found.content.hasValue { true } else { self.request.stale != nil }
+        }
     }
 
-    /// Which process loads a key.
-    private enum LockOutcome: Sendable {
-        /// This process, under a lock; with the version of the key if that is known to have no new entry.
-        case lease(Lease, version: UInt64? = nil)
-        /// Another process, which has the lock.
-        case heldElsewhere
-        /// None: another process has written the value to the tier.
-        case loaded(TierValue)
-        /// Unknown, because the lock service does not respond.
-        case unknown(any Error)
+    /// The keys that this process loads, with or without a claim, and those that another one loads.
+    private struct Division: Sendable {
+        var own: [Item] = []
+        var elsewhere: [Item] = []
     }
 
-    /// The shortest interval at which a load that waits for another process reads the tier without a message.
-    private static var shortestPoll: Duration { .milliseconds(250) }
+    /// How long the tier keeps a value with a shorter life for the processes that have waited for it.
+    private static var handOverTime: Duration { .seconds(1) }
 
     /// A prime, because the ids of the loads of one caller can be any steps apart.
     private static var loadsPerYield: UInt64 { 61 }
@@ -67,6 +64,9 @@ final class LoadOperation: Sendable {
     private let loader: Loader
     /// How long all keys together wait for services that do not respond.
     private let budget = TimeoutBudget()
+    /// `nil` if each process loads for itself.
+    private let loadGuard: LoadGuard?
+    private let loaders: LoaderLimit.Share
     /// The task of the operation.
     private let work = GuardedWork()
     /// The number of loads that have no result, and of those whose steps have not ended.
@@ -88,13 +88,17 @@ final class LoadOperation: Sendable {
         self.loader = loader
         self.awaited = Atomic(requests.count)
         self.running = Atomic(requests.count)
+        self.loaders = LoaderLimit.Share(of: cache.service.loaders)
+        self.loadGuard = LoadGuard.make(for: cache, options: options, budget: self.budget)
     }
 
     /// Starts the operation in a task of the service, which has admitted it.
     ///
-    /// The task begins on this thread, unless the caller may have to go on without the result.
+    /// The task begins on this thread, unless the caller may have to go on without the result, or round trips would hide
+    /// the gain.
     func start() async {
-        guard self.options.softTimeout == nil, !Task.isCancelled, self.requests.contains(where: { !$0.isBackground })
+        guard self.cache.tierClient == nil, self.options.softTimeout == nil, !Task.isCancelled,
+            self.requests.contains(where: { !$0.isBackground })
         else { return self.enqueue() }
         await self.startOnThisThread()
     }
@@ -106,9 +110,9 @@ final class LoadOperation: Sendable {
     @concurrent
     private func startOnThisThread() async {
         self.cache.service.tasks.addImmediately(self.job)
-        // A caller whose loads end at once would keep its thread for ever. A shared load needs one to release its lock.
+        // A caller whose loads end at once would keep its thread for ever.
         guard self.awaited.load(ordering: .relaxed) == 0,
-            self.cache.tierClient != nil || self.requests[0].load.id.number.isMultiple(of: Self.loadsPerYield)
+            self.requests[0].load.id.number.isMultiple(of: Self.loadsPerYield)
         else { return }
         await Task.yield()
     }
@@ -120,15 +124,30 @@ final class LoadOperation: Sendable {
         }
     }
 
+    /// Runs the operation in place of one whose loader waits for the caller, and so without a limit.
+    func performForHolder() async {
+        self.loaders.setExempt(true)
+        // A child task, because a load that is abandoned cancels its task.
+        await withDiscardingTaskGroup { $0.addTask { await self.perform() } }
+    }
+
     /// Runs the operation in the current task, and cancels that when all keys that are left have been abandoned.
-    func perform() async {
+    private func perform() async {
         for request in self.requests {
             request.load.whenComplete {
                 guard self.awaited.subtract(1, ordering: .sequentiallyConsistent).newValue == 0 else { return }
-                if self.running.load(ordering: .sequentiallyConsistent) > 0 { self.work.cancel() }
+                if self.running.load(ordering: .sequentiallyConsistent) > 0 { self.cancel() }
             }
         }
         await self.work.run { await self.run() }
+    }
+
+    private func cancel() {
+        self.loaders.setExempt(true)
+        _ = self.cache.service.timers.schedule(at: self.cache.now.after(LoaderLimit.cancellationGrace)) { [weak self] in
+            self?.loaders.setExempt(false)
+        }
+        self.work.cancel()
     }
 
     // MARK: - The steps
@@ -141,27 +160,28 @@ final class LoadOperation: Sendable {
 
     @inline(never)
     private func run(_ requests: [LoadRequest], with tierClient: TierClient) async {
-        let (unshared, named) = self.watch(requests, in: tierClient)
-        defer {
-            for item in named {
-                if let watch = item.watch { tierClient.watches.end(watch, of: item.name) }
+        var named: [Item] = []
+        var tooLong: [Item] = []
+        for item in requests.map({ Item(request: $0) }) {
+            if item.name.utf8.count <= CacheLimits.maximumKey { named.append(item) } else { tooLong.append(item) }
+        }
+        let missing = await self.read(named, from: tierClient, for: self.loadGuard?.readPurpose)
+        guard let loadGuard = self.loadGuard else { return await self.load(tooLong + missing) }
+        let start = self.cache.now
+        let keys = await self.claim(missing, by: loadGuard, in: tierClient)
+        for _ in keys.elsewhere.count..<missing.count { tierClient.meter.record(.lockWait, since: start) }
+        let own = tooLong + keys.own
+        if keys.elsewhere.isEmpty {
+            await self.load(own)
+        } else {
+            await withDiscardingTaskGroup { group in
+                group.addTask { await self.load(own) }
+                await self.wait(for: keys.elsewhere, by: loadGuard, in: tierClient, since: start) { items in
+                    group.addTask { await self.load(items) }
+                }
             }
         }
-        let missing = await self.readTier(for: named, in: tierClient, isFirst: true)
-        guard let locks = self.locks, !missing.isEmpty else {
-            return await self.load(unshared + self.readAgain(missing, in: tierClient))
-        }
-        await withDiscardingTaskGroup { group in
-            // After a key is changed or abandoned, its lock is released although the loader may still run.
-            for item in missing {
-                group.addTaskOnThisThread { [load = item.request.load] in await load.releaseLockAtEnd() }
-            }
-            let (own, heldElsewhere) = await self.lock(missing, in: tierClient, with: locks)
-            for item in heldElsewhere {
-                group.addTask { await self.waitForOtherProcess(item, in: tierClient, with: locks) }
-            }
-            await self.load(unshared + self.readAgain(own, in: tierClient))
-        }
+        await loadGuard.release()
     }
 
     /// Ends the load of a key that has a queued write.
@@ -172,52 +192,45 @@ final class LoadOperation: Sendable {
         return true
     }
 
-    /// Watches the keys that can be shared for changes by other processes from now on.
-    ///
-    /// - Returns: The keys that cannot be shared, and the others.
-    private func watch(_ requests: [LoadRequest], in tierClient: TierClient) -> (unshared: [Item], named: [Item]) {
-        var (unshared, named): ([Item], [Item]) = ([], [])
-        for request in requests {
-            let name = request.key.name
-            if (try? CacheLimits.check([name], in: tierClient.namespace)) == nil {
-                unshared.append(Item(request: request))
-            } else {
-                named.append(Item(request: request, watch: tierClient.watches.begin(name)))
-            }
-        }
-        return (unshared, named)
-    }
-
     /// Reads keys from the tier, and ends the loads of those that have a value.
     ///
+    /// - Parameters:
+    ///   - items: The keys.
+    ///   - tierClient: The tier.
+    ///   - purpose: That of a read which a claim follows; `nil` if the loader follows.
     /// - Returns: The other keys.
-    private func readTier(for items: [Item], in tierClient: TierClient, isFirst: Bool = false) async -> [Item] {
+    private func read(_ items: [Item], from tierClient: TierClient, for purpose: TierReadPurpose?) async -> [Item] {
         guard !items.isEmpty else { return [] }
-        let reserves = !isFirst || tierClient.tier.traits.rechecks == nil || self.locks == nil
+        let purpose = purpose ?? .load(timeout: self.options.hardTimeout)
+        let isFirst = items[0].lookup == nil
+        let items = items.map { item in
+            var item = item
+            item.readAt = self.cache.now
+            item.generation = self.cache.generations.current
+            item.supersessions = item.request.load.supersessions
+            return item
+        }
         let lookups = await tierClient.lookUp(
             items.map(\.name),
-            for: .load(timeout: self.options.hardTimeout, reservesMissingKeys: reserves),
+            for: purpose,
             by: self.budget,
             mayUseReplica: isFirst && self.level == .memory && !items.contains { $0.request.isBackground }
         )
         return zip(items, lookups).compactMap { item, found in
-            let lookup = self.limitingAge(found, of: item, in: tierClient)
-            self.cache.count(lookup)
-            self.cache.dropUnconfirmed(item.request.key, by: lookup, since: item.request.load.generation)
-            if let result = self.result(of: lookup, for: item.request) {
-                self.end(item.request, with: result)
-                return nil
-            }
             var item = item
-            (item.lookup, item.needsRead) = (lookup, !reserves && lookup.keyState?.version == 0)
-            return item
+            let lookup = self.limitingAge(found, of: item, in: tierClient)
+            let awaited = self.awaitedValue(in: lookup, of: item)
+            item.lookup = lookup
+            item.request.load.seenVersion.store(lookup.keyState?.version ?? 0, ordering: .relaxed)
+            item.needsRead = !purpose.reservesMissingKeys && lookup.keyState?.version == 0
+            self.cache.dropUnconfirmed(item.request.key, by: lookup, since: item.request.load.generation)
+            let result = awaited.map(self.result(of:)) ?? self.result(of: lookup, for: item.request)
+            // To find the same again is no further miss.
+            if isFirst || result != nil || lookup.keyState == nil { self.cache.count(lookup) }
+            guard let result else { return item }
+            self.end(item.request, with: result)
+            return nil
         }
-    }
-
-    /// Reads the keys again that need it, and returns all that are still to be loaded.
-    private func readAgain(_ items: [Item], in tierClient: TierClient) async -> [Item] {
-        guard items.contains(where: \.needsRead) else { return items }
-        return await items.filter { !$0.needsRead } + self.readTier(for: items.filter(\.needsRead), in: tierClient)
     }
 
     /// Makes an entry that was written during a load no older than that load.
@@ -236,108 +249,117 @@ final class LoadOperation: Sendable {
         return .found(value)
     }
 
-    /// Requests the lock of each key, without waiting for other processes.
+    /// Returns a value that was written during the load, and has expired before this process could fetch it.
     ///
-    /// - Returns: The keys that this process loads, with or without a lock, and those whose lock another process has.
-    private func lock(_ items: [Item], in tierClient: TierClient, with locks: GuardedLocks) async -> (
-        own: [Item], heldElsewhere: [Item]
-    ) {
-        var (own, heldElsewhere): ([Item], [Item]) = ([], [])
-        let start = self.cache.now
-        func outcome(_ item: Item) async -> LockOutcome {
-            let span = self.cache.begin(.store, of: [item.request.key])
-            defer { span?.end() }
-            do {
-                let (resource, recheck) = (tierClient.resource(item.name), self.recheck(of: item, in: tierClient))
-                let lease = try await locks.tryAcquire(
-                    resource,
-                    options: tierClient.loadLock,
-                    by: self.lockBudget,
-                    recheck: recheck
-                )
-                return lease.map { .lease($0, version: recheck?.version) } ?? .heldElsewhere
-            } catch {
-                return .unknown(error)
-            }
-        }
-        let outcomes =
-            items.count == 1
-            ? [(items[0], await outcome(items[0]))]
-            : await withTaskGroup(of: (Item, LockOutcome).self) { group in
-                for item in items { group.addTask { (item, await outcome(item)) } }
-                return await group.reduce(into: []) { $0.append($1) }
-            }
-        for (item, outcome) in outcomes {
-            var item = item
-            item.lockAskedAt = start
-            if case .heldElsewhere = outcome {
-                heldElsewhere.append(item)
-                continue
-            }
-            tierClient.meter.record(.lockWait, since: start)
-            if let ready = await self.take(outcome, for: item) { own.append(ready) }
-        }
-        return (own, heldElsewhere)
+    /// Like a caller that joins a load, the process takes it. Otherwise all would load it, one after the other.
+    private func awaitedValue(in lookup: TierClient.Lookup, of item: Item) -> TierValue? {
+        guard self.level == .memory, case .found(let value) = lookup, let before = item.lookup?.keyState?.version,
+            value.keyState.version > before, value.freshness != .fresh, value.metadata.durations != nil,
+            value.age <= min(self.cache.now - item.request.load.startedAt, Self.handOverTime.nanoseconds)
+        else { return nil }
+        return value
     }
 
-    /// What may save the second read of a key; `nil` if the first one has failed.
-    private func recheck(of item: Item, in tierClient: TierClient) -> (any TierRecheck)? {
-        guard let seen = item.lookup?.keyState?.version else { return nil }
-        let purpose = TierReadPurpose.load(timeout: self.options.hardTimeout)
-        return tierClient.tier.traits.rechecks?.recheck(
-            of: item.name,
-            in: tierClient.namespace,
-            seen: seen,
-            for: purpose
+    /// Claims keys, and reads those again that the last holder may have written.
+    private func claim(_ items: [Item], by loadGuard: LoadGuard, in tierClient: TierClient) async -> Division {
+        var keys = Division()
+        guard !items.isEmpty else { return keys }
+        let span = self.cache.begin(.store, of: items.map(\.request.key))
+        let claims = await loadGuard.claim(
+            items.map { ClaimRequest(key: $0.name, seen: $0.lookup?.keyState?.version, readAt: $0.readAt) }
         )
-            ?? TierLockStore.Recheck(seen: seen, since: item.request.load.startedAt, on: self.cache.clock)
+        span?.end()
+        for (var item, claim) in zip(items, claims) {
+            if let result = self.apply(claim, to: &item) {
+                self.end(item.request, with: result)
+            } else if case .elsewhere = claim {
+                keys.elsewhere.append(item)
+            } else {
+                keys.own.append(item)
+            }
+        }
+        guard keys.own.contains(where: \.needsRead) else { return keys }
+        let missing = await self.read(keys.own.filter(\.needsRead), from: tierClient, for: nil)
+        keys.own = keys.own.filter { !$0.needsRead } + missing
+        return keys
     }
 
-    /// Applies the outcome of a lock request to a key.
+    /// Applies the answer of the guard to a key, and returns a result if that ends its load.
+    private func apply(_ claim: LoadGuard.Claim, to item: inout Item) -> LoadResult? {
+        let load = item.request.load
+        switch claim {
+        case .own(let grant, let version):
+            let supersessions = load.whenObsolete { [loadGuard, name = item.name] in loadGuard?.abandon(name) }
+            // A load that was superseded while it waited continues only for its callers and the tier.
+            guard let supersessions, supersessions == 0 || load.callers > 0 else { return self.cancellation() }
+            item.grant = grant
+            item.needsRead = version == nil || supersessions != item.supersessions
+            if let version, case .nothing(var keyState)? = item.lookup {
+                keyState.version = version
+                item.lookup = .nothing(keyState)
+            }
+            return nil
+        case .elsewhere:
+            if load.isBackground, self.hasNoCallers(item.request) { return self.cancellation(from: .otherProcess) }
+            load.lockWaits.add(.unknown)
+            return nil
+        // A stale value replaces the error of another process too.
+        case .alone(let outcome): return outcome == .failed ? self.keptResult(for: item, because: .error) : nil
+        case .unknown(let error): return self.result(withoutLock: error, for: item)
+        }
+    }
+
+    /// Whether a load has no callers.
     ///
-    /// - Returns: The key, if this process has to load it; `nil` if its load has ended.
-    private func take(_ outcome: LockOutcome, for item: Item) async -> Item? {
-        let request = item.request
-        switch outcome {
-        case .lease(let lease, let version):
-            var item = item
-            let supersessions = request.load.supersessions
-            (item.lease, item.needsRead) = (lease, version == nil || supersessions > 0)
-            if !item.needsRead, let version, let lookup = item.lookup {
-                self.cache.count(lookup)
-                if case .nothing(var keyState) = lookup {
-                    keyState.version = version
-                    item.lookup = .nothing(keyState)
-                }
+    /// If so, no caller joins it from now on.
+    private func hasNoCallers(_ request: LoadRequest) -> Bool {
+        self.cache.access(request.key) { _, table in
+            // Joining takes the same lock.
+            guard request.load.callers == 0 else { return false }
+            table.loads.close(request.load)
+            return true
+        }
+    }
+
+    /// Waits for the processes that load keys, and passes on each batch of keys that they leave to this one.
+    private func wait(
+        for items: [Item],
+        by loadGuard: LoadGuard,
+        in tierClient: TierClient,
+        since start: Int64,
+        load: ([Item]) -> Void
+    ) async {
+        var waiting = items
+        while !waiting.isEmpty {
+            let keys = await self.cache.measureWait(for: waiting.map(\.request.key)) {
+                await loadGuard.wait(for: waiting.map(\.name))
+                let missing = await self.read(self.stillWanted(waiting), from: tierClient, for: loadGuard.readPurpose)
+                return await self.claim(missing, by: loadGuard, in: tierClient)
             }
-            // A load that was superseded while it waited for the lock continues only for its callers and the tier.
-            if await request.load.lock?.keep(lease, since: supersessions) == true,
-                !request.load.isSuperseded || request.load.callers > 0
-            {
-                return item
-            }
-            self.end(request, with: self.result(.failure(CancellationError()), from: .nowhere))
-            return nil
-        case .unknown(let error):
-            guard let result = self.result(withoutLock: error, for: item) else { return item }
-            self.end(request, with: result)
-            return nil
-        case .loaded(let value):
-            self.cache.counts.withLock { $0.tierHits &+= 1 }
-            self.end(request, with: self.result(of: value))
-            return nil
-        case .heldElsewhere: return item
+            for _ in keys.elsewhere.count..<waiting.count { tierClient.meter.record(.lockWait, since: start) }
+            if !keys.own.isEmpty { load(keys.own) }
+            waiting = keys.elsewhere
+        }
+        await loadGuard.stopWaiting()
+    }
+
+    /// Ends the loads that were abandoned, and returns the others.
+    private func stillWanted(_ items: [Item]) -> [Item] {
+        items.filter { item in
+            let isWanted = !item.request.load.isComplete && !Task.isCancelled
+            if !isWanted { self.end(item.request, with: self.cancellation()) }
+            return isWanted
         }
     }
 
     /// Calls the loader once for several keys, and ends their loads.
     private func load(_ items: [Item]) async {
-        guard !items.isEmpty else { return }
+        guard let items = self.admit(items) else { return }
         let (cache, running) = (self.cache, self.prepareLoader(for: items))
         let observer = LockWait.Observer { for load in running.loads { load.lockWaits.add($0) } }
         let (generation, start) = (cache.generations.current, cache.now)
         let span = cache.begin(.loader, of: items.map(\.request.key))
-        let contents: Result<[BoxedContent], any Error>
+        var contents: Result<[BoxedContent], any Error>
         do {
             let loaded = try await LockWait.$observer.withValue(observer) {
                 try await RunningLoader.$current.withValue(running) { try await self.loader(running) }
@@ -346,6 +368,9 @@ final class LoadOperation: Sendable {
         } catch {
             contents = error is NotFound ? .success(items.map { _ in .notFound }) : .failure(error)
         }
+        // A cancelled stream ends early and `try?` gives `nil`, so the result may be a part of the value.
+        if Task.isCancelled, case .success = contents { contents = .failure(CancellationError()) }
+        self.loaders.end()
         span?.end()
         cache.countLoader(since: start)
         var results = self.results(contents, of: running, for: items, since: generation)
@@ -354,9 +379,20 @@ final class LoadOperation: Sendable {
             if self.level == .source { await self.removeUnreplaced(results, of: items, from: tierClient) }
         }
         self.end(items, with: results)
+        await self.loadGuard?.release()
     }
 
-    // This and the next two are not inlined, because a task allocates memory for a frame of more than about 1 KB.
+    // This and the next three are not inlined, because a task allocates memory for a frame of more than about 1 KB.
+    @inline(never)
+    private func admit(_ items: [Item]) -> [Item]? {
+        let items = items.contains { $0.request.load.isComplete } ? self.stillWanted(items) : items
+        guard !items.isEmpty else { return nil }
+        if self.loaders.begin() { return items }
+        self.cache.service.observe(.bulkheadFull(cache: self.cache.name))
+        for item in items { self.end(item.request, with: self.result(.failure(LoaderLimit.refusal), from: .refused)) }
+        return nil
+    }
+
     @inline(never)
     private func prepareLoader(for items: [Item]) -> RunningLoader {
         let loads = items.indices.map { items[$0].request.load }
@@ -367,7 +403,7 @@ final class LoadOperation: Sendable {
             of: self.cache,
             options: self.options,
             stale: items.count == 1 ? self.stale(items[0]) : nil,
-            fencingToken: items.count == 1 ? items[0].lease?.fencingToken : nil
+            fencingToken: items.count == 1 ? items[0].grant?.token : nil
         )
     }
 
@@ -387,17 +423,34 @@ final class LoadOperation: Sendable {
         return items.indices.map { index in
             var result = LoadResult(contents.map { $0[index] }, settings: settings)
             result.isOutdated = isOutdated
-            if case .success(let content) = result.content, content.isNegative, self.stale(items[index]) != nil {
+            let item = items[index]
+            if case .success(let content) = result.content, content.isNegative, item.hadValue {
                 result.settings.endsStaleValue = true
             }
-            result.lease = items[index].lease
+            if !item.request.tags.isEmpty {
+                result.settings.options.tags.formUnion(item.request.tags)
+                result.settings.options.tags = result.settings.allTags
+            }
+            result.grant = item.grant
             return result
         }
     }
 
     @inline(never)
     private func end(_ items: [Item], with results: [LoadResult]) {
-        for index in items.indices { self.end(items[index].request, with: results[index]) }
+        for index in items.indices {
+            self.loadGuard?.end(items[index].name, with: self.outcome(of: items[index], by: results[index]))
+            self.end(items[index].request, with: results[index])
+        }
+    }
+
+    /// What the processes that wait learn of a call of the loader.
+    private func outcome(of item: Item, by result: LoadResult) -> ClaimOutcome {
+        if result.change != nil { return .stored }
+        if case .failure(let error) = result.content { return error is CancellationError ? .abandoned : .failed }
+        // A stale value of the tier has replaced the error.
+        if result.source == .tier { return .failed }
+        return result.isOutdated || item.lookup?.keyState == nil ? .abandoned : .unshareable
     }
 
     /// Writes loaded values to the tier.
@@ -448,110 +501,9 @@ final class LoadOperation: Sendable {
     private func end(_ request: LoadRequest, with result: LoadResult) {
         self.cache.service.timers.cancel(request.alarm)
         self.running.subtract(1, ordering: .sequentiallyConsistent)
+        self.loadGuard?.abandon(request.key.name)
         LoadCompletion(cache: self.cache, load: request.load, result: result, now: self.cache.now).run()
     }
-
-    // MARK: - Keys that another process loads
-
-    /// Waits for the process that has the lock of a key.
-    ///
-    /// Loads the key if that process does not.
-    private func waitForOtherProcess(_ item: Item, in tierClient: TierClient, with locks: GuardedLocks) async {
-        let request = item.request
-        if request.isBackground, self.hasNoCallers(request) {
-            tierClient.meter.record(.lockWait, since: item.lockAskedAt)
-            return self.end(request, with: self.result(.failure(CancellationError()), from: .otherProcess))
-        }
-        request.load.lockWaits.add(.unknown)
-        let outcome = await self.cache.measureWait(for: request.key) {
-            await self.waitForLockOrValue(for: item, in: tierClient, with: locks)
-        }
-        tierClient.meter.record(.lockWait, since: item.lockAskedAt)
-        guard let ready = await self.take(outcome, for: item) else { return }
-        await self.load(self.readAgain([ready], in: tierClient))
-    }
-
-    /// Whether a load has no callers.
-    ///
-    /// If so, no caller joins it from now on.
-    private func hasNoCallers(_ request: LoadRequest) -> Bool {
-        self.cache.access(request.key) { _, table in
-            // Joining takes the same lock.
-            guard request.load.callers == 0 else { return false }
-            table.loads.close(request.load)
-            return true
-        }
-    }
-
-    /// Waits until the lock of a key is free or the tier has its value, whichever comes first.
-    private func waitForLockOrValue(for item: Item, in tierClient: TierClient, with locks: GuardedLocks) async
-        -> LockOutcome
-    {
-        let budget = self.lockBudget
-        return await withTaskGroup(of: LockOutcome?.self) { group in
-            group.addTask {
-                do {
-                    let resource = tierClient.resource(item.name)
-                    return .lease(try await locks.wait(for: resource, options: tierClient.loadLock, by: budget))
-                } catch {
-                    return .unknown(error)
-                }
-            }
-            group.addTask { await self.awaitValue(of: item, in: tierClient, with: locks, by: budget) }
-            var outcome: LockOutcome?
-            for await next in group {
-                switch (outcome, next) {
-                case (_, nil): continue
-                case (nil, let next?): outcome = next
-                // The lock was acquired after all.
-                case (_, .lease(let lease, _)): _ = await lease.release()
-                default: break
-                }
-                group.cancelAll()
-            }
-            return outcome ?? .unknown(CancellationError())
-        }
-    }
-
-    /// Waits until another process has loaded a key, or the lock service does not respond; `nil` when the wait was
-    /// cancelled.
-    ///
-    /// Reads the tier from time to time, because messages may be lost.
-    private func awaitValue(
-        of item: Item,
-        in tierClient: TierClient,
-        with locks: GuardedLocks,
-        by lockBudget: TimeoutBudget
-    ) async -> LockOutcome? {
-        guard let watch = item.watch else { return nil }
-        let (name, timers) = (item.name, self.cache.service.timers)
-        while !Task.isCancelled {
-            let next = self.cache.now.after(max(locks.limit, Self.shortestPoll))
-            let reasons = await timers.wait(for: watch.slot, until: next)
-            guard !reasons.contains(.cancelled) else { return nil }
-            if self.level != .source {
-                let lookup = self.limitingAge(await tierClient.lookUp(name, by: self.budget), of: item, in: tierClient)
-                if case .found(let value) = lookup, value.freshness == .fresh, self.mayUse(lookup) {
-                    return .loaded(value)
-                }
-            }
-            guard reasons.contains(.timer) || lockBudget.silentSince != nil else { continue }
-            do {
-                _ = try await locks.status(of: tierClient.resource(name), by: lockBudget)
-            } catch {
-                if GuardedLocks.isOutage(error) { return .unknown(error) }
-            }
-        }
-        return nil
-    }
-
-    /// The locks under which one process loads a key for all; a tier can decide on them with a read.
-    private var locks: GuardedLocks? { self.options.coordination == .distributed ? self.cache.service.locks : nil }
-
-    /// The timeout budget for the lock service.
-    ///
-    /// Where a load requires a lock, a tier that does not respond does not shorten it.
-    private var lockBudget: TimeoutBudget { self.options.lockOutage == .fail ? TimeoutBudget() : self.budget }
 
     // MARK: - Results without a load
 
@@ -560,6 +512,10 @@ final class LoadOperation: Sendable {
         from source: LoadResult.Source
     ) -> LoadResult {
         LoadResult(content, settings: LoaderSettings(options: self.options), from: source)
+    }
+
+    private func cancellation(from source: LoadResult.Source = .nowhere) -> LoadResult {
+        self.result(.failure(CancellationError()), from: source)
     }
 
     /// The result of a load that the tier or memory can answer; `nil` when the key has to be loaded.
@@ -581,7 +537,7 @@ final class LoadOperation: Sendable {
             // The next read loads the key in the background.
             case .revalidating where !request.isBackground && self.level == .memory: return self.result(of: value)
             default:
-                self.offer(value, to: request, lookup: lookup)
+                self.offer(value, to: request)
                 return nil
             }
         case .unavailable:
@@ -617,9 +573,9 @@ final class LoadOperation: Sendable {
     }
 
     /// Provides a stale value of the tier to the callers, for when the load takes too long.
-    private func offer(_ value: TierValue, to request: LoadRequest, lookup: TierClient.Lookup) {
+    private func offer(_ value: TierValue, to request: LoadRequest) {
         let kept = value.metadata.keptFor
-        guard value.freshness != .over, let stale = self.stale(Item(request: request, lookup: lookup)) else { return }
+        guard let stale = self.stale(value, of: request) else { return }
         request.load.offer(stale, until: kept == .max ? .max : self.cache.now.after(.nanoseconds(kept - value.age)))
     }
 
@@ -637,10 +593,10 @@ final class LoadOperation: Sendable {
 
     /// The result of a load without the lock service; `nil` when the options allow to load without a lock.
     private func result(withoutLock error: any Error, for item: Item) -> LoadResult? {
-        guard !Task.isCancelled else { return self.result(.failure(CancellationError()), from: .nowhere) }
+        guard !Task.isCancelled else { return self.cancellation() }
         switch self.options.lockOutage {
         case .proceedLocally: break
-        case .serveStale where self.level != .memory || self.stale(item) == nil: break
+        case .serveStale where self.level != .memory || !item.hadValue: break
         case .serveStale, .fail:
             // Callers with a stale value return that instead of the error.
             let failure = CacheError(
@@ -648,57 +604,65 @@ final class LoadOperation: Sendable {
                 "the lock for a load of \(self.cache.name) is unavailable",
                 underlying: error
             )
-            return self.keptResult(for: item, because: .lockOutage)
-                ?? self.result(.failure(failure), from: .nowhere)
+            let kept = item.request.stale == nil ? self.keptResult(for: item, because: .lockOutage) : nil
+            return kept ?? self.result(.failure(failure), from: .nowhere)
         }
         self.cache.counts.withLock { $0.unlockedFills &+= 1 }
         self.cache.service.observe(.unlockedFill(cache: self.cache.name, error: error))
         return nil
     }
 
-    /// The stale entry of the tier, if memory has none.
+    /// The stale entry of the tier as the result of a load.
     ///
     /// No load begins for ``CacheOptions/errorBackoff``.
     private func keptResult(for item: Item, because reason: CacheEvent.StaleReason) -> LoadResult? {
-        guard self.level == .memory, case .found(let value)? = item.lookup, item.request.stale == nil,
-            value.freshness != .over
-        else {
-            return nil
-        }
+        guard self.level == .memory, case .found(let value)? = item.lookup, value.freshness != .over else { return nil }
         var result = self.result(of: value)
         result.lifetime?.retryAt = self.cache.now.after(self.options.errorBackoff)
         self.cache.countStale(reason, of: item.request.key)
         return result
     }
 
-    /// The stale value of a key, from memory or the tier.
+    /// The stale value for a loader, which must be valid now because the loader can store it again.
+    ///
+    /// The last read of the tier decides, since memory may have missed a removal; without one, memory does.
     private func stale(_ item: Item) -> StaleValue? {
-        var inMemory = item.request.stale
-        // The lifetime in memory may be shorter than the one that the entry was given.
-        if self.options.memoryTimeToLive != nil, self.cache.tierClient != nil {
-            inMemory = inMemory?.with(durations: nil)
+        switch item.lookup {
+        case .nothing?, .unreadable?: return nil
+        case .found(let found)?:
+            let tags = self.cache.generations.tags(Set(found.metadata.tags))
+            guard item.request.load.supersessions == item.supersessions,
+                self.cache.generations.admits(item.generation, keyText: item.name, tags: tags)
+            else { return nil }
+            return self.stale(found, of: item.request)
+        case .unavailable?, nil:
+            guard item.request.stale != nil else { return nil }
+            let stale = self.cache.keptValue(item.request.key)?.stale
+            return self.hasWholeLifetimeInMemory ? stale : stale?.with(durations: nil)
         }
-        guard case .found(let found)? = item.lookup, found.content.hasValue else { return inMemory }
-        if let stale = inMemory {
-            // The entry in the tier has the original lifetime.
-            if stale.version == found.keyState.version, let durations = found.metadata.durations {
-                return stale.with(durations: durations)
-            }
-            return stale
-        }
+    }
+
+    /// A valid entry of the tier as a stale value; `nil` if it may not be served any more.
+    private func stale(_ found: TierValue, of request: LoadRequest) -> StaleValue? {
+        guard found.content.hasValue, found.freshness != .over else { return nil }
         return StaleValue(
             found.content,
             age: .nanoseconds(found.age),
             labels: (found.metadata.entityTag, found.metadata.tags),
-            durations: found.metadata.durations,
+            // An entry that was expired explicitly has lost its lifetime.
+            durations: found.metadata.durations ?? (self.hasWholeLifetimeInMemory ? request.stale?.durations : nil),
             version: found.keyState.version
         )
     }
+
+    private var hasWholeLifetimeInMemory: Bool { self.options.memoryTimeToLive == nil || self.cache.tierClient == nil }
 
     /// The write of a loaded value to the tier; `nil` when it must not be written.
     private func tierWrite(of result: inout LoadResult, for item: Item, to tierClient: TierClient) -> TierWrite? {
         guard let lookup = item.lookup else { return nil }
         guard let content = try? result.content.get() else {
+            // Callers with a stale value return that instead of the error.
+            guard item.request.stale == nil, !Task.isCancelled else { return nil }
             result = self.keptResult(for: item, because: .error) ?? result
             return nil
         }
@@ -714,8 +678,8 @@ final class LoadOperation: Sendable {
             return nil
         }
         let load = item.request.load
-        // Changes before the lock was acquired are included in what was read and loaded after it.
-        guard load.lock?.since ?? 0 == load.supersessions else { return nil }
+        // Changes before the claim are included in what was read and loaded after it.
+        guard load.supersessions == (item.grant == nil ? 0 : item.supersessions) else { return nil }
         let now = self.cache.now
         // The tier may have removed the tombstones of earlier removals by then.
         guard now <= load.startedAt.after(self.options.hardTimeout) else { return nil }
@@ -740,7 +704,10 @@ final class LoadOperation: Sendable {
                 if: .version(keyState.version)
             )
         {
-            write.token = item.lease?.fencingToken.rawValue ?? 0
+            write.token = item.grant?.token.rawValue ?? 0
+            if item.grant != nil { write.timeToLive = max(write.timeToLive, Self.handOverTime) }
+            // A first load replaces nothing in other processes, and those that wait learn of it by the claim.
+            if case .nothing = lookup { result.isAnnounced = item.hadValue || self.level == .source }
             return write.expendable
         }
         self.cache.counts.withLock { $0.unshared &+= 1 }
@@ -754,22 +721,20 @@ final class LoadOperation: Sendable {
 final class LoadRequest: Sendable {
     /// The load that the callers wait for.
     let load: InFlightLoad
-    /// The stale value, if it may still be served.
+    /// The stale value that memory had when the load began.
     let stale: StaleValue?
     /// The timer of the hard timeout.
     let alarm: CacheTimers.ID
+    /// The tags that this key has beyond those of the operation.
+    let tags: Set<String>
 
-    init(load: InFlightLoad, stale: StaleValue?, alarm: CacheTimers.ID) {
-        (self.load, self.stale, self.alarm) = (load, stale, alarm)
+    init(load: InFlightLoad, stale: StaleValue?, alarm: CacheTimers.ID, tags: Set<String>) {
+        self.load = load
+        self.stale = stale
+        self.alarm = alarm
+        self.tags = tags
     }
 
     var key: BoxedKey { self.load.key }
     var isBackground: Bool { self.load.isBackground }
-}
-
-extension DiscardingTaskGroup {
-    /// Adds a task that runs on this thread until it suspends, where the system allows that.
-    fileprivate mutating func addTaskOnThisThread(_ job: @escaping ServiceTasks.Job) {
-        if #available(macOS 26.0, *) { self.addImmediateTask(operation: job) } else { self.addTask(operation: job) }
-    }
 }

@@ -37,39 +37,40 @@ extension KeyRead {
         }
     }
 
-    /// Loads the key in the task of the caller, in place of the load in progress.
+    /// Loads keys of one call together in the task of the caller, in place of the loads in progress.
     ///
-    /// - Returns: The step that gives the caller the result.
-    func loadAsHolder(stale: StaleValue?) async -> Step {
-        let (cache, key) = (self.cache, self.key)
-        let load = InFlightLoad(
-            id: cache.service.nextLoad(),
-            generation: cache.generations.current,
-            startedAt: cache.now,
-            origin: self.origin
-        )
-        let caller = load.join()
-        cache.access(key) { entry, table in
-            entry.forgotten = table.loads.supersede(key)
-            table.loads.begin(load)
-        }
-        // The load that waits for the caller may have the lock of the key.
-        var options = self.options
-        options.coordination = .process
-        let request = self.request(load, stale: stale)
-        let operation = LoadOperation(for: cache, requests: [request], options: options) { running in
-            do {
-                return try await self.loader(running)
-            } catch  where Task.isCancelled {
-                // The cancellation of the holder is no result for other callers, so they read again.
-                load.release(caller, with: .cancelled)
-                cache.access(key) { _, table in _ = table.loads.abandon(load) }
-                load.complete(.overdue(CacheError(.deadline, "the caller that ran a load of \(cache.name) has left")))
-                throw error
+    /// - Returns: The step that gives the caller the result of each.
+    static func loadAsHolder(_ reads: [(read: KeyRead, stale: StaleValue?)], options: CacheOptions) async -> [Step] {
+        guard let first = reads.first?.read else { return [] }
+        let cache = first.cache
+        let id = cache.service.nextLoad()
+        var steps: [Step] = []
+        let requests = reads.map { read, stale in
+            let generation = cache.generations.current
+            let load = InFlightLoad(id: id, generation: generation, startedAt: cache.now, origin: read.origin)
+            steps.append(.wait(load, caller: load.join(), stale: stale))
+            cache.access(read.key) { entry, table in
+                entry.forgotten = table.loads.supersede(read.key)
+                table.loads.begin(load)
             }
+            return read.request(load, stale: stale)
         }
-        // A child task, because a load that is abandoned cancels its task.
-        await withDiscardingTaskGroup { $0.addTask { await operation.perform() } }
-        return .wait(load, caller: caller, stale: stale)
+        // The loads that wait for the caller may have claimed the keys.
+        let options = options.with { $0.coordination = .process }
+        let operation = LoadOperation(for: cache, requests: requests, options: options) { [steps] running in
+            defer { if Task.isCancelled { Self.withdraw(steps, from: cache) } }
+            return try await first.loader(running)
+        }
+        await operation.performForHolder()
+        return steps
+    }
+
+    /// The cancellation of the holder is no result for other callers, so they read again.
+    private static func withdraw(_ steps: [Step], from cache: any ErasedCache) {
+        for case .wait(let load, let caller, _, _) in steps {
+            load.release(caller, with: .cancelled)
+            cache.access(load.key) { _, table in _ = table.loads.abandon(load) }
+            load.complete(.overdue(CacheError(.deadline, "the caller that ran a load of \(cache.name) has left")))
+        }
     }
 }

@@ -4,8 +4,10 @@
 ///
 /// Generic code of a library is not specialised, and looks up each of its types at run time. A call that goes beyond
 /// memory therefore boxes its key and value once, and only the shard, the loader and the codec unbox them.
+@usableFromInline
 final class BoxedKey: Hashable, Sendable {
     /// The hash of the key in memory.
+    @usableFromInline
     let hash: UInt64
     /// The name of the key in the tier; empty in a cache without one.
     let name: String
@@ -20,6 +22,7 @@ final class BoxedKey: Hashable, Sendable {
     convenience init(named name: String) { self.init(name, hash: 0, name: name) }
 
     /// Returns the key, which must have this type.
+    @usableFromInline
     func unboxed<Key>(as type: Key.Type = Key.self) -> Key {
         func cast<Stored>(_ key: Stored) -> Key {
             precondition(Stored.self == type, "the key is of another cache")
@@ -34,14 +37,19 @@ final class BoxedKey: Hashable, Sendable {
         return self.hash == other.hash && isEqual(self.key)
     }
 
+    @usableFromInline
     static func == (one: BoxedKey, other: BoxedKey) -> Bool { one === other || one.hasKey(of: other) }
 
+    @usableFromInline
     func hash(into hasher: inout Hasher) { hasher.combine(self.hash) }
 }
 
 /// A ``Content`` without the type of its value; see ``BoxedKey``.
+@usableFromInline
 struct BoxedContent: Sendable {
-    private final class Box<Value: Sendable>: Sendable {
+    @usableFromInline
+    final class Box<Value: Sendable>: Sendable {
+        @usableFromInline
         let value: Value
 
         init(_ value: Value) { self.value = value }
@@ -52,7 +60,8 @@ struct BoxedContent: Sendable {
 
     /// Whether the key has no value: the loader said so, or the value is an optional that is `nil`.
     let isNegative: Bool
-    private let box: (any AnyObject & Sendable)?
+    @usableFromInline
+    let box: (any AnyObject & Sendable)?
 
     private init() { (self.box, self.isNegative) = (nil, true) }
 
@@ -66,6 +75,7 @@ struct BoxedContent: Sendable {
     var hasValue: Bool { self.box != nil }
 
     /// Returns the value, which must have this type, or throws ``NotFound``.
+    @inlinable
     func get<Value: Sendable>(as type: Value.Type) throws(NotFound) -> Value {
         guard let box = self.box else { throw NotFound() }
         return unsafeDowncast(box, to: Box<Value>.self).value
@@ -74,6 +84,7 @@ struct BoxedContent: Sendable {
 
 extension Content {
     /// Unboxes content of this type.
+    @inlinable
     init(_ boxed: BoxedContent) {
         do { self = .value(try boxed.get(as: Value.self)) } catch { self = .notFound }
     }

@@ -4,8 +4,10 @@
 ///
 /// The shard makes the last change that was asked for before it is unlocked. The access itself ends after that, so no key,
 /// value or error of the user is freed under the lock.
+@usableFromInline
 struct EntryAccess: ~Copyable {
     /// A change of the entry.
+    @usableFromInline
     enum Edit {
         case store(BoxedContent, EntryTable.Attributes)
         case remove(KeyHistory.Event)
@@ -15,11 +17,14 @@ struct EntryAccess: ~Copyable {
     }
 
     /// The entry before the change.
+    @usableFromInline
     var present: FoundEntry?
+    @usableFromInline
     var edit: Edit?
     /// A failure that was removed from the ``LoadTable``.
     var forgotten: LoadFailure?
     /// Keeps the entries that the change has removed, and reports them.
+    @usableFromInline
     var afterUnlock: (() -> Void)?
 
     /// Reads the entry, and records the read for eviction; an entry that has ended is removed.
@@ -53,6 +58,7 @@ struct EntryAccess: ~Copyable {
 }
 
 /// A copy of an entry in memory.
+@usableFromInline
 struct FoundEntry: Sendable {
     let content: BoxedContent
     let record: MemoryRecord

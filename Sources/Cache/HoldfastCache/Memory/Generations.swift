@@ -46,6 +46,9 @@ final class Generations: Sendable {
     @inlinable
     var revalidateBelow: UInt64 { self.revalidationThreshold.load(ordering: .relaxed) }
 
+    /// Begins a generation, after all earlier invalidations have taken effect.
+    func advance() -> UInt64 { self.state.withLock { _ in self.next() } }
+
     private func next() -> UInt64 { self.last.add(1, ordering: .acquiringAndReleasing).newValue }
 
     /// Invalidates a tag.
@@ -83,7 +86,12 @@ final class Generations: Sendable {
     func invalidateAll() { self.state.withLock { $0.all = self.next() } }
 
     /// Makes reads check all entries against the shared tier, because invalidations may have been missed.
-    func requireRevalidation() { self.revalidationThreshold.store(self.next(), ordering: .releasing) }
+    func requireRevalidation() { self.requireRevalidation(below: self.next()) }
+
+    /// Does the same for the entries from before a generation.
+    func requireRevalidation(below generation: UInt64) {
+        self.revalidationThreshold.max(generation, ordering: .releasing)
+    }
 
     /// Returns the records of tags, for an entry or a load.
     @usableFromInline

@@ -124,6 +124,7 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
     // MARK: - Access without types
 
     /// Gives a closure the entry of a key, and makes the change that it asks for.
+    @inlinable
     mutating func access(
         _ boxed: BoxedKey,
         by access: inout EntryAccess,
@@ -139,8 +140,9 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
     }
 
     // Not inlined, because a generic function looks up all its types at its start.
+    @usableFromInline
     @inline(never)
-    private func copy(of slot: Int32) -> FoundEntry {
+    func copy(of slot: Int32) -> FoundEntry {
         self.withEntry(in: slot) {
             let content = $0.pointee.content.boxed(isOptional: self.isOptional)
             return FoundEntry(
@@ -153,8 +155,9 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
     }
 
     /// - Returns: What reports and frees the entries that were removed.
+    @inlinable
     @inline(never)
-    private mutating func apply(
+    mutating func apply(
         _ edit: EntryAccess.Edit,
         to key: BoxedKey,
         in slot: Int32,
@@ -173,12 +176,16 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         case _ where slot < 0: break
         case .remove(let event): self.take(slot, event: event, removed: &removed)
         case .confirm(let generation): self.entries[Int(slot)]?.generation = generation
-        case .setLifetime(let lifetime):
-            let until = self.table.extend(slot) { $0.lifetime = lifetime }
-            let isNothing = self.isOptional && self.entries[Int(slot)]?.content.isNegative ?? false
-            self.entries[Int(slot)]?.fastReadUntil = self.usesSlowPathOnly || isNothing ? 0 : until
+        case .setLifetime(let lifetime): self.setLifetime(lifetime, in: slot)
         }
         return { if let onRemoval { removed.announce(to: onRemoval) } }
+    }
+
+    @usableFromInline
+    mutating func setLifetime(_ lifetime: Lifetime, in slot: Int32) {
+        let until = self.table.extend(slot) { $0.lifetime = lifetime }
+        let isNothing = self.isOptional && self.entries[Int(slot)]?.content.isNegative ?? false
+        self.entries[Int(slot)]?.fastReadUntil = self.usesSlowPathOnly || isNothing ? 0 : until
     }
 
     // MARK: - Loads
@@ -290,6 +297,17 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         while let victim = self.table.nextVictim() {
             self.clear(victim, event: .init(.expired, at: self.table.deadline(victim)), removed: &removed)
         }
+    }
+
+    /// Returns some of the entries whose tags are not invalidated.
+    func validEntries(atMost limit: Int) -> [(MemoryEntry<Key, Value>, MemoryRecord)] {
+        var found: [(MemoryEntry<Key, Value>, MemoryRecord)] = []
+        for slot in self.entries.indices where found.count < limit {
+            guard let entry = self.entries[slot] else { continue }
+            let record = self.table.record(Int32(slot))
+            if record.tags?.admits(entry.generation) ?? true { found.append((entry, record)) }
+        }
+        return found
     }
 
     /// Calls a closure for each entry, in no order.

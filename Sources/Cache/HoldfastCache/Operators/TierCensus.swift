@@ -35,7 +35,7 @@ package struct TierCensus: Sendable {
             }
         self.hasOnlyNames = self.hasOnlyNames || page.hasOnlyNames
         for (name, counts) in page.counts { self.counts[name, default: KeyCounts()].add(counts) }
-        for name in [TierLockStore.namespace, ReportExchange.namespace] { self.counts[Array(name.utf8)] = nil }
+        for name in [ClaimRecords.namespace, ReportExchange.namespace] { self.counts[Array(name.utf8)] = nil }
         self.cursor = page.next
         if page.next == nil { self.servers.removeFirst() }
     }

@@ -125,8 +125,6 @@ package struct TierEditor: Sendable {
 
     /// Writes values, and replaces existing ones.
     ///
-    /// Needs three round trips.
-    ///
     /// - Parameters:
     ///   - drafts: The values, with different keys; at most ``CacheLimits/maximumBatch``.
     ///   - format: The format of the entries.
@@ -162,7 +160,22 @@ package struct TierEditor: Sendable {
             throw error
         }
         let versions = conditions.map { $0 == nil ? nil : written.popFirst() ?? nil }
-        return Written(versions: versions, untold: try await self.publish())
+        let untold = try await self.publish()
+        await self.doUpkeep(for: drafts)
+        return Written(versions: versions, untold: untold)
+    }
+
+    /// Does for written values what a service does in the background.
+    private func doUpkeep(for drafts: [Draft]) async {
+        let traits = self.tier.traits
+        await traits.enforceSizeLimits()
+        guard let trimmer = traits.servers.first?.trimmer else { return }
+        // An entry without a TTL may end early, so that one command does not keep all tags for a month.
+        let lifetimes = drafts.filter { !$0.tags.isEmpty || trimmer.trimmingEndsUntaggedEntries }.compactMap(
+            \.timeToLive
+        )
+        guard let longest = lifetimes.max() else { return }
+        _ = try? await TagRetention.agree(on: longest, for: self.namespace, in: trimmer)
     }
 
     private func write(_ draft: Draft, as format: EntryFormat, generation: UInt64, if condition: TierWrite.Condition)

@@ -139,10 +139,7 @@ package struct TierInspector: Sendable {
 
     /// The lock under which services load a key; `nil` if they may keep it in a lock service.
     package func lockInTier(of key: String) async throws -> ResourceStatus? {
-        guard self.tier.keepsLoadLocks || self.tier.traits.decidesOnLoadLocksLate else { return nil }
-        let status = try await TierLockStore(self.tier).status(of: Resource(loadOf: key, in: self.namespace))
-        let isOnlyPlace = self.tier.keepsLoadLocks && self.tier.traits.replacedLockStore?.isStillUsed() != true
-        return isOnlyPlace || !status.holders.isEmpty ? status : nil
+        try await ClaimLocator(tier: self.tier).status(of: key, in: self.namespace)
     }
 
     private func inspectOnce(_ keys: [String]) async throws -> [Inspection] {

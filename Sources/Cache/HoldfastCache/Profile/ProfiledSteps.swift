@@ -10,9 +10,9 @@ extension ErasedCache {
         self.service.timers.profiler.begin(step, of: self.name) { keys().map(self.profileGroup) }
     }
 
-    /// Measures the wait for another process that loads a key, of which the reads of the tier during it are a part.
-    func measureWait<Result>(for key: BoxedKey, _ wait: () async -> Result) async -> Result {
-        guard let span = self.begin(.otherHolders, of: [key]) else { return await wait() }
+    /// Measures the wait for other processes that load keys, of which the reads of the tier during it are a part.
+    func measureWait<Result>(for keys: @autoclosure () -> [BoxedKey], _ wait: () async -> Result) async -> Result {
+        guard let span = self.begin(.otherHolders, of: keys()) else { return await wait() }
         defer { span.end() }
         return await TimeProfiler.$isCovered.withValue(true) { await wait() }
     }

@@ -48,6 +48,9 @@ final class GuardedLocks: Sendable {
     /// Whether the store is known to use microseconds since 1970 as fencing tokens.
     var hasTimesAsTokens: Bool { self.locks.capabilities.hasTimesAsTokens == true }
 
+    /// Whether each grant costs the store a durable commit.
+    var commitsEachGrant: Bool { self.locks.capabilities.commitsEachGrant == true }
+
     /// Acquires a lock if it is free.
     ///
     /// - Parameters:
@@ -55,18 +58,12 @@ final class GuardedLocks: Sendable {
     ///   - options: The lease and the label.
     ///   - budget: The timeout budget of the load; `nil` for other callers, who wait for the response. A lock that is
     ///     acquired after the load has stopped waiting is released.
-    ///   - recheck: Goes with the request.
     /// - Returns: The lock; `nil` if another owner has it.
     /// - Throws: `LockError`, or `CancellationError`.
-    func tryAcquire(
-        _ resource: Resource,
-        options: LockOptions,
-        by budget: TimeoutBudget? = nil,
-        recheck: (any TierRecheck)? = nil
-    ) async throws -> Lease? {
+    func tryAcquire(_ resource: Resource, options: LockOptions, by budget: TimeoutBudget? = nil) async throws -> Lease?
+    {
         try await self.gate.ask(by: budget, within: self.limit) {
-            guard let recheck else { return try await self.locks.tryAcquire(resource, options: options) }
-            return try await recheck.accompany { try await self.locks.tryAcquire(resource, options: options) }
+            try await self.locks.tryAcquire(resource, options: options)
         } late: {
             _ = await $0?.release()
         }
@@ -80,25 +77,18 @@ final class GuardedLocks: Sendable {
     /// - Parameters:
     ///   - resource: The resource.
     ///   - options: The lease and the label.
-    ///   - budget: As for ``tryAcquire(_:options:by:recheck:)``. A cancelled load does not wait until its request is withdrawn.
     /// - Returns: The lock.
     /// - Throws: `LockError`, or `CancellationError`.
-    func acquire(_ resource: Resource, options: LockOptions, by budget: TimeoutBudget? = nil) async throws -> Lease {
-        if let lease = try await self.tryAcquire(resource, options: options, by: budget) { return lease }
-        return try await self.wait(for: resource, options: options, by: budget)
+    func acquire(_ resource: Resource, options: LockOptions) async throws -> Lease {
+        if let lease = try await self.tryAcquire(resource, options: options) { return lease }
+        return try await self.wait(for: resource, options: options)
     }
 
-    /// Waits for a lock that another owner has.
+    /// Waits for a lock that another owner has, whatever the state of the breaker.
     ///
-    /// - Parameters: As for ``acquire(_:options:by:)``.
-    /// - Returns: The lock.
     /// - Throws: `LockError`, or `CancellationError`.
-    func wait(for resource: Resource, options: LockOptions, by budget: TimeoutBudget? = nil) async throws -> Lease {
-        try await self.gate.wait(by: budget) {
-            try await self.locks.acquire(resource, options: options)
-        } late: {
-            _ = await $0.release()
-        }
+    func wait(for resource: Resource, options: LockOptions) async throws -> Lease {
+        try await self.gate.callDirectly(by: nil) { try await self.locks.acquire(resource, options: options) }
     }
 
     /// Returns the holders and waiters of a lock.

@@ -104,27 +104,8 @@ final class GuardedService: Sendable {
         }
     }
 
-    /// Makes a call without a time limit.
-    ///
-    /// When the load is cancelled, it does not wait for the end of the call.
-    ///
-    /// - Parameters:
-    ///   - budget: The timeout budget of the load; `nil` for other callers, who wait for the end.
-    ///   - call: The call.
-    ///   - late: Handles a response that comes too late.
-    /// - Returns: The response.
-    /// - Throws: The error of the call, or `CancellationError`.
-    func wait<Answer: Sendable>(
-        by budget: TimeoutBudget?,
-        _ call: @escaping @Sendable () async throws -> Answer,
-        late: @escaping @Sendable (Answer) async -> Void
-    ) async throws -> Answer {
-        guard let budget else { return try await self.callDirectly(by: nil, call: call) }
-        return try await self.callDetached(by: budget, within: nil, isTrial: false, call: call, late: late)
-    }
-
     /// Makes a call in the task of the caller.
-    private func callDirectly<Answer: Sendable>(
+    func callDirectly<Answer: Sendable>(
         by budget: TimeoutBudget?,
         call: @Sendable () async throws -> Answer
     ) async throws -> Answer {
@@ -151,7 +132,7 @@ final class GuardedService: Sendable {
     /// Makes a call in a task of its own, so that the caller can stop waiting before the call ends.
     private func callDetached<Answer: Sendable>(
         by budget: TimeoutBudget,
-        within limit: Int64?,
+        within limit: Int64,
         isTrial: Bool,
         call: @escaping @Sendable () async throws -> Answer,
         late: @escaping @Sendable (Answer) async -> Void
@@ -169,8 +150,8 @@ final class GuardedService: Sendable {
             }
             ended.wake(.finished)
         }
-        var reasons = await timers.wait(for: ended, until: limit.map { start.after(nanoseconds: $0) })
-        if reasons == .timer, let limit, (self.host.clock.now - start) / 2 > limit {
+        var reasons = await timers.wait(for: ended, until: start.after(nanoseconds: limit))
+        if reasons == .timer, (self.host.clock.now - start) / 2 > limit {
             // The process was suspended meanwhile, so a response may have arrived that nobody has read yet.
             reasons = await timers.wait(for: ended, until: self.host.clock.now.after(nanoseconds: limit))
         }

@@ -20,6 +20,8 @@ extension ShardedTier {
     private static let namespaces = 1024
     /// The tag whose generation is ``KnownGenerations/start``.
     private static let startTag = "\0shards"
+    /// A tag that is never invalidated, and so has the lowest generation of all tags.
+    private static let unusedTag = "\0shards/none"
     /// The TTL of the generations of ``startTag`` and ``listTag``.
     private static let year: Duration = .seconds(366 * 24 * 60 * 60)
 
@@ -30,6 +32,13 @@ extension ShardedTier {
         var hash = FNV1a()
         for shard in self.shards { hash.add("\(shard.name.utf8.count):\(shard.name),\(shard.weight);".utf8) }
         return "\(Self.startTag)/\(Hex.text(of: hash.value))"
+    }
+
+    /// Those of the shards.
+    public var traits: TierTraits {
+        var traits = TierTraits(of: self.wrapped)
+        traits.readsVersions = self.wrapped.allSatisfy(\.traits.readsVersions)
+        return traits
     }
 
     /// Reads entries and generations; see ``CacheTier/read(_:in:)``.
@@ -90,7 +99,7 @@ extension ShardedTier {
         after before: KnownGenerations?
     ) async throws -> KnownGenerations {
         let tier = self.shards[0].tier
-        let tags = [Self.startTag, self.listTag]
+        let tags = [Self.startTag, self.listTag, Self.unusedTag]
         let found = try await tier.marks(of: tags, in: namespace)
         guard found.count == tags.count else {
             throw CacheError(.undecodable, "the first shard has sent no generations")
@@ -101,7 +110,8 @@ extension ShardedTier {
         // invalidating each other's entries.
         // A shard that has lost its generations reports the same one for all tags.
         let hasStart = found[0] != 0 && found[0] != found[1]
-        if hasStart, !(isRolledBack && self.mayBegin), before != nil || found[1] > found[0] {
+        let hasSameList = found[1] > found[0] && found[1] != found[2]
+        if hasStart, !(isRolledBack && self.mayBegin), before != nil || hasSameList {
             return KnownGenerations(current: generations.current, start: found[0])
         }
         guard self.mayBegin else {

@@ -8,6 +8,9 @@ package struct EntryHead: Sendable {
     private let key: String
     private let envelope: Envelope
 
+    /// The tags of the entry.
+    package var tags: [String] { self.envelope.tags }
+
     /// Reads the first bytes of an envelope; `nil` if they are too few, or something else.
     package init?(_ bytes: ArraySlice<UInt8>, for key: String) {
         var reader = ByteReader(bytes)

@@ -78,17 +78,17 @@ struct InvalidationView: Sendable {
         tag == CacheLimits.anyTag ? self.marks.current : self.tags[Array(tag.utf8)] ?? 0
     }
 
-    /// Reads the generations of tags, each once, in calls of up to ``CacheLimits/maximumBatch`` tags.
+    /// Reads the generations of tags that are not known, each once, in calls of up to ``CacheLimits/maximumBatch`` tags.
     mutating func read(_ tags: some Sequence<String>, by ask: ([String]) async throws -> [UInt64]) async throws {
         let unique = Dictionary(tags.map { (Array($0.utf8), $0) }) { first, _ in first }
-        for batch in Array(unique.values).batches {
+        for batch in Array(unique.filter { self.tags[$0.key] == nil }.values).batches {
             for (tag, generation) in zip(batch, try await ask(batch)) { self.tags[Array(tag.utf8)] = generation }
         }
     }
 }
 
 extension TierReading {
-    /// Judges the entries, which needs one more round trip if some have tags.
+    /// Judges the entries, which can need one more round trip if some have tags.
     ///
     /// - Parameters:
     ///   - keys: The keys that were read.
@@ -107,7 +107,9 @@ extension TierReading {
     ) async throws -> [EntryVerdict] {
         let opened = zip(self.entries, keys).map { EntryVerdict($0, for: $1, in: namespace, limit: limit) }
         var view = InvalidationView(marks: self.marks)
-        try await view.read(opened.flatMap { $0.envelope?.tags ?? [] }, by: marks)
+        let tags = opened.flatMap { $0.envelope?.tags ?? [] }
+        if let known = self.generationOfTag { for tag in tags { view.tags[Array(tag.utf8)] = known(tag) } }
+        try await view.read(tags, by: marks)
         view.pending = pending.unreached
         return zip(opened, keys).map { opened, key in opened.envelope.map { view.verdict(on: $0, for: key) } ?? opened }
     }

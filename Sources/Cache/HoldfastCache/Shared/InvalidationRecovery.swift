@@ -21,6 +21,7 @@ final class InvalidationRecovery: TierRoute {
     let namespace: String
     private let tier: GuardedTier
     private let bus: BusPort?
+    private let retention: TagRetention?
     private let timers: CacheTimers
     private let clock: CacheClock
     private let state = Mutex(State())
@@ -28,7 +29,8 @@ final class InvalidationRecovery: TierRoute {
     private let wake = Wakeup()
     private let attemptEnded = Wakeup()
 
-    init(_ namespace: String, tier: GuardedTier, service: CacheService) {
+    init(_ namespace: String, tier: GuardedTier, retention: TagRetention?, service: CacheService) {
+        self.retention = retention
         self.namespace = namespace
         self.tier = tier
         self.bus = service.bus
@@ -124,6 +126,7 @@ final class InvalidationRecovery: TierRoute {
         do {
             if let scope {
                 try await change.invalidate(scope)
+                if case .tag = scope { self.retention?.noteInvalidation() }
             } else {
                 try await change.remove(keys.map(BoxedKey.init(named:)))
             }

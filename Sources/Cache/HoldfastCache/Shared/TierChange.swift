@@ -40,6 +40,8 @@ struct TierChange {
     }
 
     var onFailure = FailurePolicy.remove
+    /// Whether the other processes get a message.
+    var isAnnounced = true
     /// The memory that follows the change; `nil` for operators and the recovery.
     let cache: (any ErasedCache)?
     /// The invalidation generation of this process before the change.
@@ -197,6 +199,6 @@ struct TierChange {
         }
         store()
         self.cache?.follow(change, of: key, since: self.start)
-        if isShared { self.route.publish(change) }
+        if isShared, self.isAnnounced { self.route.publish(change) }
     }
 }

@@ -3,6 +3,7 @@
 import Holdfast
 import HoldfastCore
 import HoldfastSupport
+import Synchronization
 
 /// The access of one cache to its shared tier and bus.
 final class TierClient: Sendable {
@@ -30,6 +31,10 @@ final class TierClient: Sendable {
     let remoteChanges = RecentChanges()
     /// Finds the invalidations whose messages were lost.
     let missed = MissedInvalidations()
+    /// What the last comparison of memory with the tier has established.
+    let checkpoint = Mutex(MemoryCheck.Checkpoint())
+    /// Frees the tier of old invalidations; `nil` if the tier has a limit of its own.
+    let retention: TagRetention?
     /// Measures calls of the tier and waits for locks.
     let meter: LayerMeter
 
@@ -41,7 +46,8 @@ final class TierClient: Sendable {
         service: CacheService
     ) {
         (self.namespace, self.tier, self.bus, self.writer) = (name, tier, service.bus, service.name)
-        self.recovery = InvalidationRecovery(name, tier: tier, service: service)
+        self.retention = TagRetention(of: name, configuration: configuration, in: service)
+        self.recovery = InvalidationRecovery(name, tier: tier, retention: self.retention, service: service)
         self.codec = BoxedCodec(codec, validation: configuration.validation)
         self.packing = ValuePacking(configuration)
         (self.maximumValue, self.loadLease) = (configuration.maximumSharedValue, configuration.loadLease)
@@ -257,6 +263,7 @@ final class TierClient: Sendable {
                 try? envelope.sign(for: name, in: self.namespace, with: encryption)
             }
         }
+        self.retention?.noteWrite(of: metadata)
         return TierWrite(envelope, for: name, in: self.namespace, of: self.tier.tier, if: condition)
     }
 
@@ -303,18 +310,11 @@ final class TierClient: Sendable {
         !self.tier.traits.hasFallback || TierSide.areComparable(one, to: other)
     }
 
-    /// The options of the lock under which a key is written to the source.
-    var writeLock: LockOptions { LockOptions(lease: self.loadLease, label: "cache fill") }
+    /// The label of the locks under which keys are loaded, or written to the source.
+    static let lockLabel = "cache fill"
 
-    /// The options of the lock under which a key is loaded.
-    var loadLock: LockOptions {
-        var options = self.writeLock
-        options.isExpendable = true
-        return options
-    }
-
-    /// The lock under which a key is loaded.
-    func resource(_ name: String) -> Resource { Resource(loadOf: name, in: self.namespace) }
+    /// The options of those locks.
+    var lockOptions: LockOptions { LockOptions(lease: self.loadLease, label: Self.lockLabel) }
 }
 
 extension TierClient: TierRoute {

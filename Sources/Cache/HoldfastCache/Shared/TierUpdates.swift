@@ -179,6 +179,7 @@ extension Cache {
         case .tag(let tag):
             self.invalidate(tag: tag, from: origin)
             self.generations.noteApplied(generation, of: tag)
+            self.tierClient?.retention?.noteInvalidation()
         case .prefix(let prefix): self.invalidateMemory(prefix: prefix)
         case .all:
             self.invalidateMemory()
@@ -218,8 +219,7 @@ extension ErasedCache {
         let now = self.now
         self.access(key) { entry, table in
             if let present = entry.present, self.isAsNew(present.record.version, as: version) { return }
-            // This includes loads that began after the change, which costs them another read of the tier.
-            entry.forgotten = table.loads.supersede(key)
+            entry.forgotten = table.loads.supersede(key, by: version)
             entry.edit = .remove(.init(.elsewhere, at: now))
         }
     }
@@ -229,7 +229,7 @@ extension ErasedCache {
         let now = self.now
         self.access(key) { entry, table in
             if let present = entry.present, self.isAsNew(present.record.version, as: version) { return }
-            entry.forgotten = table.loads.supersede(key)
+            entry.forgotten = table.loads.supersede(key, by: version)
             entry.expire(at: now)
         }
     }

@@ -20,9 +20,11 @@ public struct CachePart: Sendable, Hashable, CustomStringConvertible {
     public static let writer = CachePart(description: "writer")
     /// Reports to operators: their requests cannot be read from the tier, or the answers cannot be written.
     public static let reports = CachePart(description: "reports")
+    /// A change feed: it cannot read its changes, or cannot watch one of its tables.
+    public static let feed = CachePart(description: "feed")
 
     /// All parts.
-    public static let all: [CachePart] = [.tier, .bus, .invalidation, .journal, .writer, .reports]
+    public static let all: [CachePart] = [.tier, .bus, .invalidation, .journal, .writer, .reports, .feed]
 }
 
 /// The event that a part of a cache service has stopped working, or works again.
@@ -40,6 +42,7 @@ extension CacheService {
         for cache in self.caches { failures.merge(cache.failures) { first, _ in first } }
         failures[.tier] = self.tier?.error
         failures[.bus] = self.bus?.error
+        failures[.feed] = self.state.withLock { $0.feedErrors.values.first }
         failures[.reports] = self.responder?.error
         return failures
     }

@@ -34,7 +34,7 @@ extension CacheService {
             isListening: self.bus?.isListening,
             tier: self.tier?.circuit,
             hasFallenBack: self.tier.flatMap { $0.traits.hasFallback ? $0.traits.usesSecondary : nil },
-            locks: self.locks?.circuit,
+            locks: self.writeLocks?.circuit,
             failing: Set(self.failures.keys)
         )
     }

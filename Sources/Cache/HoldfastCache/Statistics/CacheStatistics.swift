@@ -34,7 +34,7 @@ public struct CacheStatistics: Sendable, Hashable {
     public var unlockedFills: UInt64 = 0
     /// Reads of the shared tier that found an entry.
     public var tierHits: UInt64 = 0
-    /// Reads of the shared tier that found nothing.
+    /// Reads of the shared tier that found nothing; the further reads of one load do not count.
     public var tierMisses: UInt64 = 0
     /// Calls of the shared tier that failed.
     public var tierFailures: UInt64 = 0

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HoldfastCore
+
 /// A store that processes share cache entries in: bytes, versions, and invalidations.
 ///
 /// A tier does not know types, lifetimes in memory or loaders. It guarantees:
@@ -252,6 +254,8 @@ public struct TierReading: Sendable {
     /// Whether the secondary of a ``FallbackTier`` has answered, which lacks the changes of processes that reach the
     /// primary.
     var isOfSecondary = false
+    /// Returns the generation of a tag, if the tier has read it together with the entries.
+    package var generationOfTag: (@Sendable (String) -> UInt64?)?
 
     /// Creates a result.
     public init(entries: [TierEntry], marks: TierMarks) {
@@ -308,6 +312,8 @@ public struct TierWrite: Sendable, Hashable {
     public var tombstoneTTL = Duration.zero
     /// Why the entry is written.
     package var purpose = Purpose.storage
+    /// A command that follows the write of a claim.
+    package var companion: RequestCompanion?
 
     /// Creates a write.
     public init(key: String, payload: [UInt8], timeToLive: Duration, condition: Condition = .always, token: UInt64 = 0)

@@ -41,6 +41,8 @@ package final class MemoryTier: CacheTier {
         var all: UInt64 = 0
         var prefixes: [[UInt8]: Invalidation] = [:]
         var tags: [[UInt8]: Invalidation] = [:]
+        /// The generation of the tags that are not listed.
+        var otherTags: UInt64 = 0
 
         /// Invalidates all keys.
         ///
@@ -301,8 +303,10 @@ package final class MemoryTier: CacheTier {
         try CacheLimits.check(tags: tags, in: namespace)
         let now = self.clock.now
         return self.state.withLock { state in
-            let known = state.namespaces[Array(namespace.utf8)]?.tags ?? [:]
-            return tags.map { tag in known[Array(tag.utf8)].flatMap { $0.end > now ? $0.generation : nil } ?? 0 }
+            let known = state.namespaces[Array(namespace.utf8)] ?? Namespace()
+            return tags.map { tag in
+                known.tags[Array(tag.utf8)].flatMap { $0.end > now ? $0.generation : nil } ?? known.otherTags
+            }
         }
     }
 
@@ -335,6 +339,28 @@ package final class MemoryTier: CacheTier {
     }
 }
 
-extension MemoryTier {
-    package var traits: TierTraits { TierTraits(server: self) { $0.isInProcess = true } }
+extension MemoryTier: TagTrimmingTier {
+    package var traits: TierTraits {
+        TierTraits(server: self) { server in
+            server.isInProcess = true
+            server.trimmer = self
+        }
+    }
+
+    package func trimTags(in namespace: String, olderThan age: Duration, keepingAtMost count: Int) -> Duration? {
+        // Caches ask for `markLife`, so the end of a generation tells its age.
+        let lastEnd = self.clock.now.advanced(by: CacheLimits.markLife - age)
+        return self.state.withLock { state in
+            guard var known = state.namespaces[Array(namespace.utf8)] else { return nil }
+            defer { state.namespaces[Array(namespace.utf8)] = known }
+            for (tag, invalidation) in known.tags.sorted(by: { $0.value.end < $1.value.end }) {
+                if invalidation.end > lastEnd, known.tags.count <= count {
+                    return lastEnd.duration(to: invalidation.end)
+                }
+                known.otherTags = max(known.otherTags, invalidation.generation)
+                known.tags[tag] = nil
+            }
+            return nil
+        }
+    }
 }

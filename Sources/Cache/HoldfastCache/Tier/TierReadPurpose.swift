@@ -5,13 +5,15 @@
 /// A tier that forwards calls passes it on; see ``CacheTier/read(_:in:for:)``.
 public struct TierReadPurpose: Sendable, Hashable {
     private enum Kind: Hashable {
-        case storage, lookup, confirmation, inspection
+        case storage, lookup, confirmation, inspection, versions
         case load(timeout: Duration)
     }
 
     private let kind: Kind
     /// `false` if the load reserves them later; see ``RecheckingTier``.
-    package private(set) var reservesMissingKeys = true
+    package internal(set) var reservesMissingKeys = true
+    /// For whom a ``ClaimingTier`` claims the keys that have no entry.
+    package internal(set) var claimant: Claimant?
 
     /// A caller that is no cache reads a value that it cannot load again, such as a session.
     package static let storage = TierReadPurpose(kind: .storage)
@@ -19,15 +21,15 @@ public struct TierReadPurpose: Sendable, Hashable {
     package static let lookup = TierReadPurpose(kind: .lookup)
     /// A cache reads at the level `confirmed`, so a server that may have been replaced must not answer.
     package static let confirmation = TierReadPurpose(kind: .confirmation)
+    /// A cache compares its memory with the tier, which may cut each payload after the generation of its envelope.
+    package static let versions = TierReadPurpose(kind: .versions)
     /// An operator looks at entries, so the tier writes nothing.
     package static let inspection = TierReadPurpose(kind: .inspection)
 
     /// A load follows for keys without a usable entry, and writes within the timeout.
     ///
     /// A tier that can lose tombstones gives each of these keys a version that lasts that long.
-    package static func load(timeout: Duration, reservesMissingKeys: Bool = true) -> TierReadPurpose {
-        TierReadPurpose(kind: .load(timeout: timeout), reservesMissingKeys: reservesMissingKeys)
-    }
+    package static func load(timeout: Duration) -> TierReadPurpose { TierReadPurpose(kind: .load(timeout: timeout)) }
 
     /// The purpose of a call of ``CacheTier/read(_:in:)``, which names none.
     package static var unnamed: TierReadPurpose { self.forwarded }

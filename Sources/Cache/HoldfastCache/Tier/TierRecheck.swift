@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Holdfast
+package import HoldfastCore
 
-/// Finds out, in the round trip that acquires the lock of a load, whether the last holder has written the key.
+/// Finds out, in the round trip that claims a key, whether the last holder has written it.
 ///
-/// A second read at the same time would not do: it could arrive before that write, and the request after the release.
+/// A second read at the same time would not do: it could arrive before that write, and the claim after the release.
 package protocol TierRecheck: Sendable {
-    /// Runs the request for the lock.
-    func accompany(_ acquire: () async throws -> Lease?) async throws -> Lease?
+    /// The command that follows the claim.
+    var companion: RequestCompanion { get }
 
     /// After a grant, the version on which the load bases its write; `nil` if it has to read the key again.
     var version: UInt64? { get }

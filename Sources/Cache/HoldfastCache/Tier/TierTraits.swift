@@ -12,6 +12,8 @@ public struct TierTraits: Sendable {
         package var counter: (any CountingTier)?
         /// Tells its memory and the lifetimes of its keys.
         package var gauge: (any MeasuredTier)?
+        /// Forgets the generations of tags that no entry needs any more.
+        package var trimmer: (any TagTrimmingTier)?
         /// Whether its keys belong to another program, so that Holdfast keeps no records of its own there.
         package var hasForeignKeys = false
         /// Whether it is the memory of this process.
@@ -26,14 +28,10 @@ public struct TierTraits: Sendable {
     ///
     /// A tier that wraps this one does not inherit it, because those reads would bypass the wrapper.
     package var replicas: (any ReplicaReadingTier)?
-    /// Saves a load its second read; not inherited either.
-    package var rechecks: (any RecheckingTier)?
-    /// Whether ``CacheTier/keepsLoadLocks`` can become true with the first read of a load.
-    package var decidesOnLoadLocksLate = false
-    /// The name of a lock store whose locks cost a durable commit, so that loads use those of the tier instead.
+    /// Whether a read for ``TierReadPurpose/versions`` leaves out the values.
     ///
-    /// They do not while older programs may lock their loads in that store, which the tier learns with each read.
-    package var replacedLockStore: (name: String, isStillUsed: @Sendable () -> Bool)?
+    /// A tier that wraps this one does not inherit it, because it may need whole payloads.
+    package var readsVersions = false
 
     /// Whether the lowest bit of versions and generations tells which of two stores they are from.
     package var hasFallback: Bool { !self.fallbacks.isEmpty }
@@ -55,8 +53,21 @@ public struct TierTraits: Sendable {
         let all = wrapped.map(\.traits)
         self.servers = all.flatMap(\.servers)
         self.fallbacks = all.flatMap(\.fallbacks)
-        self.decidesOnLoadLocksLate = all.count == 1 && all[0].decidesOnLoadLocksLate
-        self.replacedLockStore = all.count == 1 ? all[0].replacedLockStore : nil
+    }
+}
+
+/// A tier whose clients keep it within a limit of size.
+package protocol SizeLimitedTier: Sendable {
+    /// Makes room for what this process has written and has not yet accounted for.
+    func enforceSizeLimit() async throws
+}
+
+extension TierTraits {
+    /// Keeps the servers within their limits, for a program that does not run the tier, or ends.
+    ///
+    /// What fails is left to the next program.
+    func enforceSizeLimits() async {
+        for server in self.servers { try? await (server.tier as? any SizeLimitedTier)?.enforceSizeLimit() }
     }
 }
 

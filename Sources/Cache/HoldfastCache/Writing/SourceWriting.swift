@@ -201,7 +201,7 @@ extension SharedCache {
         guard options.coordination == .distributed || self.options.coordination == .distributed else { return nil }
         do {
             let resource = Resource(writeOf: key.name, in: self.name)
-            return try await locks.acquire(resource, options: self.tierClient.writeLock)
+            return try await locks.acquire(resource, options: self.tierClient.lockOptions)
         } catch let error as CancellationError {
             throw error
         } catch {

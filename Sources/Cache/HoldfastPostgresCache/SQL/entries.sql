@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Grows with each change of a function of caches, so that no program replaces those of a later version.
-CREATE OR REPLACE FUNCTION holdfast.cache_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 1 $$;
+CREATE OR REPLACE FUNCTION holdfast.cache_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 2 $$;
 
 -- A name, shortened to what an index takes.
 CREATE OR REPLACE FUNCTION holdfast.cache_key_v1(name text) RETURNS text LANGUAGE sql STABLE AS $$
@@ -10,6 +10,9 @@ $$;
 -- Answers commands, one on each line, with tabs between the fields. An item is NAME REVISION HEXADECIMAL-VALUE.
 --   time                microseconds since 1970
 --   get NAME            the item, or nothing
+--   tagged NAME         the same, and after a tab the generations of the entry's tags, if they are known
+--   version NAME        in hexadecimal digits, an entry's version, its epoch and the first 14 bytes of its envelope
+--   tags NAMESPACE LIST the generations of tags, as cache_generations_v3 returns them
 --   scan PREFIX AFTER   the key after which the next page begins, and a line for each item
 CREATE OR REPLACE FUNCTION holdfast.cache_read_v1(commands text) RETURNS SETOF text LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
@@ -18,6 +21,7 @@ DECLARE
     command text;
     f text[];
     item holdfast.cache_entries;
+    head bytea;
     lines text[];
     bytes bigint;
 BEGIN
@@ -25,9 +29,14 @@ BEGIN
         f := string_to_array(command, E'\t');
         CASE f[1]
         WHEN 'time' THEN RETURN NEXT (date_part('epoch', clock_timestamp()) * 1e6)::bigint;
-        WHEN 'get' THEN
-            SELECT * INTO item FROM holdfast.cache_entries WHERE key = holdfast.cache_key_v1(f[2]);
-            RETURN NEXT concat_ws(E'\t', item.name, item.revision, encode(item.value, 'hex'));
+        WHEN 'get', 'tagged' THEN
+            SELECT * INTO item FROM holdfast.cache_entries WHERE key = holdfast.cache_key_v1(f[2]) AND value <> '';
+            RETURN NEXT concat_ws(E'\t', item.name, item.revision, encode(item.value, 'hex'),
+                CASE f[1] WHEN 'tagged' THEN holdfast.cache_generations_v3(split_part(f[2], '.', 1) || '.', item.tags) END);
+        WHEN 'version' THEN
+            SELECT substr(value, 1, 82) INTO head FROM holdfast.cache_entries WHERE key = holdfast.cache_key_v1(f[2]);
+            RETURN NEXT concat(encode(substr(head, 5, 8) || substr(head, 29, 8) || substr(head, 69), 'hex'));
+        WHEN 'tags' THEN RETURN NEXT concat(holdfast.cache_generations_v3(f[2], f[3]::bigint[]));
         WHEN 'scan' THEN
             lines := '{""}';
             bytes := 0;
@@ -46,7 +55,7 @@ BEGIN
     END LOOP;
 END $$;
 
--- The same, and then whether the bus of a program of version 1 was seen lately. Its loads take locks of the lock store.
+-- The same for programs of version 2, and then whether the bus of a program of version 1 was seen lately.
 CREATE OR REPLACE FUNCTION holdfast.cache_read_v2(commands text) RETURNS SETOF text LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -54,7 +63,7 @@ BEGIN
     RETURN NEXT EXISTS (SELECT FROM holdfast.cache_topics WHERE topic = 'bus' AND listened_at > now() - interval '1 minute');
 END $$;
 
--- Replaces items that have not changed: NAME REVISION SECONDS HEXADECIMAL-VALUE on each line, without a revision for a
+-- Replaces items that have not changed: NAME REVISION SECONDS HEXADECIMAL-VALUE [TAGS] on each line, without a revision for a
 -- new item. Returns t or f for each, and then whether expired items are left, some of which each call removes.
 CREATE OR REPLACE FUNCTION holdfast.cache_swap_v1(commands text) RETURNS SETOF text LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
@@ -63,6 +72,7 @@ DECLARE
     f text[];
     line_number integer;
     replies boolean[] := '{}';
+    wakes boolean;
     most integer;
     removed integer;
 BEGIN
@@ -71,16 +81,24 @@ BEGIN
         SELECT string_to_array(line, E'\t'), number FROM unnest(string_to_array(commands, E'\n')) WITH ORDINALITY AS c (line, number)
         ORDER BY split_part(line, E'\t', 1) COLLATE "C", number
     LOOP
-        IF f[2] = '' THEN
-            INSERT INTO holdfast.cache_entries VALUES (
-                holdfast.cache_key_v1(f[1]), f[1], decode(f[4], 'hex'), gen_random_uuid(), now() + f[3]::bigint * interval '1 second'
+        IF split_part(f[1], '.', 2) = 'marks' THEN
+            PERFORM holdfast.cache_archive_v3(left(f[1], -5), nullif(f[2], '')::uuid, decode(f[4], 'hex'));
+        END IF;
+        -- A new version, in bytes 5 to 12, ends the claim: it is the claimant's value, or makes its write fail.
+        UPDATE holdfast.cache_entries
+        SET value = decode(f[4], 'hex'), revision = gen_random_uuid(), tags = f[5]::bigint[],
+            expires = greatest(now() + f[3]::bigint * interval '1 second', claimed_until),
+            claimant = CASE WHEN claimant IS NOT NULL AND encode(substr(value, 5, 8), 'hex') = substr(f[4], 9, 16) THEN claimant END
+        WHERE key = holdfast.cache_key_v1(f[1]) AND revision = coalesce(nullif(f[2], '')::uuid, '00000000-0000-0000-0000-000000000000')
+        RETURNING is_awaited AND claimant IS NULL INTO wakes;
+        IF NOT FOUND AND f[2] = '' THEN
+            INSERT INTO holdfast.cache_entries (key, name, value, revision, expires, tags) VALUES (
+                holdfast.cache_key_v1(f[1]), f[1], decode(f[4], 'hex'), gen_random_uuid(), now() + f[3]::bigint * interval '1 second',
+                f[5]::bigint[]
             ) ON CONFLICT DO NOTHING;
-        ELSE
-            UPDATE holdfast.cache_entries
-            SET value = decode(f[4], 'hex'), revision = gen_random_uuid(), expires = now() + f[3]::bigint * interval '1 second'
-            WHERE key = holdfast.cache_key_v1(f[1]) AND revision = f[2]::uuid;
         END IF;
         replies[line_number] := FOUND;
+        IF wakes THEN PERFORM holdfast.cache_wake_v3(holdfast.cache_key_v1(f[1])); END IF;
     END LOOP;
     most := CASE WHEN commands = '' THEN 1024 ELSE 2 * cardinality(replies) END;
     DELETE FROM holdfast.cache_entries WHERE ctid = ANY (ARRAY(

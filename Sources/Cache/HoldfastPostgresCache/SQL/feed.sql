@@ -10,20 +10,27 @@ WITH RECURSIVE below (part) AS (
 TABLE above
 $$;
 
--- The senders that a table and its relatives lack, or have in another form; see trigger.sql.
+-- The senders that a table and its relatives lack, or have in another form; see trigger.sql. A table is watched
+-- without its rows if a relative's sender for TRUNCATE has an argument.
 CREATE OR REPLACE FUNCTION holdfast.cache_missing_triggers_v2(target regclass)
 RETURNS TABLE (relation regclass, title text, operation text, changed_rows text, is_replaced boolean) LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+WITH parts AS MATERIALIZED (
+    SELECT part, relkind, relhassubclass FROM holdfast.cache_relatives_v1(target) AS part JOIN pg_class ON oid = part
+), choice (is_whole) AS MATERIALIZED (
+    SELECT EXISTS (SELECT FROM parts JOIN pg_trigger ON tgrelid = part AND tgname = 'holdfast' || '_truncate' AND tgnargs > 0)
+)
 SELECT part::regclass, 'holdfast' || '_' || event, event, CASE WHEN has_rows THEN 'with_rows' END, tgnargs IS NOT NULL
-FROM holdfast.cache_relatives_v1(target) AS part JOIN pg_class AS c ON c.oid = part
-CROSS JOIN unnest('{insert,delete,update,truncate}'::text[]) AS event CROSS JOIN LATERAL (
+FROM choice, parts CROSS JOIN unnest('{insert,delete,update,truncate}'::text[]) AS event CROSS JOIN LATERAL (
     -- A statement fails if it has to collect the rows of a foreign table.
-    SELECT CASE WHEN event = 'truncate' THEN false WHEN NOT relhassubclass THEN relkind <> 'f' ELSE NOT EXISTS (
-        SELECT FROM holdfast.cache_relatives_v1(part::regclass) AS other JOIN pg_foreign_table ON ftrelid = other
-    ) END
+    SELECT CASE WHEN event = 'truncate' OR is_whole THEN false WHEN NOT relhassubclass THEN relkind <> 'f'
+        WHEN NOT EXISTS (SELECT FROM parts WHERE relkind = 'f') THEN true ELSE NOT EXISTS (
+            SELECT FROM holdfast.cache_relatives_v1(part::regclass) AS other JOIN pg_foreign_table ON ftrelid = other
+        ) END
 ) AS form (has_rows) LEFT JOIN pg_trigger ON tgrelid = part AND tgname = 'holdfast' || '_' || event
     AND tgfoid = 'holdfast.cache_changed_v1()'::regprocedure
-WHERE tgnargs IS DISTINCT FROM has_rows::integer AND NOT (relkind = 'f' AND event = 'truncate') ORDER BY part
+WHERE CASE event WHEN 'truncate' THEN tgnargs IS NULL AND relkind <> 'f' ELSE tgnargs IS DISTINCT FROM has_rows::integer END
+ORDER BY part
 $$;
 
 -- The advisory lock of those who add triggers to a table or its relatives. The upper half is "Feed" in ASCII.
@@ -52,52 +59,86 @@ EXCEPTION WHEN duplicate_object THEN
     -- Another session has added them meanwhile.
 END $$;
 
--- Makes the change feed report a table with all its present relatives, and returns whether triggers were missing.
--- The owner of the table calls this, as often as it likes.
-CREATE OR REPLACE FUNCTION holdfast.watch_table(target regclass, OUT has_added boolean) LANGUAGE plpgsql
-SET search_path = pg_catalog, pg_temp AS $$
+-- Adds the triggers that a table and its relatives lack. With a time limit, it leaves the remaining tables to the next
+-- call, and returns false.
+CREATE OR REPLACE FUNCTION holdfast.cache_add_triggers_v3(target regclass, time_limit interval, OUT is_complete boolean)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     t record;
+    previous regclass;
+    deadline timestamptz;
 BEGIN
-    has_added := false;
+    is_complete := true;
     IF (SELECT relkind NOT IN ('r', 'p') FROM pg_class WHERE oid = target) THEN
         RAISE wrong_object_type USING MESSAGE = format('%s is not a table; watch the tables that it is made from', target);
     END IF;
-    IF EXISTS (SELECT FROM holdfast.cache_missing_triggers_v2(target)) THEN
-        PERFORM pg_advisory_xact_lock(holdfast.cache_watch_lock_v2(target));
-    END IF;
     FOR t IN SELECT * FROM holdfast.cache_missing_triggers_v2(target) LOOP
+        deadline := coalesce(deadline, clock_timestamp() + time_limit);
+        IF t.relation <> previous THEN
+            is_complete := (clock_timestamp() > deadline) IS NOT TRUE;
+            EXIT WHEN NOT is_complete;
+            PERFORM holdfast.cache_add_collectors_v2(previous);
+        END IF;
+        previous := t.relation;
         IF t.is_replaced THEN
             EXECUTE format('DROP TRIGGER %I ON %s', t.title, t.relation);
             EXECUTE format('DROP TRIGGER IF EXISTS %I ON %s', 'holdfast' || '_collect_' || t.operation, t.relation);
         END IF;
         EXECUTE format('CREATE TRIGGER %I AFTER %s ON %s EXECUTE FUNCTION holdfast.cache_changed_v1(%s)',
             t.title, t.operation, t.relation, t.changed_rows);
-        has_added := true;
     END LOOP;
-    PERFORM holdfast.cache_add_collectors_v2(part::regclass) FROM holdfast.cache_relatives_v1(target) AS part ORDER BY part;
+    IF previous IS NULL THEN RETURN; END IF;
+    PERFORM holdfast.cache_add_collectors_v2(previous);
     -- Any row may have changed while triggers were missing.
-    IF has_added AND has_table_privilege('holdfast.cache_messages', 'INSERT') THEN
+    IF has_table_privilege('holdfast.cache_messages', 'INSERT') THEN
         INSERT INTO holdfast.cache_messages (topic, payload) SELECT 'changes', convert_to(relname, getdatabaseencoding())
         FROM holdfast.cache_relatives_v1(target) AS part JOIN pg_class ON oid = part WHERE NOT relispartition;
     END IF;
 END $$;
 
--- The same for a running feed. While it waits for the table, all writers wait behind it, so it gives up soon.
+-- Makes the change feed report a table with all its present relatives, and returns whether triggers were missing.
+-- The owner of the table calls this, as often as it likes.
+CREATE OR REPLACE FUNCTION holdfast.watch_table(target regclass, OUT has_added boolean) LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    IF EXISTS (SELECT FROM holdfast.cache_missing_triggers_v2(target)) THEN
+        PERFORM pg_advisory_xact_lock(holdfast.cache_watch_lock_v2(target));
+    END IF;
+    has_added := EXISTS (SELECT FROM holdfast.cache_missing_triggers_v2(target));
+    PERFORM holdfast.cache_add_triggers_v3(target, NULL::interval);
+    PERFORM holdfast.cache_add_collectors_v2(part::regclass) FROM holdfast.cache_relatives_v1(target) AS part ORDER BY part;
+END $$;
+
+-- The same without the keys of rows, so that statements keep no copy of the rows that they change. It lasts until
+-- unwatch_table.
+CREATE OR REPLACE FUNCTION holdfast.watch_whole_table(target regclass) RETURNS void LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp SET client_min_messages = warning AS $$
+DECLARE
+    root regclass := coalesce(pg_partition_root(target), target);
+    title name := 'holdfast' || '_truncate';
+BEGIN
+    PERFORM pg_advisory_xact_lock(holdfast.cache_watch_lock_v2(target));
+    IF NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = root AND tgname = title AND tgnargs > 0) THEN
+        EXECUTE format('DROP TRIGGER IF EXISTS %I ON %s', title, root);
+        EXECUTE format('CREATE TRIGGER %I AFTER TRUNCATE ON %s EXECUTE FUNCTION holdfast.cache_changed_v1(whole_table)', title, root);
+    END IF;
+    PERFORM holdfast.watch_table(target);
+END $$;
+
+-- A step of watch_table for a running feed. Writers wait behind it, so it is short and gives up soon.
 -- Returns a digest of the relatives, since no trigger tells that one has gone, and after a tab the name of the table.
+-- The digest is empty while triggers are missing.
 CREATE OR REPLACE FUNCTION holdfast.cache_watch_v1(target regclass) RETURNS text LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp SET lock_timeout = '200ms' AS $$
 DECLARE
-    root text := (SELECT relname FROM pg_class WHERE oid = coalesce(pg_partition_root(target), target));
+    root text := E'\t' || (SELECT relname FROM pg_class WHERE oid = coalesce(pg_partition_root(target), target));
 BEGIN
-    -- If another session is adding the triggers, it reports the table when it has done so. Where only collectors are
-    -- missing, the repair of the schema adds them in short steps.
-    IF EXISTS (SELECT FROM holdfast.cache_missing_triggers_v2(target))
-        AND pg_try_advisory_xact_lock(holdfast.cache_watch_lock_v2(target))
-    THEN
-        PERFORM holdfast.watch_table(target);
+    -- Where only collectors are missing, the repair of the schema adds them.
+    IF EXISTS (SELECT FROM holdfast.cache_missing_triggers_v2(target)) THEN
+        IF NOT pg_try_advisory_xact_lock(holdfast.cache_watch_lock_v2(target)) THEN RETURN root; END IF;
+        IF NOT holdfast.cache_add_triggers_v3(target, interval '100 ms') THEN RETURN root; END IF;
     END IF;
-    RETURN concat(hash_array_extended(ARRAY(SELECT holdfast.cache_relatives_v1(target) ORDER BY 1), 0), E'\t', root);
+    RETURN concat(hash_array_extended(ARRAY(SELECT holdfast.cache_relatives_v1(target) ORDER BY 1), 0), root);
 END $$;
 
 -- Removes the triggers of watch_table.

@@ -85,7 +85,7 @@ BEGIN
     IF root <> TG_RELID THEN
         message := coalesce((SELECT convert_to(relname, encoding) FROM pg_catalog.pg_class WHERE oid = root), message);
     END IF;
-    IF TG_NARGS > 0 AND starts_with(collected, concat(TG_RELID, TG_OP, ' ')) THEN
+    IF TG_NARGS > 0 AND TG_OP <> 'TRUNCATE' AND starts_with(collected, concat(TG_RELID, TG_OP, ' ')) THEN
         keys := split_part(collected, ' ', 2);
         collected := set_config('holdfast_feed.keys', '', true);
         IF keys = '' THEN RETURN NULL; END IF;

@@ -50,6 +50,8 @@ SET lock_timeout = '5s' AS $$
 DECLARE
     state holdfast.cache_size;
     most bigint;
+    tag_bytes bigint;
+    room bigint;
     item record;
     header text;
     items text[] := '{}';
@@ -62,9 +64,12 @@ BEGIN
     IF NOT FOUND THEN RETURN; END IF;
     -- An operator's command without the option must not evict what a service has room for.
     most := coalesce(own_limit, CASE WHEN state.limited_at > now() - interval '1 hour' THEN state.most_bytes END, 256 << 20);
+    -- Invalidated tags take up to half of the limit from the entries.
+    tag_bytes := holdfast.cache_limit_tags_v3(most / 2);
+    room := most - least(tag_bytes, most / 2);
     state.bytes := state.bytes + written;
-    IF state.excess = 0 AND (state.bytes > most OR state.measured_at NOT BETWEEN now() - interval '1 minute' AND clock_timestamp()) THEN
-        PERFORM holdfast.cache_measure_v2(most);
+    IF state.excess = 0 AND (state.bytes > room OR state.measured_at NOT BETWEEN now() - interval '1 minute' AND clock_timestamp()) THEN
+        PERFORM holdfast.cache_measure_v2(room);
         SELECT * INTO state FROM holdfast.cache_size WHERE id;
     END IF;
     FOR item IN
@@ -89,7 +94,7 @@ BEGIN
         excess = CASE WHEN has_paused THEN excess - evicted ELSE 0 END,
         most_bytes = most, limited_at = CASE WHEN own_limit IS NULL THEN limited_at ELSE now() END
     WHERE id;
-    RETURN QUERY SELECT unnest((state.excess > 0)::text || items);
+    RETURN QUERY SELECT unnest((state.excess > 0 OR tag_bytes > most * 0.55)::text || items);
 END $$;
 
 -- Begins a search in each namespace that was invalidated since its last one began.

@@ -257,8 +257,28 @@ final class LossDetector: Sendable {
         }
         // The server has refused `INFO` in the handshake.
         if let session = connection.session, connection.report.id == nil { return (nil, session) }
-        let history = ServerHistory(try await self.ask(node.master, for: ["INFO"]), at: .now)
+        var history = ServerHistory(try await self.ask(node.master, for: ["INFO"]), at: .now)
+        if let reported = history { history?.source = try await self.source(of: reported, on: connection) }
         return (connection.report.id == nil ? nil : history, connection.session)
+    }
+
+    /// Returns where a server has its data from, also after `CONFIG RESETSTAT`.
+    ///
+    /// Only a counter tells a promoted replica from a master that has read a snapshot. Whoever sees that counter therefore
+    /// leaves a script with the id of the run. Unlike a key, that needs no slot of a cluster and no free memory.
+    private func source(of history: ServerHistory, on connection: CommandConnection) async throws(LockError)
+        -> ServerHistory.Source
+    {
+        let run = FNV1a.hash(history.run.utf8)
+        let note = RedisScript("return 1 -- Holdfast: run \(run) has followed a master", keys: 0, arguments: 0)
+        switch history.source {
+        case .master: _ = await connection.send(.strings(["EVAL", note.source, "0"]), by: self.client.deadline)
+        case .snapshot:
+            let reply = try await connection.send(.strings(["EVALSHA", note.hash, "0"]), by: self.client.deadline).get()
+            if reply == .integer(1) { return .master }
+        case .nothing, .appendOnlyFile: break
+        }
+        return history.source
     }
 
     /// Runs `INFO`; a server that refuses it has no fields.
@@ -303,10 +323,14 @@ final class LossDetector: Sendable {
             guard case .snapshot? = history?.source else { return }
             return self.state.withLock { $0.raise(subject.namespace, to: pastChanges) }
         }
+        let names = CacheKeys(prefix: self.prefix, namespace: String(decoding: subject.namespace, as: UTF8.self))
         let versions = try await self.client.atOnce(witnesses) { change throws(LockError) in
             // A server that does not tell its history may be the same one, and have evicted the key.
             let mustExist = history != nil && change.keptUntil.map { $0 > .now } ?? false
-            return try await self.version(at: change.key) ?? (mustExist ? 0 : nil)
+            if let version = try await self.version(at: change.key) { return UInt64?.some(version) }
+            // The lowest generation of all tags stands in for a tag that was trimmed.
+            if names.isTag(change.key), try await self.version(at: names.index) ?? 0 >= change.version { return nil }
+            return mustExist ? 0 : nil
         }
         guard ChangeTrail.isLost(verdict, found: zip(witnesses, versions).map { ($0, $1) }) else { return }
         self.state.withLock { state in

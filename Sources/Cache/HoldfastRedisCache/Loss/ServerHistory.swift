@@ -34,7 +34,7 @@ package struct ServerHistory: Sendable, Hashable {
     /// The id of this run of the server.
     package let run: String
     /// The source of its data.
-    package let source: Source
+    package internal(set) var source: Source
     /// The replication id.
     let id: String
     /// The replication id before the last promotion or restart; `nil` if there is none.

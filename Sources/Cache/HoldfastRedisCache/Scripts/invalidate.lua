@@ -1,8 +1,8 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Invalidates entries by a new generation.
 --
--- KEYS: the generations of the namespace, the index of its tags; for a tag also its generation and its group. ARGV:
--- 'tag', 'prefix' or 'all'; how long to keep the generation, in ms; the prefix; the window.
+-- KEYS: the generations of the namespace, the index of its tags; for a tag also its generation, its group and the
+-- invalidated tags. ARGV: 'tag', 'prefix' or 'all'; how long to keep the generation, in ms; the prefix or tag; the window.
 --
 -- Returns the new generation. The generation of a prefix replaces those of longer prefixes that start with it. 'all'
 -- replaces the generations of all prefixes, and is also used when there are too many prefixes. If the generations are
@@ -32,6 +32,11 @@ local slots
 if scope == 'tag' then
   store(KEYS[3], digits(generation), math.max(keep, redis.call('PTTL', KEYS[3])))
   slots = list_tag(KEYS[3], KEYS[4], generation)
+  -- For trim.lua. Without the right to these commands, the key of the tag stays until it expires.
+  if keep <= GENERATION_TTL then
+    redis.pcall('ZADD', KEYS[5], digits(generation), ARGV[3])
+    redis.pcall('PEXPIRE', KEYS[5], GENERATION_TTL)
+  end
 elseif scope == 'prefix' then
   local kept = {}
   for _, other in ipairs(generations.prefixes) do

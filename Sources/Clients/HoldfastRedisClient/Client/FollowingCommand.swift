@@ -6,9 +6,6 @@ import Synchronization
 ///
 /// It is sent with each attempt of that command, and not at all if that goes to another server.
 package final class FollowingCommand: Sendable {
-    /// What the current task wants to follow its request for the lock of a load.
-    @TaskLocal package static var afterLock: FollowingCommand?
-
     let request: CommandRequest
     let outcome = Mutex<CommandConnection.Outcome?>(nil)
     private let client: RedisClient

@@ -62,10 +62,13 @@ package final class RedisClient: Sendable {
         case call(ScriptCall)
 
         /// Returns the command in the form for one attempt on one server.
-        func encoded(isKnown: Bool, keys encoding: KeyEncoding = .stable, isAlone: Bool = false) -> CommandRequest {
-            if case .call(let call) = self, call.isBatchable, !isAlone { return .call(call, isKnown: isKnown) }
+        func encoded(as form: ScriptForm, keys encoding: KeyEncoding = .stable, isAlone: Bool = false) -> CommandRequest
+        {
+            let isKnown = if case .hash = form { true } else { false }
+            if case .call(let call) = self, call.isBatchable, !isAlone, isKnown { return .call(call) }
             return .command { encoder in
                 encoder.keyEncoding = encoding
+                encoder.lostScripts = form
                 switch self {
                 case .command(let write): write(&encoder, isKnown)
                 case .call(let call): call.encode(&encoder, isKnown: isKnown)
@@ -162,8 +165,7 @@ package final class RedisClient: Sendable {
         let awaitsReplicas: Bool
         let follower: FollowingCommand?
         let deadline: NIODeadline
-        /// Whether the server is expected to know the script.
-        var isKnown = true
+        var script = ScriptForm.hash
         /// Whether an earlier copy of the command may have taken effect.
         var isRepeat = false
         var route = ClusterRoute()
@@ -317,9 +319,9 @@ package final class RedisClient: Sendable {
                 exchange.windowLength = min(exchange.windowLength * 2, exchange.deadline - sentAt)
                 return .sendLater(error.error)
             }
-            if error.kind == "NOSCRIPT", exchange.isKnown {
-                // The server stores the script when it receives the text.
-                exchange.isKnown = false
+            if error.kind == "NOSCRIPT", let form = exchange.script.next(on: target.connection, afterAttemptAt: sentAt)
+            {
+                exchange.script = form
                 return .sendAgain
             }
             if try await self.follow(line, from: target.connection, exchange: &exchange) { return .sendAgain }
@@ -391,13 +393,13 @@ package final class RedisClient: Sendable {
     /// Sends a command, after `ASKING` if a redirection requires it, and before `WAIT` if replicas must confirm it.
     private func send(_ request: Request, of exchange: Exchange, to target: Target) async -> Outcomes {
         if let follower = exchange.follower, target.confirming == nil, follower.mayBeSent(by: self) {
-            let commands = [request.encoded(isKnown: exchange.isKnown, isAlone: true), follower.request]
+            let commands = [request.encoded(as: exchange.script, isAlone: true), follower.request]
             let outcomes = await target.connection.send(all: commands, by: exchange.deadline)
             follower.outcome.withLock { $0 = outcomes[1] }
             return Outcomes(own: outcomes[0], confirmations: 0)
         }
         let request = request.encoded(
-            isKnown: exchange.isKnown,
+            as: exchange.script,
             keys: exchange.route.encoding,
             isAlone: target.confirming != nil
         )

@@ -50,7 +50,7 @@ extension RedisClient {
 }
 
 extension CommandConnection {
-    /// Sends a command once, or a second time if the server does not know its script.
+    /// Sends a command once, or again if the server does not know its script.
     ///
     /// This is for commands to several servers at the same time, where a task for each would cost more than the
     /// command.
@@ -58,15 +58,23 @@ extension CommandConnection {
     /// - Parameters:
     ///   - command: The command.
     ///   - deadline: The time limit.
-    ///   - isKnown: Whether the server is expected to know a script by its hash.
     ///   - done: Called once with the result, on any thread.
     package func run<Reply>(
         _ command: RedisCommand<Reply>,
         by deadline: NIODeadline,
-        isKnown: Bool = true,
         done: @escaping @Sendable (Result<Reply, LockError>) -> Void
     ) {
-        self.submit(command.request.encoded(isKnown: isKnown), by: deadline) { outcome in
+        self.run(command, by: deadline, as: .hash, done: done)
+    }
+
+    private func run<Reply>(
+        _ command: RedisCommand<Reply>,
+        by deadline: NIODeadline,
+        as form: ScriptForm,
+        done: @escaping @Sendable (Result<Reply, LockError>) -> Void
+    ) {
+        let sentAt = NIODeadline.now()
+        self.submit(command.request.encoded(as: form), by: deadline) { outcome in
             guard case .success(.error(let line)) = outcome else {
                 return done(
                     outcome.flatMap { reply in
@@ -77,8 +85,8 @@ extension CommandConnection {
                 )
             }
             let meaning = RedisErrorLine(line)
-            if meaning.kind == "NOSCRIPT", isKnown {
-                return self.run(command, by: deadline, isKnown: false, done: done)
+            if meaning.kind == "NOSCRIPT", let next = form.next(on: self, afterAttemptAt: sentAt) {
+                return self.run(command, by: deadline, as: next, done: done)
             }
             if meaning.retry == .elsewhere { self.startAnew() }
             done(.failure(meaning.error))

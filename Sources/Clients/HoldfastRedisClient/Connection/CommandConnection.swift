@@ -34,6 +34,7 @@ package final class CommandConnection: RedisConnectionDelegate {
     private let openings = Mutex<[ObjectIdentifier: EventLoopPromise<Void>]>([:])
     /// The clock of the connected server; `nil` until a command has needed it.
     let serverClock = Mutex<ServerClockReading?>(nil)
+    let sentScripts = SentScripts()
     private let isAwake = Atomic(false)
     private let hasAnswered = Atomic(false)
     private let wasOpen = Atomic(false)

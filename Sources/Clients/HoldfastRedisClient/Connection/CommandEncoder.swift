@@ -12,6 +12,8 @@ package struct CommandEncoder: Sendable {
     package var buffer: ByteBuffer
     /// The form of the keys in script calls.
     package var keyEncoding = KeyEncoding.stable
+    /// The form of a script that the server may have lost.
+    var lostScripts = ScriptForm.text
 
     /// The space for `$`, a length and two line ends.
     private static let frame = 32

@@ -4,7 +4,7 @@ package import HoldfastCore
 
 /// Tests whether one server has all keys.
 ///
-/// A proxy that distributes keys over several servers, such as Envoy or twemproxy, sends a script to the server of its
+/// A proxy that distributes keys over several servers, such as Envoy, sends a script to the server of its
 /// first key. A script for several locks would then change some of them on the wrong server, and two clients could hold
 /// the same lock. A node of a cluster refuses such a script.
 ///

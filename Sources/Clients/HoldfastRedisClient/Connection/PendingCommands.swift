@@ -8,9 +8,7 @@ package enum CommandRequest: Sendable {
     /// Writes exactly one command; called at most once, on the thread that sends it.
     case command(@Sendable (inout CommandEncoder) -> Void)
     /// A call of a script that can be combined with others into one command.
-    ///
-    /// The flag tells whether the server is expected to know the script.
-    case call(ScriptCall, isKnown: Bool)
+    case call(ScriptCall)
 
     /// Returns a command whose parts are strings.
     package static func strings(_ parts: [String]) -> Self { .command { $0.command(parts) } }
@@ -188,11 +186,11 @@ package struct PendingCommands<Promise: Sendable>: Sendable {
             let before = self.encoder.buffer.writerIndex
             encode(&self.encoder)
             self.append(.one(promise), by: deadline, since: before)
-        case .call(let call, let isKnown):
-            let known = self.groups.firstIndex { $0.accepts(call, isKnown: isKnown) }
+        case .call(let call):
+            let known = self.groups.firstIndex { $0.script === call.script }
             let index = known ?? self.groups.count { $0.script.goesFirst || !call.script.goesFirst }
             if known == nil {
-                self.groups.insert(ScriptBatch(of: call.script, isKnown: isKnown, deadline: deadline), at: index)
+                self.groups.insert(ScriptBatch(of: call.script, deadline: deadline), at: index)
             }
             self.groups[index].add(call, promise: promise, deadline: deadline)
             self.calls += 1

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCore
+package import HoldfastCore
 package import NIOCore
 import Synchronization
 
@@ -68,6 +68,8 @@ package final class Subscription: RedisConnectionDelegate {
 
     /// The pause before another attempt after the server refused to subscribe.
     private static let refusalPause: TimeAmount = .seconds(60)
+    /// The same for a refusal that ends by itself: Redis 8 refuses while it is full.
+    private static let passingRefusalPause: TimeAmount = .milliseconds(500)
     /// The number of connections that must be lost while subscribing before the server counts as refusing.
     ///
     /// Some proxies close the connection instead of refusing the command.
@@ -116,6 +118,9 @@ package final class Subscription: RedisConnectionDelegate {
 
     /// The reason why the server refused the subscription; `nil` if it gave none.
     package var refusal: RedisErrorLine? { self.state.withLock { $0.refusal } }
+
+    /// The refusal, if it is an outage and not a setting of the server.
+    package var passingRefusal: LockError? { self.refusal.flatMap { $0.error.isPassing ? $0.error : nil } }
 
     /// The channel to which servers should send messages.
     var messages: String { self.state.withLock { $0.sharded } ?? self.channel }
@@ -289,7 +294,8 @@ package final class Subscription: RedisConnectionDelegate {
         self.answer(.forbidden) { $0.isForbidden = true }
         // Each channel is refused separately, but one retry is enough.
         guard !isKnown else { return }
-        self.connection.loop.scheduleTask(in: Self.refusalPause) { [weak self] in self?.askAgain() }
+        let pause = self.passingRefusal == nil ? Self.refusalPause : Self.passingRefusalPause
+        self.connection.loop.scheduleTask(in: pause) { [weak self] in self?.askAgain() }
     }
 
     private func askAgain() {

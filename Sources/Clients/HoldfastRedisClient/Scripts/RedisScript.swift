@@ -49,8 +49,9 @@ package final class RedisScript: Sendable {
     ///   - encoder: The encoder.
     ///   - keys: The number of keys that follow.
     ///   - arguments: The number of arguments that follow.
-    ///   - isKnown: Whether the server is expected to know the script. If not, the command contains the text.
+    ///   - isKnown: Whether the server is expected to know the script. If not, see ``ScriptForm``.
     package func begin(_ encoder: inout CommandEncoder, keys: Int, arguments: Int, isKnown: Bool) {
+        let isKnown = isKnown || !encoder.lostScripts.needsText(of: self)
         if isKnown, keys == self.keys, arguments == self.arguments { return encoder.raw(self.header) }
         let (name, script) = isKnown ? ("EVALSHA", self.hash) : ("EVAL", self.source)
         Self.begin(&encoder, name: name, script: script, keys: keys, arguments: arguments)

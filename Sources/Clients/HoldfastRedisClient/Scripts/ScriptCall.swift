@@ -55,7 +55,6 @@ package final class ScriptCall: Sendable {
 /// Keys and arguments are in separate buffers, because the keys of all calls come first.
 struct ScriptBatch<Promise: Sendable>: Sendable {
     let script: RedisScript
-    private let isKnown: Bool
     private var keys = CommandEncoder(ByteBuffer())
     private var arguments = CommandEncoder(ByteBuffer())
     /// The promises of the callers, in order.
@@ -67,16 +66,11 @@ struct ScriptBatch<Promise: Sendable>: Sendable {
     ///
     /// - Parameters:
     ///   - script: The script.
-    ///   - isKnown: Whether the server is expected to know the script.
     ///   - deadline: The deadline of the first call.
-    init(of script: RedisScript, isKnown: Bool, deadline: NIODeadline) {
+    init(of script: RedisScript, deadline: NIODeadline) {
         self.script = script
-        self.isKnown = isKnown
         self.deadline = deadline
     }
-
-    /// Returns whether a call can be added to this batch.
-    func accepts(_ call: ScriptCall, isKnown: Bool) -> Bool { self.isKnown == isKnown && self.script === call.script }
 
     mutating func add(_ call: ScriptCall, promise: Promise, deadline: NIODeadline) {
         self.deadline = self.promises.isEmpty ? deadline : min(self.deadline, deadline)
@@ -94,7 +88,7 @@ struct ScriptBatch<Promise: Sendable>: Sendable {
             &encoder,
             keys: count * self.script.keys,
             arguments: count * self.script.arguments,
-            isKnown: self.isKnown
+            isKnown: true
         )
         encoder.take(&self.keys)
         encoder.take(&self.arguments)

@@ -43,6 +43,8 @@ struct RenderOperation<Context: RequestContext>: Sendable {
                 return try await self.judge(response, defaults: load.options, storesFailure: !canReplaceFailure)
             }
         }
+        // A handler whose request was cancelled may have read only a part of its rows.
+        guard !Task.isCancelled else { return .error(CancellationError(), isShared: false) }
         switch rendering {
         case .storable(_, let options): load.options = options
         case .personal, .refusal: load.markUncacheable(for: self.configuration.uncacheableTime)

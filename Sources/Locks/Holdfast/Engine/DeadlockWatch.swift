@@ -10,8 +10,8 @@ struct DeadlockWatch {
     private(set) var next: Instant?
     /// The deadlock that was reported last, so that each is reported once.
     private(set) var reported: Deadlock?
-    /// The cycle that the last check found, and the number of successive checks that found it.
-    private var lastCycle: (cycle: Deadlock, count: Int)?
+    /// The cycle that the last check found, and from when the ages of its requests are ignored.
+    private var lastCycle: (cycle: Deadlock, overdueAt: Instant)?
     private var pause: Duration
     private var ticket: WaitRegistry.Ticket?
 
@@ -37,24 +37,26 @@ struct DeadlockWatch {
         self.next = engine.now.advanced(by: self.pause)
     }
 
-    /// After this number of checks that find the same cycle, the ages of its requests are ignored.
-    ///
-    /// Normally the youngest request gives up. It makes its first check before any other request finds the cycle for
-    /// the second time. The third check allows for a slow process.
-    private static let checksBeforeIgnoringAges = 3
+    /// How long a slow process may take for the check that makes it give up.
+    private static let checkAllowance: Duration = .seconds(2)
 
     /// Records the cycle that a check found without regard to ages.
     ///
     /// - Returns: Whether the request that should give up because of its age has had enough time and did not. This
     ///   happens when two stores, or two readings of one store, disagree about which request is the youngest.
-    mutating func sees(_ cycle: Deadlock?) -> Bool {
+    mutating func sees(_ cycle: Deadlock?, in engine: Engine) -> Bool {
         guard let cycle else {
             self.lastCycle = nil
             return false
         }
-        let isSame = cycle.isConfirmed(by: self.lastCycle?.cycle)
-        self.lastCycle = (cycle, isSame ? (self.lastCycle?.count ?? 0) + 1 : 1)
-        return self.lastCycle.map { $0.count >= Self.checksBeforeIgnoringAges } ?? false
+        if let last = self.lastCycle, cycle.isConfirmed(by: last.cycle) { return engine.now >= last.overdueAt }
+        // A store may show a wait only from its first check on, so the youngest request may not have seen the cycle yet.
+        // Pauses double, so its next check is no further away than its age and the first delay.
+        let candidates = cycle.cycle.map(\.from.waiter).filter { $0.priority == cycle.victim.waiter.priority }
+        let age = candidates.compactMap(\.waitingFor).min() ?? .zero
+        let pause = min(age, DeadlockPolicy.maximumPause) + (engine.configuration.deadlocks.delay ?? .zero)
+        self.lastCycle = (cycle, engine.now.advanced(by: pause + Self.checkAllowance))
+        return false
     }
 
     /// Selects the request as the one that gives up, unless another request of the cycle was selected before.

@@ -15,7 +15,7 @@ extension Engine {
         watch.begin(suspect, of: self)
         // If the store does not answer, the next check can still find the deadlock.
         guard let graph = try? await self.graph(for: suspect) else { return nil }
-        let isOld = watch.sees(graph.deadlock(of: suspect.reference, ignoringAges: true))
+        let isOld = watch.sees(graph.deadlock(of: suspect.reference, ignoringAges: true), in: self)
         guard let first = Self.deadlock(of: suspect, in: graph, ignoringAges: isOld),
             let again = try? await self.graph(for: suspect),
             first.isConfirmed(by: Self.deadlock(of: suspect, in: again, ignoringAges: isOld))

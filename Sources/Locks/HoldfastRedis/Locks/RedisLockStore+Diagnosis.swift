@@ -204,6 +204,13 @@ extension RedisLockStore: DiagnosableStore {
     private func messages(_ master: RedisMaster) async -> Finding {
         switch await self.status(master) {
         case .listening: await self.publishing()
+        case .forbidden where master.subscription.passingRefusal != nil:
+            Finding(
+                name: "messages",
+                value: "refused for now",
+                severity: .warning,
+                advice: master.subscription.passingRefusal?.message
+            )
         case .forbidden where master.subscription.refusal?.missingPermission == nil:
             Finding(
                 name: "messages",

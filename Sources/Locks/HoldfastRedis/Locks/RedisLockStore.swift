@@ -194,7 +194,7 @@ public final class RedisLockStore: LockStore {
                 to: command.destination,
                 isRepeatable: true,
                 awaitsReplicas: awaitsReplicas,
-                followedBy: request.isExpendable ? .afterLock : nil,
+                followedBy: request.companion?.command as? FollowingCommand,
                 command.request
             )
         } catch {

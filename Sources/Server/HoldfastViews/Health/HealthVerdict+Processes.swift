@@ -73,6 +73,7 @@ extension HealthVerdict {
                 case CachePart.invalidation.description: (.partFailing, "has removals that have not reached the tier")
                 case CachePart.journal.description: (.partFailing, "cannot use its journal")
                 case CachePart.writer.description: (.partFailing, "cannot write changes to the source")
+                case CachePart.feed.description: (.partFailing, "has a change feed that misses changes")
                 default: (.partFailing, "has a problem with: \(part)")
                 }
             self.add(kind, of: .process(name), saying: "\(name) \(text)", next: next)

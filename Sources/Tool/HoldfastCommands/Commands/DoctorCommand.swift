@@ -125,7 +125,7 @@ package struct DoctorCommand: AsyncParsableCommand {
     private static func checkTier(at url: StoreURL) async throws -> Finding {
         do {
             let tier = try CacheParts.make(url, timeout: CacheParts.operatorTimeout, mayCreate: false).tier
-            _ = try await tier.read([], in: TierLockStore.namespace)
+            _ = try await tier.read([], in: ClaimRecords.namespace)
             return Finding(name: "reachable", value: "yes, for caches")
         } catch let error as CacheError {
             let name = error.code == .tierRefused ? "usable" : "reachable"

@@ -36,6 +36,8 @@ final class OuterRun: Sendable {
             killAt = await connection.numbers.first { _ in true }
         } else if let process = holder.owner?.process, !LocalProcess.hasEnded(process) {
             killAt = try await self.poll(service)
+            // A process closes its socket just before it ends.
+            if LocalProcess.hasEnded(process) { killAt = nil }
         }
         guard let killAt, killAt > 0 else {
             self.leave()

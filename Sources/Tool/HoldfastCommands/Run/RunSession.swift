@@ -191,7 +191,8 @@ package struct RunSession: Sendable {
             target.signal(signal)
         }
         let nested = leases.first.map { NestedRuns(of: $0.owner, killAt: self.killTime(of: leases)) }
-        defer { nested?.close() }
+        // The grant of `--at-least` outlasts the command, so the socket refuses nested commands until this process ends.
+        defer { if self.options.atLeast == nil { nested?.close() } }
         let limit = leases.isEmpty ? self.options.atMost.map { min($0, Limits.maximumWait) } : nil
         let limitKill = limit.map { BootTime.now + ($0 + self.margins.grace).nanoseconds } ?? .max
         let child = try GuardedChild(

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Holdfast
 import HoldfastCache
-import HoldfastPostgres
+import HoldfastKeyValue
 import HoldfastPostgresClient
-import HoldfastSupport
 import HoldfastTestSupport
 import PostgresTestSupport
 import Testing
@@ -72,31 +70,23 @@ struct PostgresCacheMigrationTests {
         #expect(try await self.receive(after: &cursor) == ["true", "740035"])
     }
 
-    @Test func `loads lock in the lock store while an older program may run`() async throws {
-        /// Returns whether the first load of a new service holds the lock that an older program asks for.
-        func locksInStore(_ key: String) async throws -> Bool {
-            let pool = try self.pool()
-            return try await withLockService(store: PostgresLockStore(pool)) { locks in
-                let service = try CacheService(tier: PostgresCacheTier(pool), locks: locks)
-                let cache = try service.sharedCache("c", of: Bool.self, keyedBy: String.self)
-                return try await withCacheService(service) { _ in
-                    try await cache.value(for: key) {
-                        try await !locks.status(of: Resource(loadOf: key, in: "c")).holders.isEmpty
-                    }
-                }
+    @Test func `tags from before and after the migration keep their generations, for old programs too`() async throws {
+        let new = KeyValueTier(EntryTable(in: try self.pool()), clock: ServerClock())
+        let old = KeyValueTier(WithoutArchive(table: EntryTable(in: try self.pool())), clock: ServerClock())
+        var generations: [UInt64] = []
+        for number in 0..<160 {
+            if number == 40 {
+                try await self.migrate()
             }
+            let tier = number / 40 % 2 == 0 ? old : new
+            generations.append(try await tier.invalidate(.tag("\(number)"), in: "n", keepFor: .seconds(900)))
         }
-        let seen = "listened_at > now() - interval '15 minutes'"
-        // A sighting lasts a minute, which a busy machine can need for one step.
-        let prolong = "UPDATE cache_topics SET listened_at = 'infinity' WHERE \(seen)"
-        #expect(try await locksInStore("version 1"))
-        try await self.migrate()
-        try await self.execute(prolong)
-        #expect(try await locksInStore("migrated"))
-        try await self.execute("UPDATE cache_topics SET listened_at = now() - interval '1 hour'")
-        #expect(try await !locksInStore("alone"))
-        try await self.execute("SELECT cache_receive_v1('bus', ''); \(prolong)")
-        #expect(try await locksInStore("rolled back"))
+        let tags = (0...160).map { "\($0)" }
+        #expect(try await new.marks(of: tags, in: "n") == generations + [0])
+        #expect(try await zip(old.marks(of: tags, in: "n"), generations).allSatisfy { $0 >= $1 })
+        try await self.execute("TRUNCATE cache_tags")
+        for number in 200..<220 { _ = try await new.invalidate(.tag("\(number)"), in: "n", keepFor: .seconds(900)) }
+        #expect(try await zip(new.marks(of: tags, in: "n"), generations).allSatisfy { $0 >= $1 })
     }
 
     @Test func `a new feed notifies old ones`() async throws {
@@ -129,5 +119,19 @@ struct PostgresCacheMigrationTests {
             _ = try await tier.sweeper.step(planning: true)
             #expect(try await tier.read(["k"], in: "n").entries[0].payload == [1])
         }
+    }
+}
+
+/// The table as programs of version 2 use it.
+private struct WithoutArchive: KeyValueStore {
+    let table: HoldfastPostgresCache.EntryTable
+
+    var timeResolution: Duration { self.table.timeResolution }
+
+    func time() async throws -> Duration { try await self.table.time() }
+    func get(_ names: [String]) async throws -> [KeyValueItem] { try await self.table.get(names) }
+    func swap(_ swaps: [KeyValueSwap]) async throws -> [Bool] { try await self.table.swap(swaps) }
+    func scan(prefix: String, after cursor: String?) async throws -> (items: [KeyValueItem], next: String?) {
+        try await self.table.scan(prefix: prefix, after: cursor)
     }
 }

@@ -69,10 +69,10 @@ struct CacheTests {
             let locks = try await cache.value(for: "k") {
                 try await server.execute(
                     "SELECT name FROM \(self.schema).lock_resources WHERE name LIKE 'cache%' "
-                        + "UNION ALL SELECT key FROM \(self.schema).cache_entries WHERE key LIKE '%cache/c/k'"
+                        + "UNION ALL SELECT key FROM \(self.schema).cache_entries WHERE claimant IS NOT NULL"
                 )
             }
-            #expect(locks == ["holdfast=3Alocks.e.cache/c/k"])
+            #expect(locks == ["c.e.k"])
             #expect(service.caches.writeLocks?.hasLastingTokens == true)
         }
     }

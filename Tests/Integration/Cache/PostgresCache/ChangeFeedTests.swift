@@ -249,6 +249,36 @@ struct ChangeFeedTests {
         #expect(try await changes.next() == TableChanges(table: "product", rows: ["1"]))
     }
 
+    @Test func `the rows of many statements between two reads stay apart`() async throws {
+        var changes = try await self.feed().changes().makeAsyncIterator()
+        try await self.execute((1...100).map { "DELETE FROM product WHERE id = \($0);" }.joined())
+        #expect(try await changes.next()?.tables == ["product": .ids(Set((1...100).map { "\($0)" }))])
+    }
+
+    @Test func `a table that is watched as a whole needs no temporary file, whatever a feed names`() async throws {
+        _ = try await self.feed().changes()
+        try await self.execute("INSERT INTO product SELECT generate_series(101, 5000), 1")
+        let update = "SET work_mem = 64; SET temp_file_limit = 0; UPDATE product SET price = 2"
+        await #expect(throws: (any Error).self) { try await self.execute(update, as: "postgres") }
+        try await self.execute("SELECT watch_whole_table('product'), watch_whole_table('log_a')")
+        try await self.execute("CREATE TABLE log_b PARTITION OF log FOR VALUES IN ('b')")
+        var changes = try await self.feed().changes().makeAsyncIterator()
+        try await self.execute(update, as: "postgres")
+        #expect(try await changes.next() == TableChanges(table: "product"))
+        try await self.execute("INSERT INTO log_b VALUES ('b')")
+        #expect(try await changes.next() == TableChanges(table: "log"))
+    }
+
+    @Test func `partitions get their triggers in steps, each partition all of them`() async throws {
+        try await self.execute(PostgresCacheTier.installationSQL(schema: self.schema))
+        let step = "SELECT \(self.schema).cache_add_triggers_v3('\(self.schema).log', interval '0')"
+        let count = "SELECT count(*) FROM pg_trigger WHERE starts_with(tgname, '\(self.schema)')"
+        for (isComplete, triggers) in [("f", "7"), ("t", "14")] {
+            #expect(try await self.server.execute(step) == [isComplete])
+            #expect(try await self.server.execute(count) == [triggers])
+        }
+    }
+
     @Test func `a partition is watched with its root`() async throws {
         var changes = try await self.feed(watching: ["log_a"]).changes().makeAsyncIterator()
         try await self.execute("INSERT INTO log VALUES (E'a\\n')")

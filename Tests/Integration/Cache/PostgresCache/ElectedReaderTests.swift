@@ -73,8 +73,8 @@ struct ElectedReaderTests {
                 // The subscription begins by invalidating the local cache.
                 try await self.untilInvalidated(row: 0, in: process.local) { group.addTask { await invalidator.run() } }
                 try await eventually {
-                    let keys = try await tier.keys(in: TierLockStore.namespace, prefix: "feed/", after: nil).keys
-                    let records = try await tier.read(keys, in: TierLockStore.namespace).entries
+                    let keys = try await tier.keys(in: ClaimRecords.namespace, prefix: "feed/", after: nil).keys
+                    let records = try await tier.read(keys, in: ClaimRecords.namespace).entries
                     return records.contains { String(decoding: $0.payload ?? [], as: UTF8.self).contains("cursor") }
                 }
                 try await body(process)

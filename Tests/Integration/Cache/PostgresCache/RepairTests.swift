@@ -227,6 +227,6 @@ struct RepairTests {
                 WHERE pronamespace = '\(self.schema)'::regnamespace GROUP BY is_cache ORDER BY is_cache
                 """
         )
-        #expect(revisions == ["1 92c0d2b9", "1 c3631aaa"])
+        #expect(revisions == ["1 92c0d2b9", "2 f969b678"])
     }
 }

@@ -54,6 +54,46 @@ struct PostgresSweepTests {
         #expect(try await self.stored() == expected)
     }
 
+    @Test(arguments: [true, false])
+    func `short programs keep to the limit`(isOperator: Bool) async throws {
+        let value = String(repeating: "x", count: 25_000)
+        for run in 0..<6 {
+            let tier = try await self.tier("&cache_size=1MB")
+            if isOperator {
+                let drafts = (0..<10).map { TierEditor.Draft(key: "\(run)/\($0)", value: Array(value.utf8)) }
+                _ = try await TierEditor(TierInspector(tier, namespace: "n"), bus: nil).write(drafts)
+                continue
+            }
+            try await withCacheService(tier: tier) { service in
+                let cache = try service.sharedCache("n", of: String.self, keyedBy: Int.self)
+                _ = try await cache.values(for: run * 10..<run * 10 + 10) { keys in
+                    Dictionary(uniqueKeysWithValues: keys.map { ($0, value) })
+                }
+            }
+        }
+        let values = try await SharedServers.postgres.value.execute(
+            "SELECT key FROM \(self.schema).cache_entries WHERE length(value) > 25000"
+        )
+        #expect((20...42).contains(values.count))
+    }
+
+    @Test func `invalidated tags take half of the limit at most, and entries make room for them`() async throws {
+        let tier = try await self.tier("&cache_size=1MB")
+        let value = ArraySlice<UInt8>(repeating: 7, count: 100_000)
+        for key in 0..<8 { _ = try await tier.write([self.entry("\(key)") { $0.payload = value }], in: "n") }
+        try await withThrowingDiscardingTaskGroup { group in
+            for tag in 0..<5000 {
+                group.addTask { _ = try await tier.invalidate(.tag("\(tag)"), in: "n", keepFor: .seconds(900)) }
+            }
+        }
+        _ = try await tier.sweeper.step(planning: false)
+        let rows = try await SharedServers.postgres.value.execute(
+            "SELECT count(*) FROM \(self.schema).cache_tags WHERE tag <> 0"
+        )
+        #expect((3900...4096).contains(Int(rows[0]) ?? 0))
+        #expect(try await self.stored().count == 4)
+    }
+
     @Test func `the oldest entries are evicted, but no session, and an older load is still refused`() async throws {
         let (tier, other) = (try await self.tier("&cache_size=1MB"), try await self.tier())
         let value = ArraySlice<UInt8>(repeating: 7, count: 120_000)

@@ -72,6 +72,19 @@ struct FailoverTests {
         #expect(try await Self.find("other", at: pair.url) == "old")
     }
 
+    @Test func `a reset of the statistics after a failover keeps the cache`() async throws {
+        let pair = try await Pair()
+        try await Self.withCache(on: CacheEntry.tier(pair.url), Self.fill)
+        // A server that has started after the writes could have them from a snapshot.
+        let replica = try await RedisServer(arguments: ["--replicaof", "127.0.0.1", "\(pair.master.port)"])
+        try await replica.awaitMaster()
+        try replica.execute("REPLICAOF", "NO", "ONE")
+        for _ in 0..<2 {
+            #expect(try await Self.find("other", at: replica.url + "?timeout=20s") == "old")
+            try replica.execute("CONFIG", "RESETSTAT")
+        }
+    }
+
     @Test(arguments: ["remove", "set", "tag", "all"], [false, true])
     func `a failover does not undo a change of a process that still runs`(change: String, refusesInfo: Bool)
         async throws

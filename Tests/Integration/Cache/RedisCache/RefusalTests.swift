@@ -6,6 +6,7 @@ import HoldfastRedisCache
 import HoldfastTestSupport
 import HoldfastTesting
 import RedisTestSupport
+import Synchronization
 import Testing
 
 /// What servers permit, what configurations may say, and what callers are told.
@@ -40,6 +41,22 @@ struct RefusalTests {
         func tryOut(_ command: [String]) throws -> String {
             try self.server.execute(["ACL", "DRYRUN", self.name] + command)
         }
+    }
+
+    /// Redis 8 refuses `SUBSCRIBE` while it is full.
+    @Test func `a full server is an outage of the bus, and no missing right`() async throws {
+        let isFull = Mutex(true)
+        let server = try await FakeServer { command in
+            guard command.first == "SUBSCRIBE" else { return "+OK\r\n" }
+            if isFull.withLock({ $0 }) { return "-OOM command not allowed when used memory > 'maxmemory'.\r\n" }
+            return "*3\r\n$9\r\nsubscribe\r\n$\(command[1].utf8.count)\r\n\(command[1])\r\n:1\r\n"
+        }
+        let bus = RedisCacheBus(try RedisCacheConnection(url: "redis://127.0.0.1:\(server.port)?timeout=60s"))
+        let error = await #expect(throws: CacheError.self) { try await bus.run() }
+        #expect(error?.code == .tierUnavailable && error?.message.contains("out of memory") == true)
+        isFull.withLock { $0 = false }
+        try await withCacheService(bus: bus) { service in try await eventually { service.isListening } }
+        withExtendedLifetime(server) {}
     }
 
     @Test

@@ -68,6 +68,17 @@ struct RoundTripTests {
         }
     }
 
+    @Test(arguments: Locks.allCases)
+    func `a lost script is sent once for a connection`(_ locks: Locks) async throws {
+        let server = try await RedisServer()
+        try await self.withCache(at: server.port, locks: locks) { cache in
+            try server.execute("SCRIPT", "FLUSH")
+            try server.execute("CONFIG", "RESETSTAT")
+            _ = try await cache.values(for: (0..<300).map(String.init)) { _ in [:] }
+            #expect(try server.calls(of: "eval") <= 8)
+        }
+    }
+
     @Test func `a key is reserved although the request for its lock was not sent`() async throws {
         let server = try await RedisServer()
         let stopped = try await withLockService(store: MemoryStore()) { $0 }

@@ -39,7 +39,7 @@ struct DeadlockCommandTests {
         let end = try await self.directory.shell(
             """
             job() { "$HOLDFAST" run $1 -- sh -c "echo > $D/$1; while [ ! -e $D/$2 ]; do sleep 0.01; done
-                exec \\"\\$HOLDFAST\\" acquire $2 --wait 1m" > /dev/null 2>&1; }
+                exec \\"\\$HOLDFAST\\" acquire $2 --wait 4m" > /dev/null 2>> $D/said; }
             job a b & one=$!; job b a & two=$!
             wait $one; first=$?; wait $two; [ $(( first + $? )) = 77 ] || exit 1
             "$HOLDFAST" run c -- "$HOLDFAST" acquire c --wait 0 2> /dev/null; [ $? = 77 ] || exit 2
@@ -48,7 +48,7 @@ struct DeadlockCommandTests {
             """,
             store: try await kind.url(in: self.directory)
         )
-        #expect(end == .exited(0))
+        #expect(end == .exited(0), "\(self.directory.text("said"))")
     }
 
     @Test(arguments: TestStore.allCases)

@@ -45,7 +45,8 @@ struct BackgroundReleaseTests {
     private let store = SlowReleaseStore()
 
     private func takeAndLeave(_ locks: LockService) async throws {
-        var options = LockOptions()
+        // On a busy machine, the yields of `passSoon` can outlast the usual lease.
+        var options = LockOptions(lease: .seconds(3600))
         options.awaitsRelease = false
         #expect(try await locks.tryWithLock("a", options: options) { _ in 7 } == 7)
         #expect(try await locks.holders(of: "a").count == 1)

@@ -89,6 +89,27 @@ struct DeadlockTests {
         }
     }
 
+    /// Redis and ZooKeeper show a wait only from its first check on, which a slow process makes late.
+    @Test("The older one goes on, although the younger one sees the cycle only at its third check")
+    func lateSighting() throws {
+        try Bench.run { bench in
+            // Without ages, the random references would decide.
+            for _ in 0..<16 {
+                bench.store.script.withLock { script in
+                    script.rewriteWaits = { owner, statuses in
+                        let younger = statuses.first { $0.resource == "a" }?.waiters.first
+                        return younger?.owner == owner && younger?.waitingFor ?? .zero < .seconds(1) ? [] : statuses
+                    }
+                }
+                let one = bench.start { try await self.nested(bench.locks, bench.clock, "a", "b") }
+                try await bench.clock.sleep(for: .milliseconds(1))
+                let two = bench.start { try await self.nested(bench.locks, bench.clock, "b", "a") }
+                let errors = [try await one.value, try await two.value]
+                #expect(errors.map { $0?.code } == [nil, .deadlock])
+            }
+        }
+    }
+
     @Test("The one with the lower priority is told, though it is older")
     func priority() throws {
         try Bench.run { bench in

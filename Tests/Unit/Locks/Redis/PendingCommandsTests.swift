@@ -24,10 +24,9 @@ struct PendingCommandsTests {
     private static func addCall(
         _ number: Int,
         to pending: inout PendingCommands<Int>,
-        deadline: NIODeadline = soon,
-        isKnown: Bool = true
+        deadline: NIODeadline = soon
     ) throws {
-        let isTaken = pending.add(.call(try Self.call(number), isKnown: isKnown), for: number, by: deadline)
+        let isTaken = pending.add(.call(try Self.call(number)), for: number, by: deadline)
         #expect(isTaken)
     }
 
@@ -157,11 +156,9 @@ struct PendingCommandsTests {
         try Self.addCall(2, to: &pending)
         Self.add(3, to: &pending)
         try Self.addCall(4, to: &pending)
-        // What the server is not believed to know goes with its text.
-        try Self.addCall(5, to: &pending, isKnown: false)
         let commands = Self.commands(pending.takeBatch())
-        #expect(commands.map(\.first) == ["EVALSHA", "ECHO", "EVALSHA", "EVAL"])
-        #expect(Self.numbers(pending.answered(4)) == [[1, 2], [3], [4], [5]])
+        #expect(commands.map(\.first) == ["EVALSHA", "ECHO", "EVALSHA"])
+        #expect(Self.numbers(pending.answered(3)) == [[1, 2], [3], [4]])
     }
 
     @Test
@@ -217,7 +214,7 @@ struct PendingCommandsTests {
         for count in [2, 32] {
             var pending = PendingCommands<Int>()
             for number in 1...count {
-                _ = pending.add(.call(other, isKnown: true), for: number, by: Self.soon)
+                _ = pending.add(.call(other), for: number, by: Self.soon)
                 if number == 1 { try Self.addCall(0, to: &pending) }
             }
             #expect(Self.commands(pending.takeBatch()).map { $0[1] } == [LockScripts.release.hash, script.hash])

@@ -44,6 +44,8 @@ final class InFlightLoad: Sendable {
         var early: [Int: WaitEnd] = [:]
         /// Called with the outcome.
         var onCompletion: (@Sendable () -> Void)?
+        /// Called with the outcome, or when the load is superseded before.
+        var onObsolete: (@Sendable () -> Void)?
         var tags: TagSet?
         var entityTag: String?
         var supersessions = 0
@@ -75,10 +77,10 @@ final class InFlightLoad: Sendable {
     let isBackground: Bool
     /// The level of the read that began the load, and when it began.
     let requirement: Requirement
-    /// The lock under which one process loads the key; `nil` in a cache without a tier.
-    let lock: LoadLock?
     /// Whether the loader was called, so that the load no longer waits for the tier or another process.
     let isCallingLoader = Atomic(false)
+    /// The version of the key at the last read of the tier; 0 if there is none.
+    let seenVersion = Atomic<UInt64>(0)
     /// The locks for which the load has had to wait.
     let lockWaits = LockWaits()
     private let state: Mutex<State>
@@ -86,7 +88,6 @@ final class InFlightLoad: Sendable {
     /// What the read that begins a load says about it.
     struct Origin {
         let key: BoxedKey
-        let isShared: Bool
         let requirement: Requirement
         let tags: TagSet?
         let entityTag: String?
@@ -95,7 +96,8 @@ final class InFlightLoad: Sendable {
 
     /// Creates a load that begins now, in an invalidation generation.
     init(id: LoadID, generation: UInt64, startedAt: Int64, origin: Origin, isBackground: Bool = false) {
-        (self.key, self.isBackground, self.lock) = (origin.key, isBackground, origin.isShared ? LoadLock() : nil)
+        self.key = origin.key
+        self.isBackground = isBackground
         (self.id, self.generation, self.startedAt) = (id, generation, startedAt)
         self.state = Mutex(State(tags: origin.tags, entityTag: origin.entityTag, isDetached: isBackground))
         (self.isPrefetch, self.requirement) = (origin.isPrefetch, origin.requirement)
@@ -113,21 +115,24 @@ final class InFlightLoad: Sendable {
     /// How often the key was changed or invalidated since the load began.
     var supersessions: Int { self.state.withLock { $0.supersessions } }
 
-    /// Prevents the value from being stored, and releases the lock of the load.
+    /// Prevents the value from being stored.
     func supersede() {
-        self.state.withLock { $0.supersessions += 1 }
-        self.lock?.event.wake(.superseded)
+        let action = self.state.withLock { state in
+            state.supersessions += 1
+            return state.onObsolete.take()
+        }
+        action?()
     }
 
-    /// Waits until the load has ended or was abandoned, and releases its lock.
+    /// Calls a closure when the load has a result or is superseded from now on, possibly under the lock of its shard.
     ///
-    /// Also releases a lock that was acquired before the key was changed.
-    ///
-    /// A lock that the load acquires after the change is kept, because the value that it loads then is up to date.
-    func releaseLockAtEnd() async {
-        guard let lock = self.lock else { return }
-        while await lock.event.wait() == .superseded { await lock.release(before: self.supersessions) }
-        await lock.release()
+    /// - Returns: The ``supersessions`` so far; `nil` if the load has a result already, and the closure is not called.
+    func whenObsolete(_ action: @escaping @Sendable () -> Void) -> Int? {
+        self.state.withLock { state in
+            guard state.outcome == nil else { return nil }
+            state.onObsolete = action
+            return state.supersessions
+        }
     }
 
     /// Whether none of its known tags was invalidated since the load began.
@@ -159,7 +164,9 @@ final class InFlightLoad: Sendable {
     /// - Returns: Whether it was not counted before.
     func linger() -> Bool {
         self.state.withLock { state in
-            guard !state.hasEnded, !state.isLingering else { return false }
+            guard self.isCallingLoader.load(ordering: .relaxed), !state.hasEnded, !state.isLingering else {
+                return false
+            }
             state.isLingering = true
             return true
         }
@@ -268,16 +275,19 @@ final class InFlightLoad: Sendable {
     /// Ends the load for all callers; only the first call has an effect.
     func complete(_ outcome: Outcome) {
         var waiters: [Int: UnsafeContinuation<WaitEnd, Never>] = [:]
-        var action: (@Sendable () -> Void)?
+        var onCompletion: (@Sendable () -> Void)?
+        var onObsolete: (@Sendable () -> Void)?
         self.state.withLock { state in
             guard state.outcome == nil else { return }
             state.outcome = outcome
             swap(&waiters, &state.waiters)
-            action = state.onCompletion.take()
+            onCompletion = state.onCompletion.take()
+            onObsolete = state.onObsolete.take()
         }
+        // First, so that a caller who reads again does not find the limits used up by this load.
+        onCompletion?()
+        onObsolete?()
         for waiter in waiters.values { waiter.resume(returning: .outcome(outcome)) }
-        self.lock?.event.wake(.finished)
-        action?()
     }
 }
 

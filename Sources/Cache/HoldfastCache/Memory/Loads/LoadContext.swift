@@ -19,6 +19,8 @@ public import HoldfastCore
 ///
 /// Settings that are made after the load has ended have no effect.
 ///
+/// What a loader returns after it was cancelled is discarded, because it may be only a part of the value.
+///
 /// Callers get the loaded value whatever the loader sets. A value with a time to live of zero or less is stale from the
 /// beginning, and is stored only where the options allow stale values. Other settings that are out of range are moved
 /// to the nearest valid value and counted in ``CacheStatistics/adjustedLoads``. A value with tags that a shared tier
@@ -42,7 +44,9 @@ public final class LoadContext<Value: Sendable>: Sendable {
         public let entityTag: String?
     }
 
-    /// The present value, if there is one that may still be served.
+    /// The present value, if there is one that may still be served when the loader is called.
+    ///
+    /// In a shared cache, the tier must have it too, unless the tier is down.
     public var stale: Stale? {
         guard let stale = self.loader.stale, case .value(let value) = Content<Value>(stale.content) else { return nil }
         return Stale(value: value, age: stale.age, entityTag: stale.entityTag)
@@ -50,6 +54,9 @@ public final class LoadContext<Value: Sendable>: Sendable {
     /// Whether the load refreshes an entry in the background, so that no caller waits for it.
     public var isBackground: Bool { self.loader.loads.allSatisfy { $0.isBackground } }
     /// The fencing token of the lock under which the load runs; `nil` without a lock.
+    ///
+    /// A load that has waited for a failed or uncached load of another process has none, unless
+    /// ``CacheOptions/lockOutage`` is `fail`.
     public var fencingToken: FencingToken? { self.loader.fencingToken }
     /// When the load times out.
     public var deadline: ContinuousClock.Instant { self.loader.deadline }

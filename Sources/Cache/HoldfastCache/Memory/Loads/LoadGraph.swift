@@ -6,9 +6,10 @@ import Synchronization
 ///
 /// Contains only loads whose loaders read caches themselves.
 final class LoadGraph: Sendable {
-    private let edges = Mutex<[LoadID: [LoadID: Int]]>([:])
+    /// One for all services, because a loader may read the caches of another one.
+    static let shared = LoadGraph()
 
-    init() {}
+    private let edges = Mutex<[LoadID: [LoadID: Int]]>([:])
 
     /// Records that a load waits for another one, unless that would close a cycle.
     ///

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Synchronization
+
 /// The loads of one shard of the memory until they end, and the errors of those that have failed a moment ago.
 ///
 /// A load that nobody may join stays too: it can still write to the tier, so it must learn of each change of its key.
@@ -47,6 +49,11 @@ struct LoadTable: Sendable {
         self.members[key.hash]?.count { $0.standing == .abandoned && $0.load.key == key } ?? 0
     }
 
+    /// The number of those whose loaders have ignored their cancellation.
+    func lingering(_ key: BoxedKey) -> Int {
+        self.members[key.hash]?.count { $0.load.isLingering && $0.load.key == key } ?? 0
+    }
+
     /// Adds a load, which supersedes the open one of its key.
     mutating func begin(_ load: InFlightLoad) {
         if let other = self.open(load.key) {
@@ -87,17 +94,18 @@ struct LoadTable: Sendable {
         return member?.standing == .abandoned
     }
 
-    /// Prevents the loads of a key from being stored and joined.
-    mutating func supersedeLoads(of key: BoxedKey) {
+    /// Prevents the loads of a key from being stored and joined, except those that have read the version of the change.
+    mutating func supersedeLoads(of key: BoxedKey, by version: UInt64 = 0) {
         for member in self.members[key.hash] ?? [] where member.load.key == key {
+            if version > 0, member.load.seenVersion.load(ordering: .relaxed) == version { continue }
             member.load.supersede()
             if member.standing == .open { self.close(member.load) }
         }
     }
 
     /// Follows a change of a key, and returns the failure that is forgotten.
-    mutating func supersede(_ key: BoxedKey) -> LoadFailure? {
-        self.supersedeLoads(of: key)
+    mutating func supersede(_ key: BoxedKey, by version: UInt64 = 0) -> LoadFailure? {
+        self.supersedeLoads(of: key, by: version)
         return self.forgetFailure(of: key)
     }
 

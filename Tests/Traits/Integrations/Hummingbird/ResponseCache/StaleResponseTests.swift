@@ -149,6 +149,29 @@ struct StaleResponseTests {
         }
     }
 
+    @Test func `what the handler of a cancelled request returns is not stored`() async throws {
+        let server = try PageServer()
+        let (calls, call) = AsyncStream.makeStream(of: Void.self)
+        let router = Router()
+        router.add(middleware: ResponseCache<BasicRequestContext>(server.pages))
+        router.get("a") { _, _ -> String in
+            guard case .enqueued = call.yield() else { return "whole" }
+            call.finish()
+            try? await Task.sleep(for: .seconds(600))
+            return "part"
+        }
+        let application = Application(router: router)
+        try await withCacheService(server.caches) { _ in
+            try await application.test(.router) { client async throws in
+                let first = Task { try await client.get("/a") }
+                for await _ in calls {}
+                first.cancel()
+                _ = await first.result
+                #expect(try await client.get("/a").text == "whole")
+            }
+        }
+    }
+
     @Test("requests are handled without the cache if it is not running")
     func notRunning() async throws {
         let clock = ManualClock()

@@ -252,6 +252,8 @@ struct ConsistencyTests {
             #expect(try await read() == ["new"])
             #expect(try await early.value == ["old"])
             #expect(row.loads == 2)
+            // A load releases its locks after its callers have their values.
+            try await shared.clock.settle()
             #expect(try await read() == ["new"])
             #expect(row.loads == (level == .source ? 3 : 2))
         }

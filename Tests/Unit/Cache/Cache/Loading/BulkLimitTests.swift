@@ -83,6 +83,23 @@ struct BulkLimitTests {
         }
     }
 
+    @Test func `the tag of one key of a batch invalidates no other`() throws {
+        try simulateNodes(2) { shared, nodes in
+            let batches = Kept<[String]>()
+            for node in [nodes[0], nodes[1], nodes[0]] {
+                _ = try await node.cache.values(for: ["a", "b", "c"]) { key in
+                    ["row/\(key)"]
+                } loader: { keys in
+                    batches.add(keys.sorted())
+                    return ["a": "1", "b": "2"]
+                }
+                try await node.cache.invalidate(tag: batches.all.count == 1 ? "row/b" : "row/c")
+                try await shared.clock.settle()
+            }
+            #expect(batches.all == [["a", "b", "c"], ["b"], ["c"]])
+        }
+    }
+
     @Test("all keys of a call share one soft timeout")
     func softTimeout() throws {
         let options = tenSeconds.with {

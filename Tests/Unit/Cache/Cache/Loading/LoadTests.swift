@@ -179,8 +179,7 @@ struct LoadTests {
             #expect(next == "next")
             #expect(cache.statistics().abandonedLoads == 1)
             gate.open()
-            #expect(await eventually { cache.statistics().loads == 2 })
-            // A late value does not replace one that was stored after its load began.
+            #expect(await eventually { cache.statistics().loadFailures == 1 })
             #expect(cache.cached("k") == "next")
         }
     }
@@ -299,7 +298,7 @@ struct LoadTests {
             let other = try await cache.value(for: "other") { "fine" }
             #expect(other == "fine")
             gate.open()
-            #expect(await eventually { cache.statistics().loads == 3 })
+            #expect(await eventually { cache.lingeringLoaders == 0 })
             cache.remove("k")
             let again = try await cache.value(for: "k") { "v" }
             #expect(again == "v")

@@ -38,7 +38,8 @@ struct RetryTests {
 
         func run() async throws {}
         func read(_ keys: [String], in namespace: String) async throws -> TierReading {
-            try await self.pass("read") { try await self.base.read(keys, in: namespace) }
+            // The service probes a tier that is down at times of its own.
+            try await self.pass(keys.isEmpty ? "probe" : "read") { try await self.base.read(keys, in: namespace) }
         }
         func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
             try await self.pass("write") { try await self.base.write(writes, in: namespace) }

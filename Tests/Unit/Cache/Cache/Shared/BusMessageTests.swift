@@ -91,6 +91,26 @@ struct BusMessageTests {
 
 @Suite("The queue of changes for the bus")
 struct BusOutboxTests {
+    @Test(arguments: [10, 100])
+    func `a removal overtakes the loads of all caches, which take one message each`(caches: Int) {
+        var outbox = BusOutbox(origin: 1)
+        for key in 0..<12_000 { outbox.add(.refreshed(key: "\(key)", version: 1), in: "c\(key % caches)") }
+        outbox.add(.changed(key: "price", version: 2), in: "c7")
+        let messages = (0..<caches).compactMap { _ in outbox.next() }
+        #expect(messages.first?.changes.first == .changed(key: "price", version: 2))
+        #expect(messages.map(\.changes.count).reduce(0, +) == 12_001)
+        #expect(messages.map(\.sequence) == Array(1...UInt64(caches)))
+        #expect(outbox.isEmpty)
+    }
+
+    @Test func `a cache with a full queue neither delays nor displaces the removal of another one`() {
+        var outbox = BusOutbox(origin: 1)
+        for key in 0..<10_001 { outbox.add(.changed(key: "\(key)", version: 1), in: "busy") }
+        outbox.add(.invalidated(.tag("t"), generation: 1), in: "calm")
+        #expect(outbox.next()?.sequence == 2)
+        #expect(outbox.next()?.namespace == "calm")
+    }
+
     @Test("sends the highest version of several changes of a key, whatever their order")
     func highest() {
         var outbox = BusOutbox(origin: 1)
@@ -102,7 +122,7 @@ struct BusOutboxTests {
         let message = outbox.next()
         #expect(
             message?.changes == [
-                .changed(key: "k", version: 5), .refreshed(key: "k", version: 15), .changed(key: "other", version: 5),
+                .changed(key: "k", version: 5), .changed(key: "other", version: 5), .refreshed(key: "k", version: 15),
             ]
         )
         #expect(outbox.isEmpty)

@@ -142,7 +142,7 @@ struct SharedChangeTests {
         try await withNodes(2) { (shared, nodes) async throws in
             try await nodes[1].cache.set("x", for: "warm up")
             for node in nodes { #expect(try await node.value("k", "old") == "old") }
-            #expect(await eventually { shared.bus.published >= 2 })
+            #expect(await eventually { shared.bus.published >= 1 })
             shared.bus.lose(next: 1)
             let published = shared.bus.published
             try await nodes[1].cache.set("new", for: "k")

@@ -289,7 +289,7 @@ struct SharedLoadTests {
                 #expect(node.statistics.loads == 1)
                 #expect(node.statistics.unshared == 1)
             }
-            #expect(shared.tier.counts.writes == 0)
+            #expect(try await shared.tier.read(["k"], in: "test").entries[0].payload == nil)
             await #expect(throws: CacheError.self) { try await nodes[0].cache.set(large, for: "k") }
         }
     }

@@ -1,46 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import CacheTestSupport
 import HoldfastCore
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 
 @testable import HoldfastCache
-
-/// A user's tier that forwards only the calls that every tier must have.
-private struct Forwarding: CacheTier {
-    let inner: any CacheTier
-    var namesInner = true
-
-    var name: String { "forwarding" }
-    var wrapped: [any CacheTier] { self.namesInner ? [self.inner] : [] }
-
-    func run() async throws { try await self.inner.run() }
-
-    func read(_ keys: [String], in namespace: String) async throws -> TierReading {
-        try await self.inner.read(keys, in: namespace)
-    }
-
-    func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
-        try await self.inner.write(writes, in: namespace)
-    }
-
-    func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
-        try await self.inner.remove(keys, in: namespace, keepFor: keepFor)
-    }
-
-    func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64 {
-        try await self.inner.invalidate(scope, in: namespace, keepFor: keepFor)
-    }
-
-    func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {
-        try await self.inner.marks(of: tags, in: namespace)
-    }
-
-    func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage {
-        try await self.inner.keys(in: namespace, prefix: prefix, after: cursor)
-    }
-}
 
 @Suite("A tier behind another one", .timeLimit(.minutes(15)))
 struct WrappedTierTests {
@@ -56,7 +22,7 @@ struct WrappedTierTests {
             let tier: any CacheTier =
                 wrapper == .shard
                 ? try ShardedTier([.init("a", tier: fallback)], clock: clock)
-                : Forwarding(inner: fallback, namesInner: wrapper == .forwarding)
+                : ForwardingTier(inner: fallback, namesInner: wrapper == .forwarding)
             try await withCacheService(try CacheService(tier: tier, clock: clock)) { caches in
                 let cache = try caches.sharedCache("test", of: String.self, keyedBy: String.self)
                 primary.fault = .fail
@@ -72,7 +38,7 @@ struct WrappedTierTests {
     @Test("a tier has the settings and the servers of the one that it names")
     func traits() async throws {
         let fallback = FallbackTier(primary: MemoryCacheTier(name: "first"), secondary: MemoryCacheTier())
-        let tier = Forwarding(inner: Forwarding(inner: fallback))
+        let tier = ForwardingTier(inner: ForwardingTier(inner: fallback))
         #expect(tier.traits.servers.map(\.tier.name) == ["first"])
         #expect(tier.traits.hasFallback)
     }

@@ -104,7 +104,7 @@ struct GroupTests {
             #expect(second.loaderTimes.count == 0 && second.tierReadTimes.count == 1)
             #expect(second.layers.map(\.hits) == [1, 1, 0] && second.layers.map(\.misses) == [1, 0, 0])
             #expect(first.layers.map(\.layer) == [.memory, .tier, .loader])
-            #expect(first.layers[2].hits == 1 && first.layers[1].misses == 2)
+            #expect(first.layers[2].hits == 1 && first.layers[1].misses == 1)
         }
     }
 

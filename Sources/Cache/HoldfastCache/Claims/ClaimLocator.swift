@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+package import HoldfastCore
+import HoldfastSupport
+
+/// Knows where the loads of a service claim their keys; the first line that applies decides.
+///
+/// | the service has | the claim of a key is |
+/// |---|---|
+/// | a lock service, unless it commits each grant and the server of the tier is a ``ClaimingTier`` | a lock |
+/// | a ``ClaimingTier`` that no other tier wraps | a part of the entry |
+/// | a tier that ``CacheTier/keepsLoadLocks`` | one of the ``ClaimRecords`` |
+/// | none of these | not taken: each process loads |
+package final class ClaimLocator: Sendable {
+    enum Location {
+        case lockService(GuardedLocks)
+        case entries(any ClaimStore)
+        case records(ClaimRecords)
+    }
+
+    /// The lock service, if loads use it.
+    let locks: GuardedLocks?
+    /// `nil` if the keys of the tier belong to another program.
+    let records: ClaimRecords?
+    let rechecks: (any RecheckingTier)?
+    let owner: Claimant.Owner
+    private let tier: any CacheTier
+    private let entries: (any ClaimingTier)?
+
+    init(tier: any CacheTier, locks: GuardedLocks?, process: ProcessIdentity, clock: CacheClock) {
+        let servers = tier.traits.servers
+        let hasCheapClaims = tier.keepsLoadLocks && servers.first?.tier is any ClaimingTier
+        self.locks = hasCheapClaims && locks?.commitsEachGrant == true ? nil : locks
+        self.records = servers.contains(where: \.hasForeignKeys) ? nil : ClaimRecords(tier: tier, clock: clock)
+        self.rechecks = tier as? any RecheckingTier
+        self.owner = Claimant.Owner(OwnerID(process: process, serial: 0, label: TierClient.lockLabel))
+        self.tier = tier
+        self.entries = tier as? any ClaimingTier
+    }
+
+    /// Creates the locator of an operator, who knows only the tier.
+    package convenience init(tier: any CacheTier) {
+        self.init(tier: tier, locks: nil, process: .current(instance: 0), clock: CacheClock(ContinuousClock()))
+    }
+
+    /// Where a key is claimed now; a tier can decide on that with its first read.
+    var location: Location? {
+        if let locks = self.locks { return .lockService(locks) }
+        if let claims = self.entries?.claims { return .entries(claims) }
+        return self.tier.keepsLoadLocks ? self.records.map(Location.records) : nil
+    }
+
+    /// Returns who has claimed a key; `nil` if claims may be in a lock service that this locator lacks.
+    package func status(of key: String, in namespace: String) async throws -> ResourceStatus? {
+        let resource = Resource(loadOf: key, in: namespace)
+        if let locks = self.locks { return try await locks.status(of: resource) }
+        // Programs of 0.3, and those that wrap the tier, have records where others claim the entry.
+        var holders = try await self.records?.holders(of: [key], in: namespace, isWaiting: false) ?? []
+        holders += try await self.entries?.claims?.holders(of: [key], in: namespace, isWaiting: false) ?? []
+        let status = ResourceStatus(resource: resource, holders: holders.compactMap(\.self), waiters: [])
+        return status.holders.isEmpty && self.location == nil ? nil : status
+    }
+}

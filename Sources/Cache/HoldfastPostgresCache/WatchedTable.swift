@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCache
+import HoldfastPostgresClient
+import Synchronization
+
+/// Keeps the triggers of the change feed on one table and its partitions, in short steps; see `feed.sql`.
+final class WatchedTable: Sendable {
+    private struct State {
+        var layout = ""
+        var nextCheck = ContinuousClock.now
+        /// Why the table is not watched, and since when.
+        var problem: (error: CacheError, since: ContinuousClock.Instant)?
+        /// Whether the last step has left triggers to the next one.
+        var isUnfinished = false
+        /// The OID at the last check; empty if the table was missing.
+        var identity: String?
+    }
+
+    /// How often the table is checked, and how long it may lack triggers before that is a failure.
+    private static let interval: Duration = .seconds(5)
+
+    /// The name, as in SQL.
+    let name: String
+    private let pool: PostgresPool
+    private let state = Mutex(State())
+
+    init(_ name: String, in pool: PostgresPool) {
+        self.name = name
+        self.pool = pool
+    }
+
+    /// A digest of the partitions, a tab and the name in tags; a new one invalidates the table.
+    var layout: String { self.state.withLock { $0.layout } }
+
+    /// Whether the table did not exist at the last check.
+    var isMissing: Bool { self.state.withLock { $0.identity == "" } }
+
+    /// Why the table has not been watched for some seconds.
+    var failure: CacheError? {
+        self.state.withLock { $0.problem }.flatMap { $0.since + Self.interval <= .now ? $0.error : nil }
+    }
+
+    /// Adds missing triggers after each interval, and sooner if some are left or the table has just been created.
+    ///
+    /// - Parameter identity: The OID that the name has now; `nil` if that was not looked up.
+    /// - Throws: `CacheError` if the database cannot be reached.
+    func checkIfDue(identity: String?) async throws {
+        var state = self.state.withLock { $0 }
+        let isDue = state.nextCheck <= .now
+        guard isDue || state.isUnfinished || identity != nil && identity != state.identity else { return }
+        state.identity = identity ?? state.identity
+        let since = state.problem?.since ?? .now
+        do {
+            let layout = try await self.step()
+            state.isUnfinished = layout.utf8.first == UInt8(ascii: "\t")
+            state.problem = state.isUnfinished ? (self.error("its triggers are still being added"), since) : nil
+            if !state.isUnfinished { state.layout = layout }
+        } catch let error as CacheError where (error.underlying as? PostgresFailure)?.endsSession == false {
+            state.isUnfinished = false
+            state.problem = (self.error(self.reason(for: error), from: error), since)
+        }
+        if isDue { state.nextCheck = .now + Self.interval }
+        if isDue, state.problem != nil {
+            // No earlier position has this layout, because nothing is known of a table without triggers.
+            let tagName = await self.tagName(of: self.name)
+            state.layout = "\(UInt64.random(in: 0 ... .max))" + (tagName.map { "\t" + $0 } ?? "")
+        }
+        self.state.withLock { [state] in $0 = state }
+    }
+
+    private func reason(for error: CacheError) -> String {
+        guard let failure = error.underlying as? PostgresFailure, failure.state == "42501" else { return error.message }
+        return "\(failure); let the table's owner call \(self.pool.settings.schema).watch_table"
+    }
+
+    private func error(_ reason: String, from cause: CacheError? = nil) -> CacheError {
+        let message = "the change feed does not watch \(self.name): \(reason)"
+        return CacheError(cause?.code ?? .tierUnavailable, message, underlying: cause?.underlying)
+    }
+
+    private func step() async throws -> String {
+        let call = "cache_watch_v1(\(self.name.sqlLiteral)::pg_catalog.regclass)"
+        return try await self.pool.reporting {
+            try await self.pool.call(of: CacheSchema.script, priority: .cache) { _ in
+                PostgresStatement(call, usesPathOfRole: true)
+            }
+        }.joined()
+    }
+
+    /// Returns the name that tags have for a table, which may be missing; `nil` if the server cannot tell.
+    private func tagName(of table: String) async -> String? {
+        let query = """
+            SELECT coalesce((
+                SELECT relname::pg_catalog.text FROM pg_catalog.pg_class
+                WHERE oid OPERATOR(pg_catalog.=) pg_catalog.pg_partition_root(pg_catalog.to_regclass(\(table.sqlLiteral)))
+            ), parts[pg_catalog.cardinality(parts)]) FROM pg_catalog.parse_ident(\(table.sqlLiteral)) AS parts
+            """
+        return try? await self.pool.run(PostgresStatement(query, usesPathOfRole: true), priority: .cache).first
+    }
+}

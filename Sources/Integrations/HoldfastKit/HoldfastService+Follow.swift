@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#if Postgres
+public import HoldfastCache
+public import HoldfastCore
+import HoldfastPostgresCache
+
+extension HoldfastService {
+    /// Invalidates cache entries at each commit that changes their rows, for as long as this service runs.
+    ///
+    /// ```swift
+    /// try holdfast.follow(["products"], invalidating: [products])
+    /// ```
+    ///
+    /// This runs a `PostgresChangeFeed` on the connections of the service. Call it in every process, before or after
+    /// the start. A table that is still missing is watched as soon as a migration has created it.
+    ///
+    /// - Parameters:
+    ///   - tables: The tables in the service's database, written as in SQL.
+    ///   - caches: The caches, each a `Cache` or a `SharedCache`.
+    ///   - tags: The tags of their entries.
+    /// - Throws: `LockError` when the service has stopped, or its store is not PostgreSQL.
+    public func follow(_ tables: [String], invalidating caches: [any TaggedCache], tags: TableTags = TableTags())
+        throws(LockError)
+    {
+        guard let tier = self.caches.servers.first as? PostgresCacheTier else {
+            throw LockError(
+                .invalidArgument,
+                "the store of this service is not PostgreSQL; pass a PostgresChangeFeed to follow instead of the tables"
+            )
+        }
+        try self.follow(PostgresChangeFeed(tier.pool, watching: tables), invalidating: caches, tags: tags)
+    }
+}
+#endif

@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import HoldfastTesting
+import ShopAPI
+import Synchronization
+
+/// Three replicas behind a load balancer, and the history of all calls to them.
+final class Fleet: Sendable {
+    private struct Replica {
+        let child: ChildProcess
+        /// Its index in ``History/processes``.
+        let process: Int
+        var takesCalls = false
+    }
+
+    static let size = 3
+    /// The seconds for which a patient client waits; that is longer than each limit of the service.
+    static let patience = 6.0
+
+    let history = Mutex(History())
+    private let program: String
+    private let directory: String
+    private let ports: [ReservedPort]
+    private let replicas = Mutex<[Int: Replica]>([:])
+    private let lastCall = Atomic(0)
+
+    init(program: String, directory: String) throws {
+        self.program = program
+        self.directory = directory
+        self.ports = try (0..<Self.size).map { _ in try ReservedPort() }
+    }
+
+    // MARK: - Processes
+
+    /// Starts a replica, and sends it calls once it is ready.
+    func start(_ number: Int, release: Int, on servers: Servers) async throws {
+        let process = self.history.withLock { history in
+            history.processes.append(History.Process(release: release, started: History.now))
+            return history.processes.count - 1
+        }
+        let (name, port) = ("replica-\(number).\(process)", self.ports[number].number)
+        let child = try ChildProcess(
+            "/usr/bin/env",
+            arguments: servers.environment(of: name) + ["PORT=\(port)", "RELEASE=\(release)", self.program],
+            log: "\(self.directory)/\(name).log"
+        )
+        self.replicas.withLock { $0[number] = Replica(child: child, process: process) }
+        func isReady() async -> Bool { await HTTPAnswer.to(get: "/health/ready", port: port)?.status == 200 }
+        try await wait(atMost: .seconds(30)) { await isReady() || child.hasExited }
+        guard await isReady() else { throw Failure("\(name) did not become ready: \(child.report)") }
+        self.replicas.withLock { $0[number]?.takesCalls = true }
+    }
+
+    func kill(_ number: Int) {
+        guard let replica = self.replicas.withLock({ $0.removeValue(forKey: number) }) else { return }
+        self.end(replica, isAsTold: !replica.child.hasExited)
+    }
+
+    /// Shuts a replica down with the grace period that Docs/Operations/Production.md asks for.
+    func stop(_ number: Int) async throws {
+        guard let replica = self.replicas.withLock({ $0.removeValue(forKey: number) }) else { return }
+        // Calls that are on their way still arrive.
+        try await Task.sleep(for: .milliseconds(500))
+        replica.child.signal(SIGTERM)
+        try await wait(atMost: .seconds(Self.patience + 21)) { replica.child.hasExited }
+        self.end(replica, isAsTold: replica.child.report.hasPrefix("it ended with exit code 0"))
+    }
+
+    /// Returns the bytes that the replicas have allocated; one that has died is reported when it is stopped.
+    func memory() async -> Int {
+        var sum = 0
+        for port in self.ports {
+            sum += await HTTPAnswer.to(get: "/memory", port: port.number).flatMap { Int($0.text) } ?? 0
+        }
+        return sum
+    }
+
+    /// Returns the times of the runs whose failure is in a log; `holdfast jobs` shows one only until the next run.
+    func failedRuns() throws -> [String: Set<Double>] {
+        var runs: [String: Set<Double>] = [:]
+        for log in try FileManager.default.contentsOfDirectory(atPath: self.directory) {
+            for line in try lines(of: "\(self.directory)/\(log)") where line.contains("scheduled job") {
+                let pattern = /job.outcome=(?:failed|timedOut) job.time=(\S+) lock.resource=(\S+)/
+                guard let match = line.firstMatch(of: pattern) else { continue }
+                let time = try Date(String(match.1), strategy: .iso8601)
+                runs[String(match.2), default: []].insert(time.timeIntervalSince1970)
+            }
+        }
+        return runs
+    }
+
+    private func end(_ replica: Replica, isAsTold: Bool) {
+        // The report goes on with the end of the log.
+        let outcome = "process \(replica.process): \(replica.child.report.prefix { $0 != ";" })"
+        replica.child.kill()
+        self.history.withLock { history in
+            history.processes[replica.process].ended = History.now
+            if !isAsTold { history.processes[replica.process].failure = outcome }
+        }
+    }
+
+    // MARK: - Calls
+
+    /// Sends a request to the preferred replica, or to the next that takes calls, and records the outcome.
+    @discardableResult
+    func call(_ request: ShopRequest, at preferred: Int, leavingAfter seconds: Double = patience) async
+        -> (call: History.Call, answer: HTTPAnswer?)
+    {
+        let replica = self.replicas.withLock { replicas in
+            Array(0..<Self.size).pick(Self.size, by: preferred).first { replicas[$0]?.takesCalls == true } ?? 0
+        }
+        let (id, start) = (self.lastCall.add(1, ordering: .relaxed).newValue, History.now)
+        let answer = await HTTPAnswer.to(request.text(id: id), port: self.ports[replica].number, within: seconds)
+        let time = start...max(start, History.now)
+        let outcome: History.Call.Outcome =
+            switch answer {
+            case let answer? where answer.status < 300: .succeeded
+            case let answer?: .failed(status: answer.status, text: answer.text, asksForRetry: answer.asksForRetry)
+            case nil: seconds < Self.patience && time.length > seconds - 0.002 ? .left : .unanswered
+            }
+        let page =
+            request.rows.isEmpty ? nil : answer.flatMap { try? JSONDecoder().decode(Shop.Page.self, from: $0.body) }
+        let call = History.Call(id: id, request: request, replica: replica, time: time, outcome: outcome, page: page)
+        self.history.withLock { $0.calls.append(call) }
+        return (call, answer)
+    }
+}

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import HoldfastTesting
+import Synchronization
+
+/// `holdfast serve` beside the service, and an operator who looks at it and at PostgreSQL once a second.
+struct Monitor: Sendable {
+    /// The answer of `/health`.
+    private struct Health: Decodable {
+        struct Problem: Decodable { let summary: String }
+        struct Jobs: Decodable { let rows: [Job] }
+        struct Job: Decodable {
+            let name: String
+            let lastRun: Run?
+        }
+        struct Run: Decodable {
+            let time: Date?
+            let outcome: String?
+        }
+
+        let status: String
+        let problems: [Problem]
+        let jobs: Jobs?
+    }
+
+    private let server: ChildProcess
+    private let port: ReservedPort
+    private let fleet: Fleet
+    private let database: Administrator
+
+    init(program: String, beside fleet: Fleet, on servers: Servers, log: String) throws {
+        self.port = try ReservedPort()
+        self.fleet = fleet
+        self.database = servers.database
+        let command = [program, "serve", "--listen", "127.0.0.1:\(self.port.number)"]
+        self.server = try ChildProcess("/usr/bin/env", arguments: servers.environment(of: "serve") + command, log: log)
+    }
+
+    /// Records verdicts and connections until it is cancelled.
+    func run() async {
+        await withDiscardingTaskGroup { group in
+            for look in [self.recordVerdict, self.recordConnections] {
+                group.addTask { while (try? await Task.sleep(for: .seconds(1))) != nil { await look() } }
+            }
+        }
+    }
+
+    @Sendable private func recordVerdict() async {
+        let decoder = JSONDecoder()
+        decoder.keyDecodingStrategy = .convertFromSnakeCase
+        decoder.dateDecodingStrategy = .iso8601
+        let answer = await HTTPAnswer.to(get: "/health", port: self.port.number)
+        let health = answer.flatMap { try? decoder.decode(Health.self, from: $0.body) }
+        var verdict = History.Verdict(time: History.now, status: health?.status ?? "missing")
+        verdict.problems = health?.problems.map(\.summary) ?? [answer?.text ?? self.server.report]
+        for job in health?.jobs?.rows ?? [] where ["running", "interrupted"].contains(job.lastRun?.outcome) {
+            verdict.runsInProgress[job.name] = job.lastRun?.time?.timeIntervalSince1970
+        }
+        self.fleet.history.withLock { $0.verdicts.append(verdict) }
+    }
+
+    @Sendable private func recordConnections() async {
+        let sessions = "pg_stat_activity WHERE usename = 'app' GROUP BY application_name"
+        // During a fault there is nothing to count.
+        for row in (try? await self.database.rows("count(*), application_name", from: sessions)) ?? [] {
+            let process = row.dropFirst().joined(separator: " ")
+            let connections = History.Connections(process: process, count: Int(row[0]) ?? 0, time: History.now)
+            self.fleet.history.withLock { $0.connections.append(connections) }
+        }
+    }
+}

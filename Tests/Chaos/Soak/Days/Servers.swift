@@ -1,0 +1,199 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import HoldfastCore
+import HoldfastPostgresClient
+import HoldfastTesting
+import PostgresTestSupport
+import ShopAPI
+import Synchronization
+
+/// The servers of `make chaos` under the service: PostgreSQL with its tables, and Redis if that is the store.
+///
+/// No fault loses what a server has written to its log, or the judge could not tell whose loss it is.
+final class Servers {
+    /// A fault of some of the shop's tables, which leaves Holdfast's alone.
+    enum SourceFault: String, CaseIterable {
+        case catalogueHangs = "half of the catalogue hangs"
+        case catalogueFails = "half of the catalogue fails"
+        case accountsHang = "the accounts hang"
+    }
+
+    /// The rows of each table; clients read the first ``readRows`` of them.
+    static let rows = 20_000
+    static let readRows = 2000
+    static let accounts = 24
+
+    let database: Administrator
+    private let postgres: PostgresDeployment
+    private let redis: DistantRedis?
+
+    init(for store: StoreKind) async throws {
+        let settings = [
+            "shared_preload_libraries=pg_stat_statements", "log_line_prefix=%n ", "log_parameter_max_length=0",
+        ]
+        self.postgres = try await PostgresDeployment(isPooled: false, settings: settings)
+        self.redis = store == .redis ? try await DistantRedis() : nil
+        self.database = Administrator(url: Self.url(of: self.postgres, as: "postgres") + "&timeout=60s")
+        _ = try await self.postgres.settle()
+        try await self.database.run(Self.schema)
+    }
+
+    /// The shop's tables, and its role as Docs/Operations/Production.md advises; the log has all of its queries.
+    private static var schema: String {
+        let catalogue = Shop.Table.allCases.map { table in
+            """
+            CREATE TABLE \(table) AS SELECT id, 0::bigint AS version,
+                array_fill('\(table)/' || id, ARRAY[\(Shop.linesOfRow)]) AS lines FROM generate_series(1, \(Self.rows)) AS id;
+            ALTER TABLE \(table) ADD PRIMARY KEY (id);
+            """
+        }
+        return """
+            CREATE EXTENSION pg_stat_statements;
+            CREATE ROLE shop LOGIN PASSWORD 'shop-secret';
+            ALTER ROLE shop SET statement_timeout = '30s';
+            ALTER ROLE shop SET idle_in_transaction_session_timeout = '10s';
+            ALTER ROLE shop SET log_statement = 'all';
+            SET LOCAL ROLE app;
+            CREATE SCHEMA holdfast;
+            GRANT USAGE ON SCHEMA holdfast TO shop;
+            ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO shop;
+            \(catalogue.joined())
+            CREATE TABLE account (id int PRIMARY KEY, paid int NOT NULL DEFAULT 0);
+            INSERT INTO account SELECT generate_series(1, \(Self.accounts));
+            CREATE TABLE booking (key text, request bigint, at timestamptz DEFAULT clock_timestamp());
+            CREATE TABLE result (job text, time bigint);
+            CREATE TABLE repeat (job text, time bigint);
+            CREATE TABLE heartbeat (token bigint, at timestamptz DEFAULT clock_timestamp());
+            CREATE TABLE fence (name text PRIMARY KEY, token bigint);
+            """
+    }
+
+    private static func url(of postgres: PostgresDeployment, as role: String) -> String {
+        "postgres://\(role):\(role)-secret@\(postgres.hosts(postgres.ports))/shop?target_session_attrs=primary"
+    }
+
+    /// Returns the variables of a process, whose name its connections to PostgreSQL show.
+    func environment(of process: String) -> [String] {
+        let feed =
+            "postgres://app:app-secret@\(self.postgres.hosts(self.postgres.ports))/shop?application_name=\(process)"
+        return [
+            "HOLDFAST_STORE=\(self.redis?.url ?? feed)", "FEED=\(feed)",
+            "DATABASE=\(Self.url(of: self.postgres, as: "shop"))",
+        ]
+    }
+
+    var logs: [String] { self.postgres.logs }
+
+    var faultsOfStore: [ServerFault] {
+        self.redis?.faults ?? self.postgres.faults.filter { $0.loss == nil } + [self.postgres.switchover]
+    }
+
+    /// Causes a fault in the tables that a number chooses, and returns the tables whose loads it makes fail.
+    func cause(_ fault: SourceFault, for duration: Duration, choice: Int) async throws -> [Shop.Table] {
+        let half = Shop.Table.allCases.pick(5, by: choice)
+        let names = half.map(\.rawValue).joined(separator: ", ")
+        switch fault {
+        case .catalogueHangs:
+            try await self.database.run("LOCK \(names); SELECT pg_sleep(\(duration.inSeconds))")
+            // The queries that wait take all connections of the catalogue.
+            return Shop.Table.allCases
+        case .catalogueFails:
+            try await self.database.run("REVOKE SELECT ON \(names) FROM shop")
+            try await Task.sleep(for: duration)
+            try await self.database.run("GRANT SELECT ON \(names) TO shop")
+            return half
+        case .accountsHang:
+            try await self.database.run("LOCK account; SELECT pg_sleep(\(duration.inSeconds))")
+            return []
+        }
+    }
+
+    func settle() async throws { _ = try await self.postgres.settle() }
+
+    /// Returns the bytes of each kind of key in Redis, or of the rows in each of Holdfast's tables.
+    func sizesInStore() async throws -> [String: Int] {
+        if let redis = self.redis { return try redis.sizes() }
+        var sizes: [String: Int] = [:]
+        for table in try await self.database.run("SELECT tablename FROM pg_tables WHERE schemaname = 'holdfast'") {
+            sizes[table] = try await self.database.number("SELECT sum(pg_column_size(t)) FROM holdfast.\(table) AS t")
+        }
+        return sizes
+    }
+
+    /// Returns how many statements Holdfast has sent to PostgreSQL.
+    func statements() async throws -> Int {
+        try await self.database.number("SELECT sum(calls) FROM pg_stat_statements WHERE userid = 'app'::regrole")
+    }
+
+    /// Returns how many commands Redis has run, including those within scripts.
+    func redisCommands() throws -> Int { try self.redis?.commands() ?? 0 }
+
+    /// Reads the shop's tables, and the queries of its loaders from the logs.
+    func addTablesAndLoads(to history: inout History) async throws {
+        let time = "extract(epoch FROM at)"
+        history.bookings = try await self.database.rows("key, request, \(time)", from: "booking ORDER BY at").map {
+            History.Booking(key: $0[0], call: Int($0[1]) ?? 0, time: Double($0[2]) ?? 0)
+        }
+        history.heartbeats = try await self.database.rows("token, \(time)", from: "heartbeat ORDER BY at").map {
+            History.Heartbeat(token: Double($0[0]) ?? 0, time: Double($0[1]) ?? 0)
+        }
+        for row in try await self.database.rows("job, time", from: "result") {
+            history.results[row[0], default: []].append(Double(row[1]) ?? 0)
+        }
+        for row in try await self.database.rows("job, time", from: "repeat") {
+            history.repeatedRuns[row[0], default: []].append(Double(row[1]) ?? 0)
+        }
+        for row in try await self.database.rows("id, paid", from: "account") {
+            history.paid[Int(row[0]) ?? 0] = Int(row[1])
+        }
+        history.loads = try self.logs.flatMap { try lines(of: $0).compactMap(Self.load) }.sorted { $0.time < $1.time }
+    }
+
+    /// Reads a line such as `1798623005.123 LOG:  execute <unnamed>: SELECT id, version, line FROM brand, … IN (7,8)`.
+    ///
+    /// A query that is refused has `STATEMENT:` in place of the three words after the time.
+    private static func load(in line: String) -> History.Load? {
+        let words = line.split(separator: " ")
+        guard let index = words.firstIndex(of: "FROM"), words[..<index].suffix(2) == ["version,", "line"],
+            let time = Double(words[0]), let table = Shop.Table(rawValue: String(words[index + 1].dropLast()))
+        else { return nil }
+        let ids = words[words.count - 1].split { !$0.isNumber }.compactMap { Int($0) }
+        return History.Load(time: time, rows: ids.map { History.RowID(table: table, id: $0) })
+    }
+}
+
+/// Returns the lines of a log.
+func lines(of path: String) throws -> [String] {
+    try Data(contentsOf: URL(filePath: path)).split(separator: UInt8(ascii: "\n")).map {
+        String(decoding: $0, as: UTF8.self)
+    }
+}
+
+/// The superuser's connections to the primary.
+final class Administrator: Sendable {
+    private let url: String
+    private let idle = Mutex<[LibpqSession]>([])
+
+    init(url: String) { self.url = url }
+
+    deinit { for session in self.idle.withLock({ $0 }) { session.close() } }
+
+    /// Runs statements in one transaction, and returns the first column of the last one.
+    @discardableResult
+    func run(_ statements: String) async throws -> [String] {
+        let known = self.idle.withLock { idle in
+            idle.removeAll(where: \.isClosed)
+            return idle.popLast()
+        }
+        let session = if let known { known } else { try await LibpqSession(PostgresURL(self.url)) }
+        defer { self.idle.withLock { $0.append(session) } }
+        return try await session.send(statements)
+    }
+
+    func number(_ query: String) async throws -> Int { try await self.run(query).first.flatMap { Int($0) } ?? 0 }
+
+    func rows(_ columns: String, from source: String) async throws -> [[String]] {
+        try await self.run("SELECT concat_ws(' ', \(columns)) FROM \(source)").map { $0.components(separatedBy: " ") }
+    }
+}

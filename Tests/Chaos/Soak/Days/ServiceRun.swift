@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import HoldfastCore
+import HoldfastTesting
+import ShopAPI
+import Synchronization
+
+/// The days of the service on one store: a short one, a calm one with ten times its traffic, and one with incidents.
+final class ServiceRun {
+    private enum Event {
+        case deployment
+        case bulkImport
+        case kill
+        case source(Servers.SourceFault)
+        case store(ServerFault)
+
+        /// About how long it takes with its pause; a seed has the same events however slow the service is.
+        var seconds: Double {
+            switch self {
+            case .kill, .store: 9
+            case .deployment: 14
+            case .bulkImport, .source: 23
+            }
+        }
+    }
+
+    let store: StoreKind
+    let monitor: Monitor
+    private let settings: Settings
+    private let directory: String
+    private let servers: Servers
+    private let fleet: Fleet
+    private let traffic: Traffic
+    private var random: SeededGenerator
+    private var release = 0
+    private var lastCall = History.now
+
+    init(_ store: StoreKind, settings: Settings, programs: Soak.Programs) async throws {
+        self.store = store
+        self.settings = settings
+        self.random = SeededGenerator(seed: settings.seed ^ FNV1a.hash(store.rawValue.utf8))
+        self.directory = try TemporaryDirectory.make(prefix: "holdfast-soak-")
+        self.servers = try await Servers(for: store)
+        self.fleet = try Fleet(program: programs.service, directory: self.directory)
+        self.traffic = Traffic(to: self.fleet, database: self.servers.database)
+        let log = "\(self.directory)/serve.log"
+        self.monitor = try Monitor(program: programs.holdfast, beside: self.fleet, on: self.servers, log: log)
+    }
+
+    deinit { TemporaryDirectory.remove(self.directory) }
+
+    private var calmSeconds: Double { Double(self.settings.duration) / 5 }
+
+    // MARK: - The days, in their order
+
+    func coldStart() async throws {
+        self.fleet.history.withLock { $0.time = History.now...History.now }
+        try await self.record("the replicas start") {
+            for number in 0..<Fleet.size { try await self.fleet.start(number, release: self.release, on: self.servers) }
+            return .start
+        }
+        try await self.withTraffic { try await Task.sleep(for: .seconds(self.calmSeconds / 10)) }
+    }
+
+    func calmDay() async throws {
+        try await self.recordSize()
+        let (statements, commands) = (try await self.servers.statements(), try self.servers.redisCommands())
+        let start = History.now
+        try await self.withTraffic { try await Task.sleep(for: .seconds(self.calmSeconds)) }
+        let calm = (
+            start...self.lastCall, try await self.servers.statements() - statements,
+            try self.servers.redisCommands() - commands
+        )
+        self.fleet.history.withLock { $0.calm = calm }
+    }
+
+    /// Begins with a deployment; then each kind of event has its turn before one is repeated.
+    func dayOfIncidents() async throws {
+        try await self.recordSize()
+        let all: [Event] =
+            [.deployment, .bulkImport, .kill] + Servers.SourceFault.allCases.map(Event.source)
+            + self.servers.faultsOfStore.map(Event.store)
+        var next = all.shuffled(using: &self.random) + [.deployment]
+        var secondsLeft = 4 * self.calmSeconds
+        try await self.withTraffic {
+            while secondsLeft > 0 {
+                try await Task.sleep(for: self.random.duration(in: .seconds(4) ... .seconds(9)))
+                if next.isEmpty { next = all.shuffled(using: &self.random) }
+                let event = next.removeLast()
+                try await self.cause(event)
+                secondsLeft -= event.seconds
+            }
+            try await Task.sleep(for: .seconds(Shop.lease + 5))
+        }
+    }
+
+    /// Waits for the verdict to recover, stops the replicas, and returns all that was seen.
+    func end() async throws -> History {
+        try await wait(atMost: .seconds(self.lastCall + Judge.timeToBeWell + 3 - History.now)) {
+            self.fleet.history.withLock { $0.verdicts.last?.status == "well" }
+        }
+        let end = History.now
+        for number in 0..<Fleet.size { try await self.fleet.stop(number) }
+        var history = self.fleet.history.withLock { $0 }
+        history.time = history.time.lowerBound...end
+        history.verdicts.removeAll { $0.time > end }
+        history.failedRuns = try self.fleet.failedRuns()
+        try await self.servers.addTablesAndLoads(to: &history)
+        return history
+    }
+
+    /// Copies the logs of the replicas, of `holdfast serve` and of PostgreSQL to a folder.
+    func copyLogs(to folder: String) throws {
+        try FileManager.default.copyItem(atPath: self.directory, toPath: folder)
+        for (number, log) in self.servers.logs.enumerated() {
+            try FileManager.default.copyItem(atPath: log, toPath: "\(folder)/postgres-\(number).log")
+        }
+    }
+
+    // MARK: - Steps
+
+    private func withTraffic(during work: () async throws -> Void) async throws {
+        try await self.traffic.run(seed: self.random.next(), during: work)
+        self.lastCall = History.now
+    }
+
+    private func recordSize() async throws {
+        try await Task.sleep(for: .seconds(max(0, self.lastCall + Judge.timeToShrink - History.now)))
+        let size = try await History.Size(partsOfStore: self.servers.sizesInStore(), replicas: self.fleet.memory())
+        self.fleet.history.withLock { $0.sizes.append(size) }
+    }
+
+    private func cause(_ event: Event) async throws {
+        let choice = self.random.number(in: 0...5039)
+        // Docs/Operations/Production.md asks for a lease of three times that.
+        let outage = self.random.duration(in: .seconds(1) ... .seconds(Shop.lease / 3))
+        switch event {
+        case .deployment:
+            self.release += 1
+            let news = self.release.isMultiple(of: 2) ? "other schedules" : "a new field"
+            try await self.record("release \(self.release) is deployed, with \(news)") {
+                for number in 0..<Fleet.size {
+                    try await self.fleet.stop(number)
+                    try await self.fleet.start(number, release: self.release, on: self.servers)
+                }
+                return .start
+            }
+        case .bulkImport:
+            try await self.record("an import changes 100 rows a second") {
+                try await self.traffic.importRows(for: 15, seed: UInt64(choice))
+                return .bulkImport
+            }
+        case .kill:
+            let number = choice % Fleet.size
+            try await self.record("replica \(number) is killed") {
+                self.fleet.kill(number)
+                try await Task.sleep(for: outage)
+                try await self.fleet.start(number, release: self.release, on: self.servers)
+                return .kill(replica: number)
+            }
+        case .source(let fault):
+            try await self.record(fault.rawValue) {
+                // Long enough for the verdict to notice.
+                let duration = .seconds(Judge.timeToNotice + 2) + outage
+                return .source(failing: try await self.servers.cause(fault, for: duration, choice: choice))
+            }
+        case .store(let fault):
+            let (database, uptime) = (self.servers.database, "SELECT pg_postmaster_start_time()")
+            let before = try await database.run(uptime)
+            try await self.record(fault.name) {
+                try await fault.cause(outage, choice)
+                return .store(restartsSource: try await database.run(uptime) != before)
+            }
+            try await self.servers.settle()
+        }
+    }
+
+    private func record(_ name: String, _ work: () async throws -> History.Incident.Kind) async throws {
+        note("\(self.store.rawValue): \(name)")
+        let start = History.now
+        let kind = try await work()
+        self.fleet.history.withLock {
+            $0.incidents.append(History.Incident(name: name, kind: kind, time: start...History.now))
+        }
+    }
+}

@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import ShopAPI
+
+/// All that was seen of one run from outside; times are seconds since 1970, as in the servers' logs and tables.
+struct History: Sendable {
+    /// A row of the catalogue.
+    struct RowID: Hashable, Sendable, CustomStringConvertible {
+        let table: Shop.Table
+        let id: Int
+
+        var description: String { "\(self.table)/\(self.id)" }
+    }
+
+    /// A request, and what its client got.
+    struct Call: Sendable {
+        enum Outcome: Equatable, Sendable {
+            case succeeded
+            case failed(status: Int, text: String, asksForRetry: Bool)
+            /// The connection failed, or a patient client gave up.
+            case unanswered
+            /// An impatient client closed the connection.
+            case left
+        }
+
+        let id: Int
+        let request: ShopRequest
+        let replica: Int
+        let time: ClosedRange<Double>
+        let outcome: Outcome
+        /// The content of a successful read.
+        let page: Shop.Page?
+
+        var hasFailed: Bool { self.outcome != .succeeded && self.outcome != .left }
+    }
+
+    /// An update that gives a row a higher version.
+    struct Change: Sendable {
+        let version: Int
+        let sent: Double
+        /// When its writer learned of the commit, if it did.
+        var acknowledged: Double?
+        /// The replica that made it, if the feed does not watch the table.
+        var replica: Int?
+    }
+
+    /// A query of a loader, from the log of PostgreSQL.
+    struct Load: Sendable {
+        let time: Double
+        let rows: [RowID]
+    }
+
+    /// Something that was done to the service or its servers.
+    struct Incident: Sendable {
+        enum Kind: Equatable, Sendable {
+            /// The first start, or a deployment.
+            case start
+            case bulkImport
+            case kill(replica: Int)
+            case source(failing: [Shop.Table])
+            case store(restartsSource: Bool)
+        }
+
+        let name: String
+        let kind: Kind
+        let time: ClosedRange<Double>
+
+        var isFault: Bool { self.kind != .start && self.kind != .bulkImport }
+        var concernsStore: Bool { if case .store = self.kind { true } else { false } }
+    }
+
+    /// One process of a replica, from its start to its exit.
+    struct Process: Sendable {
+        let release: Int
+        let started: Double
+        var ended = Double.infinity
+        /// What became of it, if it has crashed or has not shut down in time.
+        var failure: String?
+    }
+
+    /// What `holdfast serve` said.
+    struct Verdict: Sendable {
+        let time: Double
+        let status: String
+        var problems: [String] = []
+        /// The time of each job's run that has begun and not ended.
+        var runsInProgress: [String: Double] = [:]
+    }
+
+    /// A row of the table `booking`: the effect of a payment or a message.
+    struct Booking: Sendable {
+        let key: String
+        let call: Int
+        let time: Double
+    }
+
+    /// A row of the table `heartbeat`, which the leader writes.
+    struct Heartbeat: Sendable {
+        let token: Double
+        let time: Double
+    }
+
+    /// The connections of Holdfast in one process to PostgreSQL.
+    struct Connections: Sendable {
+        let process: String
+        let count: Int
+        let time: Double
+    }
+
+    /// The bytes that are left when the TTLs have passed.
+    struct Size: Sendable {
+        let partsOfStore: [String: Int]
+        let replicas: Int
+
+        var store: Int { self.partsOfStore.values.reduce(0, +) }
+    }
+
+    /// The time from the start of the replicas to the last call.
+    var time = 0.0...0.0
+    /// The part of the run that has usual traffic and no incident, and the statements of Holdfast in it.
+    var calm = (time: 0.0...0.0, statements: 0, redisCommands: 0)
+    var calls: [Call] = []
+    /// The changes of the rows that clients read.
+    var changes: [RowID: [Change]] = [:]
+    var loads: [Load] = []
+    var incidents: [Incident] = []
+    var processes: [Process] = []
+    var verdicts: [Verdict] = []
+    var connections: [Connections] = []
+    /// The size after a tenth of the traffic of the calm, and after the calm.
+    var sizes: [Size] = []
+    var bookings: [Booking] = []
+    /// The number of payments that each account has counted.
+    var paid: [Int: Int] = [:]
+    /// The times for which each job has committed a result.
+    var results: [String: [Double]] = [:]
+    /// The times for which a job was run again, and found its result.
+    var repeatedRuns: [String: [Double]] = [:]
+    /// The times for which a replica has logged that a job failed or timed out.
+    var failedRuns: [String: Set<Double>] = [:]
+    var heartbeats: [Heartbeat] = []
+
+    /// The present time.
+    static var now: Double { Date.now.timeIntervalSince1970 }
+}
+
+extension ClosedRange<Double> {
+    var length: Double { self.upperBound - self.lowerBound }
+
+    func extended(by seconds: Double) -> Self { self.lowerBound...(self.upperBound + seconds) }
+}

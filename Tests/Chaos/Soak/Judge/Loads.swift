@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ShopAPI
+
+extension Judge {
+    /// A reason to load a row again, which is used up by those loads.
+    private struct Reason {
+        /// When it can void an entry.
+        let time: ClosedRange<Double>
+        var loads: Int
+        /// The sentence that allows them, unless the reason is a change of the row.
+        let allowedBy: Manual?
+    }
+
+    /// A row is loaded again only after its TTL, after a change of it, or as the manual allows.
+    func shieldsSource() -> [Finding] {
+        var loads: [History.RowID: [History.Load]] = [:]
+        for load in self.history.loads {
+            for row in load.rows { loads[row, default: []].append(load) }
+        }
+        var cancellations: [History.RowID: [Reason]] = [:]
+        for call in self.history.calls where [.left, .unanswered].contains(call.outcome) {
+            // The query of a load that was cancelled can reach the database after that of the next load.
+            let reason = Reason(time: call.time.extended(by: 0.1), loads: 1, allowedBy: .cancelledLoad)
+            for row in call.request.rows { cancellations[row, default: []].append(reason) }
+        }
+        return loads.flatMap { row, loads in
+            let incidents = self.history.incidents.flatMap { Self.reasons(in: $0, for: row.table) }
+            return self.needlessLoads(
+                of: row,
+                in: loads,
+                despite: self.changes(of: row) + (cancellations[row] ?? []) + incidents
+            )
+        }
+    }
+
+    /// Each replica's feed invalidates a changed row, at its own time, and a load that is in flight then is not stored.
+    private func changes(of row: History.RowID) -> [Reason] {
+        (self.history.changes[row] ?? []).map { change in
+            let end = (change.acknowledged ?? change.sent + Fleet.patience) + Self.delay
+            return Reason(time: change.sent...end, loads: Fleet.size, allowedBy: nil)
+        }
+    }
+
+    private static func reasons(in incident: History.Incident, for table: Shop.Table) -> [Reason] {
+        let time = incident.time.extended(by: Self.timeToRecover)
+        func loads(_ count: Int, allowedBy limit: Manual) -> Reason {
+            Reason(time: time, loads: count, allowedBy: limit)
+        }
+        let gap = loads(table.isWatched ? Fleet.size : 0, allowedBy: .loadsAfterGap)
+        return switch incident.kind {
+        case .bulkImport: []
+        case .start: [gap]
+        case .kill: [gap, loads(1, allowedBy: .loadLease)]
+        case .store(let restartsSource):
+            [gap, loads(Fleet.size, allowedBy: .loadsInOutage), loads(restartsSource ? 1 : 0, allowedBy: .emptiedTier)]
+        case .source(let failing):
+            [
+                loads(
+                    failing.contains(table) ? Fleet.size * Int(incident.time.length / 0.1) : 0,
+                    allowedBy: .errorBackoff
+                )
+            ]
+        }
+    }
+
+    private func needlessLoads(of row: History.RowID, in loads: [History.Load], despite reasons: [Reason]) -> [Finding]
+    {
+        var reasons = reasons
+        return zip(loads, loads.dropFirst()).compactMap { before, again in
+            // The TTL may count from the moment before the query was sent; Manual.jitter.
+            guard again.time - before.time < 0.9 * Shop.timeToLive - 1 else { return nil }
+            let time = before.time...again.time
+            let events = [before, again].map { Event("\(row) is loaded, in a query for \($0.rows.count)", at: $0.time) }
+            if let index = reasons.firstIndex(where: { $0.loads > 0 && $0.time.overlaps(time) }) {
+                reasons[index].loads -= 1
+                return reasons[index].allowedBy.map { Finding("a row is loaded again", events, allowedBy: $0) }
+            }
+            if before.rows.contains(where: { $0 != row && self.changes(of: $0).contains { $0.time.overlaps(time) } }) {
+                return Finding("a row is loaded again after a change of another row of its batch", events)
+            }
+            let cache = row.table.isWatched ? "a cache that follows the feed" : "a cache without the feed"
+            return Finding("an unchanged row is loaded again within its TTL, in \(cache)", events)
+        }
+    }
+}

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+
+/// The sentences of the manual on which the judge relies; it allows nothing else.
+enum Manual: CaseIterable, Sendable {
+    case delay, ownRemoval, lostMessage, killedReader
+    case crashAfterPayment, unrecordedMessage, failedMessage, keyInUse
+    case jitter, cancelledLoad, loadsInOutage, emptiedTier, loadsAfterGap, errorBackoff, loadLease
+    case deadHolder, recovery, skippedTime, restartedRun, pool, remainsOfLock, lostLock
+
+    private var source: (page: String, sentence: String) {
+        switch self {
+        case .delay: ("Cache/Sharing.md", "At worst that takes 2 s after an outage")
+        case .lostMessage: ("Cache/Sharing.md", "60 s if the message is lost")
+        case .killedReader: ("Cache/Invalidation.md", "If it is killed, changes arrive up to about 5 s late")
+        case .crashAfterPayment:
+            (
+                "Frameworks/Hummingbird.md",
+                "between the handler's effect and the stored response, or an outage of more than 10 s then"
+            )
+        case .unrecordedMessage:
+            ("Locks/Jobs.md", "If the process dies between the effect and the record, the work is repeated")
+        case .failedMessage: ("Locks/Jobs.md", "Work that throws or loses its lock is not recorded")
+        case .keyInUse: ("Frameworks/Hummingbird.md", "is being handled by any process | 409 with `Retry-After`")
+        case .ownRemoval: ("Cache/Sharing.md", "that process returns no older value")
+        case .emptiedTier: ("Stores/PostgreSQL.md", "A crash or a failover empties them, which costs loads")
+        case .recovery: ("Internals/Testing.md", "Reads for 5 s after a fault, and work under a lock for one lease")
+        case .restartedRun:
+            ("Locks/Jobs.md", "If a deployment, a crash or a lost lock interrupts a run, any replica starts it again")
+        case .jitter: ("Cache/Cache.md", "The cache shortens each TTL by up to 10 % at random")
+        case .cancelledLoad: ("Cache/Cache.md", "a load is also cancelled when all its callers are")
+        case .loadsInOutage:
+            ("Operations/Production.md", "one load of each key by each process, which it gets while the tier is down")
+        case .loadsAfterGap:
+            ("Cache/Invalidation.md", "If the feed may have missed changes, it invalidates all entries with table tags")
+        case .errorBackoff: ("Cache/Cache.md", "After a failed load, the key is not loaded again for `errorBackoff`")
+        case .loadLease: ("Cache/Sharing.md", "If that process dies, another one takes over within `loadLease` (5 s)")
+        case .deadHolder: ("Stores/PostgreSQL.md", "A dead holder blocks others for the rest of its lease")
+        case .skippedTime:
+            ("Locks/Jobs.md", "A time is missed if no replica is up, or if the previous run is still in progress")
+        case .pool: ("Stores/PostgreSQL.md", "in an outage a process has at most `pool_size` + 1 backends")
+        case .remainsOfLock: ("Operations/Production.md", "a row for about 10 s, and one for a minute")
+        case .lostLock: ("Operations/Monitoring.md", "one has lost a lock in the last minute")
+        }
+    }
+
+    var citation: String { "Docs/\(self.source.page): \"\(self.source.sentence)\"" }
+
+    /// Throws if the manual no longer has one of the sentences.
+    static func verify() throws {
+        for limit in Self.allCases {
+            let page = try String(contentsOfFile: "Docs/\(limit.source.page)", encoding: .utf8)
+            guard page.split(whereSeparator: \.isWhitespace).joined(separator: " ").contains(limit.source.sentence)
+            else {
+                throw Failure("the judge relies on a sentence that is gone; \(limit.citation)")
+            }
+        }
+    }
+}

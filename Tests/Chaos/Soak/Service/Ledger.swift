@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import HoldfastHummingbird
+import HoldfastKit
+import Hummingbird
+import ShopAPI
+
+/// Payments, messages, jobs and a leader, which write in fenced transactions as in Docs/Locks/Fencing.md and Jobs.md.
+///
+/// No table has a unique key that would hide a repeat from the judge.
+struct Ledger {
+    private static let levels = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]
+
+    let holdfast: HoldfastService
+    let database: Database
+    /// Whether the locks are in the same database as the tables.
+    let hasLocks: Bool
+
+    func addRoutes(to router: Router<BasicRequestContext>, tier: any CacheTier) throws {
+        var options = IdempotencyOptions()
+        options.keptFor = .seconds(Shop.retention)
+        let persist = try HoldfastPersistDriver(tier, name: "payments")
+        router.group("payments/:account")
+            .add(
+                middleware: IdempotencyKey(persist, locks: self.holdfast.locks, options: options) { _, context in
+                    try context.parameters.require("account")
+                }
+            )
+            .post(":key") { request, context in
+                let account = try context.parameters.require("account", as: Int.self)
+                try await self.pay(context.parameters.require("key"), from: account, for: request)
+                return HTTPResponse.Status.created
+            }
+        router.post("messages/:key") { request, context in
+            let key = try context.parameters.require("key")
+            try await self.holdfast.locks.once("shop/messages/\(key)", keptFor: .seconds(Shop.retention)) { lease in
+                try await self.transaction(fencedBy: lease.fencingToken, of: lease.resource) {
+                    try await self.book(key, for: request, on: $0)
+                }
+            }
+            return HTTPResponse.Status.ok
+        }
+    }
+
+    func addJobs(ofRelease release: Int) throws {
+        for (job, interval) in Shop.jobs(inRelease: release) {
+            try self.holdfast.schedule("\(job)", .interval(.seconds(interval)), missed: .runLast, atMost: .seconds(8)) {
+                run in
+                let time = Int(run.time.timeIntervalSince1970)
+                try await Task.sleep(for: .milliseconds(500))
+                try await self.transaction(fencedBy: run.fencingToken, of: run.lease.resource) { sql in
+                    let isDone = try await !sql.query("SELECT 1 FROM result WHERE job = $1 AND time = $2", job, time)
+                        .isEmpty
+                    try await sql.query("INSERT INTO \(isDone ? "repeat" : "result") VALUES ($1, $2)", job, time)
+                }
+            }
+        }
+        try self.holdfast.lead("shop/indexer") { term in
+            while true {
+                try await self.transaction(fencedBy: term.token, of: "shop/indexer") { sql in
+                    try await sql.query("INSERT INTO heartbeat (token) VALUES ($1)", term.token.int64Value)
+                }
+                try await Task.sleep(for: .milliseconds(500))
+            }
+        }
+    }
+
+    /// Asks a provider, which takes 0.1 s, and books the payment; only the lock keeps updates of the account apart.
+    private func pay(_ key: String, from account: Int, for request: Request) async throws {
+        try await self.holdfast.locks.withLock("shop/accounts/\(account)", waitingAtMost: .seconds(2)) { lease in
+            try await Task.sleep(for: .milliseconds(100))
+            try await self.transaction(fencedBy: lease.fencingToken, of: lease.resource, level: account) { sql in
+                let paid = try await sql.query("SELECT paid + 1 FROM account WHERE id = $1", account)[0][0]
+                try await sql.query("UPDATE account SET paid = $1 WHERE id = $2", paid, account)
+                try await self.book(key, for: request, on: sql)
+            }
+        }
+    }
+
+    private func book(_ key: String, for request: Request, on sql: Connection) async throws {
+        let id = request.headers.first { $0.name.canonicalName == "x-request-id" }?.value ?? "0"
+        try await sql.query("INSERT INTO booking (key, request) VALUES ($1, $2)", key, id)
+    }
+
+    /// Runs a fenced transaction, and repeats it after a serialization failure.
+    private func transaction(
+        fencedBy token: FencingToken,
+        of resource: Resource,
+        level: Int = 0,
+        _ work: (Connection) async throws -> Void
+    ) async throws {
+        try await self.database.withConnection { sql in
+            while true {
+                do {
+                    try await sql.query("BEGIN ISOLATION LEVEL \(Self.levels[level % Self.levels.count])")
+                    try await self.check(token, of: resource, on: sql)
+                    try await work(sql)
+                    try Task.checkCancellation()
+                    try await sql.query("COMMIT")
+                    return
+                } catch {
+                    // It fails only if the connection is lost, which ends the transaction too.
+                    _ = try? await sql.query("ROLLBACK")
+                    guard (error as? DatabaseError)?.state == "40001" else { throw error }
+                    try await Task.sleep(for: .milliseconds(5))
+                }
+            }
+        }
+    }
+
+    private func check(_ token: FencingToken, of resource: Resource, on sql: Connection) async throws {
+        let statement =
+            self.hasLocks
+            ? "SELECT holdfast.check($1, $2)"
+            : """
+            INSERT INTO fence (name, token) VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET token = excluded.token \
+            WHERE excluded.token >= fence.token RETURNING token
+            """
+        guard try await !sql.query(statement, resource.name, token.int64Value).isEmpty else {
+            throw DatabaseError(state: "", message: "a later holder has written")
+        }
+    }
+}

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CShop
+import Foundation
+import HoldfastHummingbird
+import HoldfastKit
+import HoldfastPostgresCache
+import HoldfastRedisCache
+import Hummingbird
+import Logging
+import ShopAPI
+
+/// One replica of the service that `make soak` judges; it uses only the public API, and as the manual advises.
+///
+/// Its variables are `PORT`, `RELEASE`, `HOLDFAST_STORE`, `DATABASE` for its own connections, and `FEED` for Holdfast's
+/// connections to that database.
+@main
+enum Replica {
+    static func main() async throws {
+        let environment = ProcessInfo.processInfo.environment
+        guard let port = environment["PORT"].flatMap({ Int($0) }),
+            let release = environment["RELEASE"].flatMap({ Int($0) }),
+            let store = environment["HOLDFAST_STORE"], let database = environment["DATABASE"],
+            let feed = environment["FEED"]
+        else { throw DatabaseError(state: "", message: "a variable is missing; run `make soak`") }
+
+        let logger = Logger(label: "shop")
+        var configuration = HoldfastConfiguration()
+        configuration.locks.lease = .seconds(Shop.lease)
+        let holdfast = try HoldfastService.fromEnvironment(logger: logger, configuration: configuration)
+        let postgres = try PostgresPool(url: feed)
+        let tier: any CacheTier =
+            store == feed ? PostgresCacheTier(postgres) : try RedisCacheTier(RedisCacheConnection(url: store))
+
+        let catalogue = try Catalogue(holdfast, database: Database(url: database, connections: 12), release: release)
+        let pages = try Pages(holdfast, tier: tier, catalogue: catalogue)
+        let ledger = Ledger(
+            holdfast: holdfast,
+            database: Database(url: database, connections: 6),
+            hasLocks: store == feed
+        )
+        try ledger.addJobs(ofRelease: release)
+
+        let watched = Shop.Table.allCases.filter(\.isWatched)
+        let caches: [any TaggedCache] = watched.compactMap { catalogue.caches[$0] } + [pages.cache]
+        if store == feed {
+            try holdfast.follow(watched.map(\.rawValue), invalidating: caches)
+        } else {
+            try holdfast.follow(PostgresChangeFeed(postgres, watching: watched.map(\.rawValue)), invalidating: caches)
+        }
+
+        let router = Router()
+        router.addRoutes(HealthCheck(holdfast).routes(), atPath: "/health")
+        router.get("memory") { _, _ in "\(mallinfo2().uordblks + mallinfo2().hblkhd)" }
+        router.add(middleware: CancelWhenClientLeaves())
+        catalogue.addRoutes(to: router)
+        pages.addRoutes(to: router)
+        try ledger.addRoutes(to: router, tier: tier)
+        try await Application(
+            router: router,
+            configuration: .init(address: .hostname("127.0.0.1", port: port)),
+            services: [holdfast],
+            logger: logger
+        ).runService()
+    }
+}
+
+/// Cancels a request whose client has closed the connection.
+private struct CancelWhenClientLeaves: RouterMiddleware {
+    @concurrent
+    func handle(
+        _ request: Request,
+        context: BasicRequestContext,
+        next: @concurrent (Request, BasicRequestContext) async throws -> Response
+    ) async throws -> Response {
+        try await request.body.consumeWithCancellationOnInboundClose { body in
+            try await next(Request(head: request.head, body: body), context)
+        }
+    }
+}

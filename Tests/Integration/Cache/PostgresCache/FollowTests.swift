@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastKit
+import HoldfastTestSupport
+import PostgresTestSupport
+import Testing
+
+@Suite("A service that follows tables", .timeLimit(.minutes(15)))
+struct FollowTests {
+    @Test func `a missing table is a failure until a migration creates it, and then its commits invalidate`()
+        async throws
+    {
+        let server = try await SharedServers.postgres.value
+        let schema = "s\(UInt64.random(in: 0 ... .max))"
+        var configuration = HoldfastConfiguration()
+        configuration.logsFailures = false
+        let holdfast = try HoldfastService(
+            url: await PostgresRoute.direct.url(schema: schema),
+            configuration: configuration
+        )
+        let prices = try holdfast.caches.sharedCache("prices", of: Int.self, keyedBy: Int.self)
+        try holdfast.follow(["\(schema).price"], invalidating: [prices])
+        try await withHoldfast(holdfast) { _ in
+            try await eventually {
+                "\(holdfast.caches.failures[.feed] as Any)".contains("does not watch \(schema).price")
+            }
+            try await server.execute("CREATE TABLE \(schema).price (id integer PRIMARY KEY)", as: PostgresServer.role)
+            try await eventually { holdfast.caches.failures[.feed] == nil }
+            for id in 1...4 {
+                _ = try await prices.value(for: id, tags: TableTags().row(id, of: "price")) { 0 }
+                try await server.execute("INSERT INTO \(schema).price VALUES (\(id))")
+                try await eventually { try await prices.get(id) == nil }
+            }
+        }
+        #expect(throws: LockError.self) { try holdfast.follow(["price"], invalidating: [prices]) }
+    }
+
+    @Test func `another store has no tables`() throws {
+        let holdfast = try HoldfastService(url: "memory:")
+        let error = #expect(throws: LockError.self) { try holdfast.follow(["price"], invalidating: []) }
+        #expect(error?.message.contains("PostgresChangeFeed") == true)
+    }
+}

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import HoldfastCache
+
+/// A user's tier that forwards only the calls that every tier must have.
+package struct ForwardingTier: CacheTier {
+    private let inner: any CacheTier
+    private let namesInner: Bool
+
+    package init(inner: any CacheTier, namesInner: Bool = true) {
+        self.inner = inner
+        self.namesInner = namesInner
+    }
+
+    package var name: String { "forwarding" }
+    package var wrapped: [any CacheTier] { self.namesInner ? [self.inner] : [] }
+
+    package func run() async throws { try await self.inner.run() }
+
+    package func read(_ keys: [String], in namespace: String) async throws -> TierReading {
+        try await self.inner.read(keys, in: namespace)
+    }
+
+    package func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
+        try await self.inner.write(writes, in: namespace)
+    }
+
+    package func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
+        try await self.inner.remove(keys, in: namespace, keepFor: keepFor)
+    }
+
+    package func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64
+    {
+        try await self.inner.invalidate(scope, in: namespace, keepFor: keepFor)
+    }
+
+    package func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {
+        try await self.inner.marks(of: tags, in: namespace)
+    }
+
+    package func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage {
+        try await self.inner.keys(in: namespace, prefix: prefix, after: cursor)
+    }
+}
