@@ -72,7 +72,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }}: A run of the scheduled job {{ $labels.schedule }} failed or reached its time limit."
-          description: "The run is not repeated. The record of the job has the error. Next step: holdfast jobs"
+          description: "Its record has the error. holdfast jobs --retry NAME repeats the run. Next step: holdfast jobs"
       - alert: HoldfastStoreDown
         expr: |-
           holdfast_store_up < 1
@@ -104,9 +104,11 @@ groups:
       - alert: HoldfastJobNotRun
         expr: |-
           max by (job, schedule) (max_over_time(holdfast_job_due_timestamp_seconds[2d])) < time() - 3600
+            unless on (schedule) holdfast_job_late_seconds == 0
           or max by (job, schedule) (max_over_time((holdfast_job_due_timestamp_seconds < time())[2d:1m] offset 1h))
             > max by (job, schedule) (
               max_over_time(holdfast_job_last_success_timestamp_seconds[3d]) or 0 * holdfast_job_due_timestamp_seconds)
+            unless on (schedule) holdfast_job_late_seconds == 0
         for: 5m
         labels:
           severity: critical

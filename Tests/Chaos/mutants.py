@@ -98,8 +98,25 @@ MUTANTS = [
     ),
     Mutant(
         "restart", "a run counts as ended from its beginning", "sqlite",
-        "Locks/Holdfast/Schedule/StartWindow.swift",
-        "let ending = run.completion", "& ?? Completion?(.done)", work="schedule",
+        "Locks/Holdfast/Schedule/JobRecord+Format.swift",
+        "outcome: fields[outcome: 11]", "outcome: .succeeded", work="schedule",
+    ),
+    Mutant(
+        "pause", "a process does not read the pause of its job", "sqlite", "Locks/Holdfast/Schedule/JobRecorder.swift",
+        "jobs(named: [name, pause])", "jobs(named: [name])", work="control",
+    ),
+    Mutant(
+        "request", "a request stays open when a process takes it", "sqlite", "Locks/Holdfast/Schedule/RunOperation.swift",
+        "state.record.request?.openUntil = nil", "", work="control",
+    ),
+    Mutant(
+        "schedule", "a changed schedule begins with an empty record", "sqlite", "Locks/Holdfast/Schedule/JobPlanner.swift",
+        "state.record.schedule = self.schedule.text",
+        "if state.record.schedule != self.schedule.text { state.record = JobRecord() }; &", work="control",
+    ),
+    Mutant(
+        "commit", "the record of a success is written after the transaction", "postgres", "Locks/Holdfast/Lease/Lease+Fence.swift",
+        "recording: try commit?.send()", "recording: nil", work="commit",
     ),
 ]  # fmt: skip
 

@@ -52,7 +52,7 @@ try holdfast.lead("supervisor") { [logger] term in
     while true { try await Task.sleep(for: .seconds(10)) }  // looks for mails that were not sent
 }
 
-// Holdfast comes first: a group stops its services in reverse order.
+// A group stops its services in reverse order: Holdfast comes after what its jobs use, and before its users.
 let group = ServiceGroup(
     services: [holdfast, MailSender(locks: holdfast.locks), Demonstration()],
     gracefulShutdownSignals: [.sigterm, .sigint],

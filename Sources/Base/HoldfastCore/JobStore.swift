@@ -2,11 +2,17 @@
 
 /// A store that keeps one record for each schedule, apart from its locks.
 package protocol JobStore: LockStore {
-    /// Reads the record of a schedule.
+    /// Whether a server that has missed a write can bring an older record back when the newer one has expired.
+    var needsTombstones: Bool { get }
+
+    /// Reads the clock of the store, as the time since 1970; `nil` if it has none that can be read.
+    func timeOfDay() async throws -> Duration?
+
+    /// Reads the records of some schedules.
     ///
-    /// - Returns: The record, or `nil` if there is none.
+    /// - Returns: Those that exist.
     /// - Throws: ``LockError``; with code ``LockError/Code/unsupported`` if this store cannot keep records after all.
-    func job(named name: Resource) async throws -> StoredJob?
+    func jobs(named names: [Resource]) async throws -> [Resource: StoredJob]
 
     /// Writes the record of a schedule if a grant holds the lock of the same name, checked in the same step.
     ///
@@ -17,13 +23,24 @@ package protocol JobStore: LockStore {
     ///   - grant: An exclusive grant.
     ///   - retention: After how long the record expires.
     /// - Returns: Whether the grant holds the lock.
-    /// - Throws: As ``job(named:)``. The record may then be written.
+    /// - Throws: As ``jobs(named:)``. The record may then be written.
     func write(_ job: StoredJob, under grant: GrantKey, keptFor retention: Duration) async throws -> Bool
 
     /// Lists the records of all schedules.
     ///
-    /// - Throws: As ``job(named:)``.
+    /// - Throws: As ``jobs(named:)``.
     func jobs() async throws -> [Resource: StoredJob]
+}
+
+extension JobStore {
+    /// Most stores have one copy that counts.
+    package var needsTombstones: Bool { false }
+
+    /// A store on this machine has no clock of its own.
+    package func timeOfDay() async throws -> Duration? { nil }
+
+    /// Reads the record of one schedule.
+    package func job(named name: Resource) async throws -> StoredJob? { try await self.jobs(named: [name])[name] }
 }
 
 extension LockStore {
@@ -54,16 +71,16 @@ package struct StoredJob: Sendable, Hashable {
         self.text = text
     }
 
-    /// Creates the record that follows another one.
+    /// Creates the record that follows another one by some revisions.
     ///
     /// The token decides between two records of one revision, which servers of a majority can have.
-    package init(_ content: String, after previous: StoredJob?, token: FencingToken) {
+    package init(_ content: String, after previous: StoredJob?, token: FencingToken, steps: UInt64 = 1) {
         func digits(_ number: UInt64, count: Int) -> String {
             String((String(repeating: "0", count: count) + String(number)).suffix(count))
         }
         let revision = previous.flatMap { UInt64($0.version.prefix(Self.revisionLength)) } ?? 0
         self.text =
-            digits(revision + 1, count: Self.revisionLength)
+            digits(revision + steps, count: Self.revisionLength)
             + digits(token.rawValue, count: Self.versionLength - Self.revisionLength) + "\t" + content
     }
 
@@ -72,6 +89,9 @@ package struct StoredJob: Sendable, Hashable {
 
     /// What follows the version.
     package var content: String { String(decoding: self.text.utf8.dropFirst(Self.versionLength + 1), as: UTF8.self) }
+
+    /// Whether this is what remains of a record that was removed.
+    package var isRemoved: Bool { self.text.utf8.count <= Self.versionLength + 1 }
 
     /// Returns whether a write of this record replaces another one.
     package func replaces(_ other: StoredJob?) -> Bool { other.map { $0.version <= self.version } ?? true }
@@ -84,6 +104,11 @@ package struct JobTable: Sendable {
     /// Returns the record of a schedule.
     package func job(named name: Resource, at now: Timestamp) -> StoredJob? {
         self.records[name].flatMap { $0.end > now ? $0.job : nil }
+    }
+
+    /// Returns the records of some schedules.
+    package func jobs(named names: [Resource], at now: Timestamp) -> [Resource: StoredJob] {
+        names.reduce(into: [:]) { $0[$1] = self.job(named: $1, at: now) }
     }
 
     /// Returns all records.

@@ -18,4 +18,18 @@ package protocol TestClock: LeaseClock {
     var executor: any TaskExecutor { get }
     /// Whether time passes without the help of the test, as in a simulation.
     var advancesByItself: Bool { get }
+    /// The time before which no routine work is done, so that a test can let months pass; `nil` if there is none.
+    var routineResumesAt: Instant? { get }
+}
+
+extension LeaseClock {
+    /// Returns when to repeat routine work on which no result depends, such as a sweep.
+    package func nextRoutine(after interval: Duration) -> Instant {
+        self.nextRoutine(at: self.now.advanced(by: interval))
+    }
+
+    /// Returns when to do routine work that is planned for an instant.
+    package func nextRoutine(at planned: Instant) -> Instant {
+        max(planned, (self as? any TestClock)?.routineResumesAt ?? planned)
+    }
 }

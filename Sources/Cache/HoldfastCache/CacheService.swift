@@ -534,7 +534,8 @@ extension CacheService {
         var nextReport = start.after(self.configuration.reportInterval)
         var revalidation = Revalidation(from: start)
         while true {
-            try await self.clock.sleeper.sleep(until: self.clock.instant(of: nextSweep), tolerance: nil)
+            let sleeper = self.clock.sleeper
+            try await sleeper.sleep(until: sleeper.nextRoutine(at: self.clock.instant(of: nextSweep)), tolerance: nil)
             let now = self.clock.now
             nextSweep = now.after(self.configuration.sweepInterval)
             for cache in self.caches { cache.sweep() }

@@ -4,6 +4,12 @@ public import Holdfast
 public import HoldfastCore
 import Synchronization
 
+#if canImport(FoundationEssentials)
+public import FoundationEssentials
+#else
+public import Foundation
+#endif
+
 extension HoldfastService {
     /// Runs a job at the times of a schedule, once for each time among all processes, for as long as this service runs.
     ///
@@ -33,9 +39,43 @@ extension HoldfastService {
         atMost: Duration? = nil,
         _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
     ) throws(LockError) {
-        let options = ScheduleOptions(missed: missed, atMost: atMost, continuesAfterFailure: true)
+        try self.schedule(name, schedule, options: ScheduleOptions(missed: missed, atMost: atMost), work)
+    }
+
+    /// Runs a job at the times of a schedule, with retries, a grace period or other settings.
+    ///
+    /// The same as ``schedule(_:_:missed:atMost:_:)``. The schedule always continues after a failure.
+    ///
+    /// - Parameters:
+    ///   - name: The name of the job, the same in all processes.
+    ///   - schedule: The times, the same in all processes.
+    ///   - options: The settings.
+    ///   - work: The job. It is cancelled before the lock can pass to another process.
+    /// - Throws: `LockError` when a setting is invalid, the service has a job of this name, or it has stopped.
+    public func schedule(
+        _ name: Resource,
+        _ schedule: Schedule,
+        options: ScheduleOptions,
+        _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
+    ) throws(LockError) {
+        var continuing = options
+        continuing.continuesAfterFailure = true
         try self.locks.checkNotStopped()
-        try self.jobs.add(self.locks.job(name, every: schedule, options: options, work), named: name)
+        try self.jobs.add(self.locks.job(name, every: schedule, options: continuing, work), named: name) { [locks] in
+            try await locks.runUnrecorded(name, for: $0, options: options, work: work)
+        }
+    }
+
+    /// Runs a scheduled job of this service now and waits for it, for a test.
+    ///
+    /// The job runs under its lock, without retries. Its record and its schedule stay as they are.
+    ///
+    /// - Parameters:
+    ///   - name: The name of the job.
+    ///   - time: The `time` of the run; `nil` for the present one.
+    /// - Throws: The error of the job; `LockError` when the service has no such job, or is not running.
+    public func runJob(_ name: Resource, for time: Date? = nil) async throws {
+        try await self.jobs.directRun(of: name)(time)
     }
 
     /// Runs work whenever this process is the leader of an election, for as long as this service runs.
@@ -87,14 +127,21 @@ extension HoldfastService {
 
 /// The schedules, campaigns and change feeds of a service.
 final class ServiceJobs: Sendable {
+    /// Runs a job without its schedule.
+    typealias DirectRun = @Sendable (Date?) async throws -> Void
+
     private enum Item {
         case job(BackgroundJob, isOfStart: Bool)
         /// Work that handles its own errors.
         case task(@Sendable () async -> Void)
+
+        var isSchedule: Bool { if case .job(let job, _) = self { job.gracePeriod != nil } else { false } }
     }
 
     private struct State {
         var names: Set<Resource> = []
+        var schedules: [Resource: (work: BackgroundWork, run: DirectRun)] = [:]
+        var gracePeriod = Duration.zero
         /// The work of the jobs that were added before the start; `nil` after the end.
         var starting: [BackgroundWork]? = []
         var hasBegun = false
@@ -108,13 +155,17 @@ final class ServiceJobs: Sendable {
     var haveTried: Bool { self.state.withLock { $0.starting?.allSatisfy(\.hasTried) ?? true } }
     /// Whether ``run(onRefusal:)`` has returned.
     var hasEnded: Bool { self.state.withLock { $0.hasEnded } }
+    /// The longest grace period of a schedule.
+    var gracePeriod: Duration { self.state.withLock { $0.gracePeriod } }
 
-    func add(_ job: BackgroundJob, named name: Resource) throws(LockError) {
+    func add(_ job: BackgroundJob, named name: Resource, directRun: DirectRun? = nil) throws(LockError) {
         try self.state.withLock { state throws(LockError) in
             guard state.starting != nil else { throw Self.stopped }
             guard state.names.insert(name).inserted else {
                 throw LockError(.invalidArgument, "the service already has a schedule or an election named \(name)")
             }
+            if let directRun { state.schedules[name] = (job.work, directRun) }
+            state.gracePeriod = max(state.gracePeriod, job.gracePeriod ?? .zero)
             if state.hasBegun { job.work.skipStart() } else { state.starting?.append(job.work) }
             self.added.continuation.yield(.job(job, isOfStart: !state.hasBegun))
         }
@@ -124,14 +175,26 @@ final class ServiceJobs: Sendable {
         if case .terminated = self.added.continuation.yield(.task(task)) { throw Self.stopped }
     }
 
+    func directRun(of name: Resource) throws(LockError) -> DirectRun {
+        try self.state.withLock { state throws(LockError) in
+            guard state.starting != nil else { throw Self.stopped }
+            if let run = state.schedules[name]?.run { return run }
+            throw LockError(.invalidArgument, "the service has no schedule named \(name)")
+        }
+    }
+
     private static var stopped: LockError { LockError(.notRunning, "the HoldfastService was shut down") }
 
     /// Notes the start of the service, after which no refusal of a new job ends it.
     func begin() { self.state.withLock { $0.hasBegun = true } }
 
-    /// Cancels all jobs, and refuses new ones.
+    /// Stops all jobs, and refuses new ones.
     func stop() {
-        self.state.withLock { $0.starting = nil }
+        let schedules = self.state.withLock { state in
+            state.starting = nil
+            return exchange(&state.schedules, with: [:])
+        }
+        for name in schedules.keys.sorted() { schedules[name]?.work.stop(withService: true) }
         self.added.continuation.finish()
     }
 
@@ -139,22 +202,34 @@ final class ServiceJobs: Sendable {
     ///
     /// - Parameter onRefusal: Gets the error of a job that was added before the start, and that the store refuses.
     func run(onRefusal: @escaping @Sendable (any Error) -> Void) async {
-        await withDiscardingTaskGroup { group in
+        await withTaskGroup(of: Bool.self) { group in
+            // Each task returns whether it is a schedule, which ends by itself.
+            var schedules = 0
             for await item in self.added.stream where self.state.withLock({ $0.starting != nil }) {
+                if item.isSchedule { schedules += 1 }
                 group.addTask {
-                    switch item {
-                    case .task(let work): await work()
-                    case .job(let job, let isOfStart):
-                        do { try await job.run() } catch {
-                            guard !Task.isCancelled else { return }
-                            job.reportEnd(error)
-                            if isOfStart, !job.work.hasStarted { onRefusal(error) }
-                        }
-                    }
+                    await Self.run(item, onRefusal: onRefusal)
+                    return item.isSchedule
                 }
+            }
+            // A run in its grace period still needs the feeds of its caches.
+            while schedules > 0, self.gracePeriod > .zero, let isSchedule = await group.next() {
+                if isSchedule { schedules -= 1 }
             }
             group.cancelAll()
         }
         self.state.withLock { $0.hasEnded = true }
+    }
+
+    private static func run(_ item: Item, onRefusal: (any Error) -> Void) async {
+        switch item {
+        case .task(let work): await work()
+        case .job(let job, let isOfStart):
+            do { try await job.run() } catch {
+                guard !Task.isCancelled else { return }
+                job.reportEnd(error)
+                if isOfStart, !job.work.hasStarted { onRefusal(error) }
+            }
+        }
     }
 }

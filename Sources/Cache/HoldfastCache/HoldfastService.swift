@@ -106,9 +106,10 @@ public final class HoldfastService: Sendable {
 
     /// Stops the service, and waits until it has stopped, even if the current task is cancelled.
     ///
-    /// First schedules and elections are cancelled, and have ``CacheServiceConfiguration/drainTimeout`` to end. Then
-    /// loads, writes, removals and messages of the caches have that time. Then the locks stop, which cancels work that still holds one. What is cancelled has one more second to end and to
-    /// release its locks. Call the function any number of times.
+    /// First a run in progress has its grace period. Then schedules and elections are cancelled, and have
+    /// ``CacheServiceConfiguration/drainTimeout`` to end and to record that. Then loads, writes, removals and messages of
+    /// the caches have that time. Then the locks stop, which cancels work that still holds one. What is cancelled has one
+    /// more second to end and to release its locks. Call the function any number of times.
     public func shutDown() async {
         // A service that never ran stops its parts too, so that their callers do not wait for a start.
         self.launch()
@@ -184,7 +185,9 @@ public final class HoldfastService: Sendable {
             }
             _ = await self.stopRequest.wait()
             self.jobs.stop()
-            await self.waitBriefly(for: self.caches.configuration.drainTimeout) { self.jobs.hasEnded }
+            await self.waitBriefly(for: self.jobs.gracePeriod + self.caches.configuration.drainTimeout) {
+                self.jobs.hasEnded
+            }
             await self.drainCaches(until: cachesStopped)
             let checks = [self.locks, self.loadLocks].map { $0.releaseCheck() }
             self.locks.stop()
@@ -248,7 +251,7 @@ public final class HoldfastService: Sendable {
 }
 
 #if ServiceLifecycle
-/// List the service before those that use it, so that they stop first.
+/// List the service after what its jobs use and before what uses it, because a group stops them in reverse order.
 extension HoldfastService: Service {}
 #endif
 

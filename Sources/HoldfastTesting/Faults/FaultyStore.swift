@@ -226,8 +226,8 @@ public final class FaultyStore: LockStore {
 }
 
 extension FaultyStore: JobStore {
-    package func job(named name: Resource) async throws -> StoredJob? {
-        try await self.call { try await $0.keepingJobs().job(named: name) }
+    package func jobs(named names: [Resource]) async throws -> [Resource: StoredJob] {
+        try await self.call { try await $0.keepingJobs().jobs(named: names) }
     }
 
     package func write(_ job: StoredJob, under grant: GrantKey, keptFor retention: Duration) async throws -> Bool {

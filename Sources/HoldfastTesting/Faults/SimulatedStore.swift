@@ -180,8 +180,8 @@ public final class SimulatedStore: LockStore {
 }
 
 extension SimulatedStore: JobStore {
-    package func job(named name: Resource) async throws -> StoredJob? {
-        try await self.call { table, now, _ in table.jobs.job(named: name, at: now) }
+    package func jobs(named names: [Resource]) async throws -> [Resource: StoredJob] {
+        try await self.call { table, now, _ in table.jobs.jobs(named: names, at: now) }
     }
 
     package func write(_ job: StoredJob, under grant: GrantKey, keptFor retention: Duration) async throws -> Bool {

@@ -31,6 +31,8 @@ package struct ProcessEvent: Sendable, Hashable, Codable {
         case missed(job: String)
         /// The process has reported that a run is not restarted any more.
         case givenUp(job: String)
+        /// A schedule has been paused from that time until now, apart from one run on request.
+        case heldBack(schedule: String, since: ContinuousClock.Instant, except: String)
 
         /// A fault began; for the reader.
         case fault(String)

@@ -12,6 +12,7 @@ package import HoldfastCore
 /// - ONCE: A completed job does not start again, unless the store was allowed to lose its record. A job that is due,
 ///   or is reported as completed, has run.
 /// - JOB: Each time of a schedule has a finished run or a reported reason. A run that began is restarted.
+/// - PAUSE: A paused schedule begins only the run that was requested.
 /// - ERROR: No process has failed.
 package struct ProcessHistoryChecker: Sendable {
     /// A violation of a rule.
@@ -150,6 +151,12 @@ package struct ProcessHistoryChecker: Sendable {
                 return Violation(rule: "JOB", message: "\(job) was begun and not restarted", events: [start])
             case .skipped(let job) where finishes[job] ?? .max > index:
                 return Violation(rule: "ONCE", message: "\(job) counts as completed and has not run", events: [index])
+            case .heldBack(let schedule, let since, let requested):
+                let others = starts.filter { $0.key.hasPrefix(schedule + "/") && $0.key != requested }.values.joined()
+                guard let start = others.first(where: { (since...event.time).contains(events[$0].time) }),
+                    !losses.contains(where: { $0.losesData(from: since - Self.restartTime, to: event.time) })
+                else { return nil }
+                return Violation(rule: "PAUSE", message: "\(schedule) runs during its pause", events: [start, index])
             case .completed(let job, let end):
                 guard let again = starts[job]?.first(where: { events[$0].time > end }) else { return nil }
                 let isAllowed = losses.contains { $0.losesData(from: end, to: events[again].time) }

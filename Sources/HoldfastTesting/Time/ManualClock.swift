@@ -36,6 +36,10 @@ public final class ManualClock: LeaseClock, TestClock {
     private static let usualDate = Date(timeIntervalSince1970: 1_893_457_800)
 
     private let startDate: Date
+    /// How often routine work is done at most in one call of ``elapse(_:)``.
+    private static let routinesPerElapse = 1000
+    /// The time that ``elapse(_:)`` is letting pass.
+    private let elapsing = Mutex<(duration: Duration, end: Instant)?>(nil)
     private let tasks = CountingExecutor()
     /// The executor of the simulation that advances this clock, if there is one.
     let simulation = Mutex<(any TaskExecutor)?>(nil)
@@ -62,6 +66,9 @@ public final class ManualClock: LeaseClock, TestClock {
     package var sinceEpoch: Duration { .seconds(self.startDate.timeIntervalSince1970) + self.elapsed }
     package var executor: any TaskExecutor { self.simulation.withLock { $0 } ?? self.tasks }
     package var advancesByItself: Bool { self.simulation.withLock { $0 != nil } }
+    package var routineResumesAt: Instant? {
+        self.elapsing.withLock { $0 }.map { min($0.end, self.now.advanced(by: $0.duration / Self.routinesPerElapse)) }
+    }
 
     /// The current time of the clock.
     public var now: Instant { self.state.withLock { $0.now } }
@@ -114,6 +121,7 @@ public final class ManualClock: LeaseClock, TestClock {
     ///
     /// Unlike ``advance(by:)``, the clock waits at each deadline until the tasks of the service are waiting again. So
     /// leases are renewed, and scheduled jobs run. It does not wait for a job's own calls to the outside.
+    /// Sweeps and other routine work are done at most a thousand times in one call.
     ///
     /// - Parameter duration: The duration; not negative.
     public func elapse(_ duration: Duration) async {
@@ -122,6 +130,8 @@ public final class ManualClock: LeaseClock, TestClock {
             try? await self.sleep(until: end)
             return
         }
+        self.elapsing.withLock { $0 = (duration, end) }
+        defer { self.elapsing.withLock { $0 = nil } }
         await self.tasks.wheneverIdle {
             guard let timer = self.state.withLock({ $0.next(until: end) }) else { return false }
             Self.perform([timer])

@@ -4,8 +4,8 @@ package import HoldfastCore
 import Synchronization
 
 extension MemoryStore: JobStore {
-    package func job(named name: Resource) async -> StoredJob? {
-        self.table.withLock { $0.jobs.job(named: name, at: self.now()) }
+    package func jobs(named names: [Resource]) async -> [Resource: StoredJob] {
+        self.table.withLock { $0.jobs.jobs(named: names, at: self.now()) }
     }
 
     package func write(_ job: StoredJob, under grant: GrantKey, keptFor retention: Duration) async -> Bool {

@@ -184,7 +184,7 @@ public final class MemoryStore: LockStore {
     /// - Throws: Nothing at present.
     public func run() async throws {
         while !Task.isCancelled {
-            try? await self.clock.sleep(for: Self.sweepInterval)
+            try? await self.clock.sleep(until: self.clock.nextRoutine(after: Self.sweepInterval), tolerance: nil)
             self.apply { table, now, signals in table.expire(at: now, signals: &signals) }
         }
     }

@@ -19,28 +19,37 @@ extension PostgresLockStore: JobStore {
         }
     }
 
-    package func job(named name: Resource) async throws -> StoredJob? {
-        try await self.readJobs("read\t\(name.name)")[name]
+    package func timeOfDay() async throws -> Duration? {
+        do {
+            let rows = try await self.pool.query("SELECT (date_part('epoch', clock_timestamp()) * 1000)::bigint")
+            return rows.first.flatMap { Int64($0) }.map { .milliseconds($0) }
+        } catch {
+            throw self.error(for: error)
+        }
     }
 
-    package func jobs() async throws -> [Resource: StoredJob] { try await self.readJobs("list") }
+    package func jobs(named names: [Resource]) async throws -> [Resource: StoredJob] {
+        try await self.readJobs(names.map { "read\t\($0.name)" })
+    }
+
+    package func jobs() async throws -> [Resource: StoredJob] { try await self.readJobs(["list"]) }
 
     package func write(_ job: StoredJob, under grant: GrantKey, keptFor retention: Duration) async throws -> Bool {
         let fields = ["write", grant.resource.name, grant.id.secret, String(retention.nanoseconds / 1000), job.text]
-        return try await self.sendJobCommand(fields.joined(separator: "\t")) == "held"
+        return try await self.sendJobCommands([fields.joined(separator: "\t")])[0] == "held"
     }
 
-    private func readJobs(_ command: String) async throws -> [Resource: StoredJob] {
+    private func readJobs(_ commands: [String]) async throws -> [Resource: StoredJob] {
         var jobs: [Resource: StoredJob] = [:]
-        for line in try await self.sendJobCommand(command).parts(between: "\n") {
+        for line in try await self.sendJobCommands(commands).flatMap({ $0.parts(between: "\n") }) {
             let parts = line.parts(between: "\t", most: 2)
             if parts.count == 2, let name = try? Resource(parts[0]) { jobs[name] = StoredJob(text: parts[1]) }
         }
         return jobs
     }
 
-    private func sendJobCommand(_ command: String) async throws -> String {
-        do { return try await self.jobCommands.send([command])[0] } catch { throw self.jobError(for: error) }
+    private func sendJobCommands(_ commands: [String]) async throws -> [String] {
+        do { return try await self.jobCommands.send(commands) } catch { throw self.jobError(for: error) }
     }
 
     /// A role that can use locks but not the records of schedules goes on without them.

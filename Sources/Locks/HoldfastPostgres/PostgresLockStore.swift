@@ -15,13 +15,15 @@ import Synchronization
 /// - A command takes one round trip, and commands of many tasks share a transaction.
 /// - A grant is on the disk before its reply. A crash can undo a release for which nobody waited; that lock is then held
 ///   for the rest of its lease, at most a minute.
-/// - A transaction of yours that runs `SELECT holdfast.check(NAME, TOKEN)` fails unless that grant holds the lock.
-///   Otherwise the lock passes to nobody else before the transaction has ended.
+/// - A transaction of yours that calls `lease.fence`, or runs `SELECT SCHEMA.check(NAME, TOKEN)`, fails unless that
+///   grant holds the lock. Otherwise the lock passes to nobody else before the transaction has ended.
 /// - A failover to an asynchronous standby can lose the most recent grants. Fencing tokens still grow, because they
 ///   follow the clock.
 ///
 /// ### The fence
 ///
+/// - `lease.fence` sends a `DO` statement, which `pg_stat_statements` lists anew for each grant unless its
+///   `track_utility` is off.
 /// - A rollback to an earlier savepoint undoes the check. A read-only transaction cannot make it.
 /// - The token of a shared lock or a permit keeps that grant alone: compatible holders can still come.
 /// - At `REPEATABLE READ` and `SERIALIZABLE`, the check sees the lease as it was when the transaction began, and can
@@ -56,7 +58,7 @@ public final class PostgresLockStore: LockStore {
     /// The connections.
     public let pool: PostgresPool
 
-    private let mailbox: Mailbox
+    let mailbox: Mailbox
     private let commands: PostgresBatcher
     /// Renewals and reads do not queue behind other commands.
     private let renewals: PostgresBatcher

@@ -5,8 +5,9 @@ import HoldfastSQLiteClient
 import HoldfastSystem
 
 extension SQLiteLockStore: JobStore {
-    package func job(named name: Resource) async throws -> StoredJob? {
-        try await self.perform { try $0.job(named: name) }
+    package func jobs(named names: [Resource]) async throws -> [Resource: StoredJob] {
+        try await self.perform { transaction in try names.reduce(into: [:]) { $0[$1] = try transaction.job(named: $1) }
+        }
     }
 
     package func write(_ job: StoredJob, under grant: GrantKey, keptFor retention: Duration) async throws -> Bool {

@@ -8,7 +8,7 @@ public enum AccessPermission: String, Sendable, Hashable, CaseIterable {
     case seeValues = "see values"
     /// Take locks, and renew and release the own ones.
     case lock
-    /// Revoke locks of others, remove keys of caches, and invalidate caches.
+    /// Revoke locks of others, run and pause jobs, remove keys of caches, and invalidate caches.
     case operate
     /// List, create and revoke the tokens of clients.
     case administer

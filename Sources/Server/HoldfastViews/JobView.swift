@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Holdfast
-import HoldfastCore
+package import HoldfastCore
 package import HoldfastSupport
 
 #if canImport(FoundationEssentials)
@@ -16,55 +16,91 @@ package enum JobView {
     package static func table(_ jobs: [JobStatus]) -> TextTable {
         var table = TextTable([
             ("JOB", .left), ("LAST RUN", .left), ("OUTCOME", .left), ("DURATION", .right), ("PROCESS", .left),
-            ("LAST SUCCESS", .left), ("NEXT", .left), ("OVERDUE", .left), ("ERROR", .left),
+            ("LAST SUCCESS", .left), ("NEXT", .left), ("OVERDUE", .left), ("SCHEDULE", .left), ("ERROR", .left),
         ])
         for job in jobs {
             let (record, run) = (job.record, job.record.run)
             let cells: [String?] = [
                 job.name.name, Self.text(run?.time), job.state, job.duration.map(DurationText.short),
-                run?.owner?.process.name, Self.text(record.lastSuccess.map { Int64($0) }), Self.text(record.next),
-                job.isOverdue ? DurationText.short(.seconds(job.lateness)) : "no", run?.error ?? "",
+                run?.owner?.process.name, Self.text(record.lastSuccess.map { Int64($0) }),
+                job.pause == nil ? Self.text(job.next) : "paused",
+                job.isOverdue ? DurationText.short(.seconds(job.lateness)) : "no", record.schedule, run?.error ?? "",
             ]
             table.append(cells.map { $0 ?? "-" })
         }
         return table
     }
 
+    /// A line that says who has paused a job and why; `nil` unless it is paused.
+    package static func pauseNote(of job: JobStatus) -> String? {
+        job.pause.map {
+            "'\(job.name.name)' was paused at \(Self.text(Int64($0.since)) ?? "") by \($0.actor): \($0.reason ?? "")"
+        }
+    }
+
     /// The numbers of schedules and the first of them, failed and overdue ones first.
-    package static func summary(of jobs: [JobStatus], limit: Int) -> JSONObject {
+    package static func summary(of jobs: [JobStatus], limit: Int, isOperable: (Resource) -> Bool) -> JSONObject {
         let isUrgent: (JobStatus) -> Bool = { $0.hasFailed || $0.isOverdue || $0.isRunningAfterFailure }
+        let shown = (jobs.filter(isUrgent) + jobs.filter { !isUrgent($0) }).prefix(limit)
         return [
             "count": .integer(Int64(jobs.count)), "failed": .integer(Int64(jobs.count(where: \.hasFailed))),
             "overdue": .integer(Int64(jobs.count(where: \.isOverdue))),
-            "rows": .array((jobs.filter(isUrgent) + jobs.filter { !isUrgent($0) }).prefix(limit).map(Self.json)),
+            "paused": .integer(Int64(jobs.count { $0.pause != nil })),
+            "rows": .array(shown.map { .object(Self.members(of: $0) + ["operable": .bool(isOperable($0.name))]) }),
         ]
     }
 
     /// A schedule as JSON.
-    package static func json(_ job: JobStatus) -> JSONValue {
+    package static func json(_ job: JobStatus) -> JSONValue { .object(Self.members(of: job)) }
+
+    /// A run on request as JSON.
+    package static func json(_ request: JobRecord.Request, of name: Resource) -> JSONValue {
+        .object([
+            "name": .string(name.name), "time": .optional(Self.text(request.time)),
+            "outcome": .string(request.outcome?.rawValue ?? "running"), "error": .optional(request.error),
+        ])
+    }
+
+    /// The result of a pause or a resume as JSON.
+    package static func json(isPaused: Bool, hasChanged: Bool, of name: Resource) -> JSONValue {
+        .object(["name": .string(name.name), "paused": .bool(isPaused), "changed": .bool(hasChanged)])
+    }
+
+    private static func members(of job: JobStatus) -> JSONObject {
         let record = job.record
         let run = record.run.map { run in
             JSONValue.object([
                 "time": .optional(Self.text(run.time)),
                 "outcome": .optional(job.state),
-                "attempts": .integer(Int64(run.crashes + 1)),
+                "attempts": .integer(Int64(run.earlierAttempts + 1)),
                 "started": .optional(Self.text(run.started.map { Int64($0) })),
                 "duration_s": StatusView.seconds(job.duration),
                 "process": .optional(run.owner?.process.name),
                 "fencing_token": .optional(run.token?.description),
                 "error": .optional(run.error),
+                "retry_at": .optional(Self.text(run.retryAt.map { Int64($0) })),
             ])
         }
-        return .object([
+        let pause = job.pause.map {
+            JSONValue.object([
+                "since": .optional(Self.text(Int64($0.since))), "by": .string($0.actor), "reason": .optional($0.reason),
+            ])
+        }
+        return [
             "name": .string(job.name.name),
             "last_run": run ?? .null,
             "last_success": .optional(Self.text(record.lastSuccess.map { Int64($0) })),
-            "next": .optional(Self.text(record.next)),
+            "next": .optional(Self.text(job.next)),
             "overdue": .bool(job.isOverdue),
-        ])
+            "schedule": .optional(record.schedule),
+            "at_most_s": StatusView.seconds(record.atMost.map { .seconds($0) }),
+            "failed_time": .optional(Self.text(record.failedTime)),
+            "paused": pause ?? .null,
+        ]
     }
 
-    private static func text(_ seconds: Int64?) -> String? {
+    /// A time in UTC.
+    package static func text(_ seconds: Int64?) -> String? {
         seconds.map { Date(timeIntervalSince1970: Double($0)).formatted(.iso8601) }
     }
 }

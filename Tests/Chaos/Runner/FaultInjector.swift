@@ -7,6 +7,7 @@ import HoldfastTesting
 struct FaultInjector {
     private enum Fault {
         case kill(count: Int)
+        case killAtCommit(of: String)
         case pause(count: Int)
         case deployment
         case network(Network)
@@ -43,14 +44,16 @@ struct FaultInjector {
             [.kill(count: 1), .kill(count: 2), .pause(count: 1), .pause(count: 2), .deployment]
             + (self.deployment.ports.isEmpty ? [] : Network.allCases.map(Fault.network))
             + self.deployment.faults.map(Fault.servers)
+        let commits = self.deployment is PostgresDeployment && self.workers.slots[0].order.workloads.contains(.commit)
+        let killsAtCommits = commits ? CommitWork.kinds.map(Fault.killAtCommit) : []
         var next: [Fault] = []
         var (masters, settled) = (try await self.deployment.settle(), ContinuousClock.now)
         var migration = self.deployment.migration
         let middle = settled + settled.duration(to: end) / 2
         while .now < end || migration != nil {
             try await Task.sleep(for: self.generator.duration(in: .seconds(1) ... .seconds(2.5)))
-            if next.isEmpty { next = all.shuffled(using: &self.generator) }
-            if .now >= middle, let fault = migration.take() { next.append(.servers(fault)) }
+            if next.isEmpty { next = (all + killsAtCommits).shuffled(using: &self.generator) }
+            if .now >= middle, let fault = migration.take() { next += killsAtCommits + [.servers(fault)] }
             let start = ContinuousClock.now
             let loss = try await self.cause(next.removeLast())
             let present = try await self.deployment.settle()
@@ -79,6 +82,13 @@ struct FaultInjector {
             for number in victims.prefix(count) { try self.workers.start(number) }
             try await Task.sleep(for: .milliseconds(500))
             for number in victims.prefix(count) { self.record([.killed], of: number, since: start) }
+        case .killAtCommit(let work):
+            guard let number = try await self.workers.catchAtCommit(of: work) else { break }
+            self.journal.record(.fault("worker \(number) is killed at the commit of a \(work)"))
+            self.workers.kill(number)
+            try self.workers.start(number)
+            try await Task.sleep(for: .milliseconds(500))
+            self.record([.killed], of: number, since: start)
         case .deployment:
             self.journal.record(.fault("workers \(victims) are replaced in turn"))
             for number in victims {

@@ -35,6 +35,18 @@ final class FencedTransactions: Sendable {
         }
     }
 
+    /// Runs work in a transaction, which the work commits.
+    func transaction(_ work: @Sendable (LibpqSession) async throws -> Void) async throws {
+        guard let session = await self.session(at: try PostgresURL(self.worker.order.url ?? "")) else {
+            throw Failure("no connection")
+        }
+        await self.use(session) {
+            try await self.begin(on: session)
+            try await work(session)
+        }
+        if session.isClosed { throw Failure("the transaction may have failed") }
+    }
+
     private func session(at url: PostgresURL) async -> LibpqSession? {
         if let known = self.idle.withLock({ $0.popLast() }) { return known }
         return try? await LibpqSession(url)
@@ -50,12 +62,16 @@ final class FencedTransactions: Sendable {
         if !session.isClosed { self.idle.withLock { $0.append(session) } }
     }
 
-    private func transact(_ check: String, on session: LibpqSession, keeping event: ProcessEvent.Kind) async throws {
+    private func begin(on session: LibpqSession) async throws {
         // The server ends a transaction whose client a fault has paused or cut off.
         _ = try await session.send(
             "BEGIN ISOLATION LEVEL \(Self.levels[self.worker.random(3)]); "
                 + "SET LOCAL idle_in_transaction_session_timeout = '3s'; SELECT 1"
         )
+    }
+
+    private func transact(_ check: String, on session: LibpqSession, keeping event: ProcessEvent.Kind) async throws {
+        try await self.begin(on: session)
         try await Task.sleep(for: self.worker.milliseconds(0...40))
         do { _ = try await session.send(check) } catch {
             guard ["HF001", "40001"].contains(error.state) else { throw error }

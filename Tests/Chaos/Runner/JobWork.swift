@@ -9,8 +9,6 @@ import HoldfastTesting
 struct JobWork: Sendable {
     /// The seconds between two times of the schedule.
     static let interval = 2
-    /// How long the store keeps the record of a time of the schedule, which is longer than that of a message.
-    static let longestRetention = Duration.seconds(960)
     /// Longer than most faults, so that a job keeps its lock while the store does not answer.
     static let lease = Duration.seconds(4)
 
@@ -18,7 +16,7 @@ struct JobWork: Sendable {
     let locks: LockService
     let name: Resource
 
-    /// The name of the run of a schedule at a time, which is also that of its record.
+    /// The name of the run of a schedule at a time.
     static func job(of schedule: Resource, at time: Date) -> String { "\(schedule.name)/\(time.formatted(.iso8601))" }
 
     /// Handles the newest message or one of the last five seconds, and returns whether that has succeeded.
@@ -43,7 +41,7 @@ struct JobWork: Sendable {
     }
 
     /// Runs the schedule until the task is cancelled; no fault may end it.
-    func runSchedule() async {
+    func runSchedule(every interval: Int = Self.interval) async {
         typealias Run = (job: String, end: ContinuousClock.Instant, lease: Lease)
         let (runs, finished) = AsyncStream<Run>.makeStream()
         await withDiscardingTaskGroup { group in
@@ -56,7 +54,7 @@ struct JobWork: Sendable {
             do {
                 try await self.locks.runScheduled(
                     self.name,
-                    every: .interval(.seconds(Self.interval)),
+                    every: .interval(.seconds(interval)),
                     lease: Self.lease
                 ) {
                     let job = Self.job(of: self.name, at: $0.time)
@@ -66,6 +64,25 @@ struct JobWork: Sendable {
             } catch {
                 if !Task.isCancelled { self.worker.journal.record(.failed("the schedule has ended: \(error)")) }
             }
+        }
+    }
+
+    /// Lets the schedule run, pauses it, and asks for a run; returns whether all of that has succeeded.
+    func operate() async -> Bool {
+        let control = JobControl(of: self.name, on: self.locks)
+        do {
+            try await control.setPaused(false, by: self.worker.order.name, reason: nil)
+            try await Task.sleep(for: self.worker.milliseconds(100...3000))
+            try await control.setPaused(true, by: self.worker.order.name, reason: "chaos")
+            let request = try await control.run(isRetry: false)
+            let since = ContinuousClock.now
+            let job = Self.job(of: self.name, at: Date(timeIntervalSince1970: Double(request.time ?? 0)))
+            try await Task.sleep(for: .milliseconds(2500))
+            self.worker.journal.record(.heldBack(schedule: self.name.name, since: since, except: job))
+            return true
+        } catch {
+            if !(error is JobControl.Refusal) { self.worker.examine(error, of: self.name) }
+            return false
         }
     }
 

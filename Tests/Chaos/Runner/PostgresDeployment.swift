@@ -28,6 +28,7 @@ final class PostgresDeployment: Deployment {
         let deployment = try await PostgresDeployment(isPooled: isPooled, settings: ["synchronous_commit=off"])
         try await deployment.primary.installVersion1(withJobs: true)
         try await deployment.primary.execute("REVOKE CREATE ON SCHEMA holdfast FROM app")
+        try await deployment.primary.execute(CommitWork.tables, as: PostgresServer.role)
         return deployment
     }
 
@@ -116,7 +117,7 @@ final class PostgresDeployment: Deployment {
         return [self.primary.port]
     }
 
-    /// Finds sums that differ from the requests, and rows that stay for more than ten minutes, besides records of jobs.
+    /// Finds wrong results and sums, and rows that stay for more than ten minutes, besides records of jobs.
     func leftovers(of order: Order) async throws -> [String] {
         let wrong = try await self.primary.execute(
             """
@@ -127,7 +128,8 @@ final class PostgresDeployment: Deployment {
         let lasting = try await self.primary.execute(
             "SELECT name FROM holdfast.lock_resources WHERE sweep_at > now() + '10 minutes'"
         )
-        return wrong.map { "the sums of \($0) are wrong" }
+        let results = order.workloads.contains(.commit) ? try await self.primary.execute(CommitWork.wrongResults) : []
+        return results + wrong.map { "the sums of \($0) are wrong" }
             + lasting.filter { !order.isRecord($0) }.map { "the row \($0) stays" }
     }
 }

@@ -27,8 +27,7 @@ protocol RedisServers: Deployment {
 extension RedisServers {
     var logs: [String] { self.servers.map { "\($0.directory)/redis.log" } }
 
-    /// Finds keys that stay for more than ten minutes, besides cache entries, the highest token, and records of jobs
-    /// for their time.
+    /// Finds keys that stay for more than ten minutes, besides cache entries, the highest token, and records of schedules.
     func leftovers(of order: Order) throws -> [String] {
         try self.servers.filter(\.isMaster).flatMap { server in
             try server.execute("KEYS", "*").split(separator: "\n").map(String.init).compactMap { key -> String? in
@@ -36,9 +35,8 @@ extension RedisServers {
                     return nil
                 }
                 let seconds = Int(try server.execute("TTL", key)) ?? -1
-                let limit = Duration.seconds(600) + (order.isRecord(key) ? JobWork.longestRetention : .zero)
                 if seconds == -1 { return "the key \(key) never expires" }
-                return .seconds(seconds) > limit ? "the key \(key) stays for \(seconds) s" : nil
+                return seconds > 600 ? "the key \(key) stays for \(seconds) s" : nil
             }
         }
     }

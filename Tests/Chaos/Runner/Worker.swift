@@ -20,6 +20,10 @@ enum Workload: String, Sendable, Codable, CaseIterable {
     case names
     /// Holds that several transactions of PostgreSQL check.
     case fence
+    /// A schedule that differs between the workers, with pauses and runs on request.
+    case control
+    /// A schedule and `once` whose transactions of PostgreSQL have their records.
+    case commit
 
     /// The tasks in each worker; several also wait for each other within the process.
     var tasks: Int {
@@ -36,7 +40,7 @@ enum Workload: String, Sendable, Codable, CaseIterable {
         case .semaphore: store.modes.contains(.permit)
         case .readWrite: store.modes.contains(.shared)
         case .once: store.sessionLease == nil
-        case .fence: store.name == "postgres"
+        case .fence, .commit: store.name == "postgres"
         default: true
         }
     }
@@ -65,10 +69,13 @@ struct Order: Sendable, Codable {
     /// The file with which the driver tells this worker to end its schedule, and which the worker then removes.
     var drainFile: String { "\(self.shared.directory)/drain-\(self.name)" }
 
+    /// The file with which the driver asks any worker to wait at a commit of some work; that worker renames it.
+    func commitFile(of work: String) -> String { "\(self.shared.directory)/commit-\(work)" }
+
     func resource(_ workload: Workload) -> Resource { Resource(escaping: self.prefix + workload.rawValue) }
 
     /// Returns whether a lock or a key belongs to the record of a completed job.
-    func isRecord(_ name: String) -> Bool { name.contains("/done") || name.contains("\(self.resource(.schedule))/") }
+    func isRecord(_ name: String) -> Bool { name.contains("/done") }
 }
 
 /// A process that uses the store in all ways at once, and records what it observes.
@@ -137,6 +144,18 @@ final class Worker: Sendable {
         case .schedule:
             await self.untilStop(or: self.order.drainFile) { await jobs.runSchedule() }
             unlink(self.order.drainFile)
+        case .control:
+            await withDiscardingTaskGroup { group in
+                group.addTask { await jobs.runSchedule(every: 1 + self.random(3)) }
+                if self.order.shared.process == 0 { await self.repeating(jobs.operate) } else { await self.awaitStop() }
+                group.cancelAll()
+            }
+        case .commit:
+            // The user's own database gets no tables.
+            guard self.order.url != nil else { return }
+            let commits = CommitWork(worker: self, locks: locks, name: name, transactions: FencedTransactions(of: self))
+            async let _: Void = commits.runSchedule()
+            await self.repeating(commits.consume)
         case .cache: await self.untilStop { await self.useCache(locks) }
         }
     }

@@ -75,6 +75,16 @@ final class WorkerPool {
         try await wait(atMost: .seconds(10)) { access(order.drainFile, F_OK) != 0 }
     }
 
+    /// Returns a worker that waits just before or after the commit of some work; `nil` if none gets there in time.
+    func catchAtCommit(of work: String) async throws -> Int? {
+        func caught() -> Int? { self.slots.firstIndex { access($0.order.commitFile(of: $0.order.name), F_OK) == 0 } }
+        let file = self.slots[0].order.commitFile(of: work)
+        try Data().write(to: URL(filePath: file))
+        try await wait(atMost: .seconds(2)) { caught() != nil }
+        unlink(file)
+        return caught()
+    }
+
     /// Tells the workers to end, and waits for that.
     func stop() async throws {
         try Data().write(to: URL(filePath: self.slots[0].order.stopFile))

@@ -65,8 +65,9 @@ struct ZooKeeperDeployment: Deployment {
 
     func leftovers(of order: Order) throws -> [String] {
         guard let leader = self.ensemble.leader else { return ["the ensemble has no leader"] }
-        // The record of the schedule stays, below two nodes.
-        let count = try leader.nodeCount - self.nodesAtStart - (order.workloads.contains(.schedule) ? 3 : 0)
+        // The records of schedules and of a pause stay, below two nodes.
+        let records = (order.workloads.contains(.schedule) ? 1 : 0) + (order.workloads.contains(.control) ? 2 : 0)
+        let count = try leader.nodeCount - self.nodesAtStart - (records > 0 ? records + 2 : 0)
         let ephemeral = try leader.command("dump").split(separator: "\n").filter { $0.hasPrefix("\t/") }
         return ephemeral.map { "the node \($0.dropFirst()) stays" } + (count > 0 ? ["\(count) nodes stay"] : [])
     }

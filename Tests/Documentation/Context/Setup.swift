@@ -3,3 +3,4 @@
 import ServiceLifecycle
 
 let server: any Service = placeholder()
+let database: any Service = placeholder()

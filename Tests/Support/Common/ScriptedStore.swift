@@ -27,6 +27,8 @@ package final class ScriptedStore: ConnectingStore, JobStore {
         package var beforeJobWrite: (@Sendable () throws -> Void)?
         /// Whether the store keeps records of schedules.
         package var keepsJobs = true
+        /// The clock of the store.
+        package var timeOfDay: (@Sendable () -> Duration)?
         /// The error of all reads.
         package var refusal: LockError?
         package var losesSignals = false
@@ -155,9 +157,11 @@ package final class ScriptedStore: ConnectingStore, JobStore {
         try self.checkReached()
     }
 
-    package func job(named name: Resource) async throws -> StoredJob? {
+    package func timeOfDay() async throws -> Duration? { self.script.withLock { $0.timeOfDay }?() }
+
+    package func jobs(named names: [Resource]) async throws -> [Resource: StoredJob] {
         try self.reachJobs()
-        return await self.base.job(named: name)
+        return await self.base.jobs(named: names)
     }
 
     package func write(_ job: StoredJob, under grant: GrantKey, keptFor retention: Duration) async throws -> Bool {

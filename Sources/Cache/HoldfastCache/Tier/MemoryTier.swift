@@ -191,7 +191,9 @@ package final class MemoryTier: CacheTier {
 
     /// Removes what has expired, until the task is cancelled.
     package func run() async {
-        while (try? await self.clock.sleep(for: Self.sweepInterval)) != nil {
+        while (try? await self.clock.sleep(until: self.clock.nextRoutine(after: Self.sweepInterval), tolerance: nil))
+            != nil
+        {
             let now = self.clock.now
             self.state.withLock { $0.sweep(at: now) }
         }

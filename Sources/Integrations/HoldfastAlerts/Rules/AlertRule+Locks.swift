@@ -186,7 +186,7 @@ extension AlertRule {
         per: ["schedule"]
     ).says(
         "A run of the scheduled job {schedule} failed or reached its time limit.",
-        advice: "The run is not repeated. The record of the job has the error.",
+        advice: "Its record has the error. holdfast jobs --retry NAME repeats the run.",
         nextStep: "holdfast jobs"
     )
 
@@ -204,11 +204,14 @@ extension AlertRule {
         )
         // The first condition holds even if no process is left. A restart moves the due time on, so the second one
         // remembers the times that were seen to be due, and compares them with the last success.
+        // Only the record tells of a run within its own limit, and of a pause after a failure.
         rule.query = """
             max by (job, schedule) (max_over_time(\(due)[2d])) < time() - 3600
+              unless on (schedule) holdfast_job_late_seconds == 0
             or max by (job, schedule) (max_over_time((\(due) < time())[2d:1m] offset 1h))
               > max by (job, schedule) (
                 max_over_time(\(success)[3d]) or 0 * \(due))
+              unless on (schedule) holdfast_job_late_seconds == 0
             """
         return rule.says(
             "The scheduled job {schedule} has not succeeded within an hour of its time.",

@@ -20,8 +20,13 @@ package final class BackgroundWork: Sendable {
         var hasStarted: Bool
         /// The code of the error that is being waited out.
         var failure: LockError.Code?
+        var isStopping = false
+        /// Whether a shutdown is in progress whose deadline is the end of the lock service.
+        var stopsWithService = false
     }
 
+    /// Woken by ``stop(withService:)``.
+    let stopRequest = Wakeup()
     private let kind: String
     private let resource: Resource
     private let engine: Engine
@@ -54,6 +59,20 @@ package final class BackgroundWork: Sendable {
     package var hasStarted: Bool { self.state.withLock { $0.hasStarted } }
     /// Whether the first call of the store has ended.
     package var hasTried: Bool { self.state.withLock { $0.hasStarted || $0.failure != nil } }
+
+    /// Whether the work was asked to stop.
+    var isStopping: Bool { self.state.withLock { $0.isStopping } }
+
+    /// Asks work with a grace period to begin nothing new, and to end.
+    ///
+    /// - Parameter withService: Whether the lock service will stop at a deadline, which is then also that of all writes.
+    package func stop(withService: Bool) {
+        self.state.withLock { state in
+            state.isStopping = true
+            state.stopsWithService = withService
+        }
+        self.stopRequest.wake(.stopped)
+    }
 
     /// Makes the work wait out a lasting refusal from the beginning.
     package func skipStart() { self.state.withLock { $0.hasStarted = true } }
@@ -101,14 +120,15 @@ package final class BackgroundWork: Sendable {
 
     /// Repeats the write of a result, even if the service has stopped.
     ///
-    /// When the task is cancelled or the write is no longer wanted, it is repeated for the outage timeout.
+    /// When the task is cancelled or the write is no longer wanted, it is repeated for the outage timeout, or until the
+    /// deadline of a shutdown.
     func insisting<Result>(while isWanted: () -> Bool = { true }, _ write: () async throws -> Result) async throws
         -> Result
     {
         var deadline: Engine.Instant?
         while true {
             do { return try await self.attempt(write) } catch  where self.waitsOut(error) {
-                if deadline == nil, Task.isCancelled || !isWanted() {
+                if deadline == nil, Task.isCancelled || !isWanted(), !self.state.withLock({ $0.stopsWithService }) {
                     deadline = self.engine.now.advanced(by: self.engine.configuration.outageTimeout)
                 }
                 guard deadline.map({ self.engine.now < $0 }) ?? true,
@@ -149,6 +169,8 @@ package final class BackgroundWork: Sendable {
 package struct BackgroundJob: Sendable {
     /// Its errors of the store.
     package let work: BackgroundWork
+    /// How long it goes on after ``BackgroundWork/stop(withService:)``; `nil` if only cancellation ends it.
+    package var gracePeriod: Duration?
     /// Runs it until the task is cancelled.
     package let run: @Sendable () async throws -> Void
 

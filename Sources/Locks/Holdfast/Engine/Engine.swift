@@ -89,6 +89,8 @@ final class Engine: Sendable {
         /// The ids of grants that are being resumed.
         var resuming: Set<RequestID> = []
         var cleanUps: [RequestID: CleanUp] = [:]
+        /// What the work under each lock of a run or of `once` can record in its own transaction.
+        var commits: [RequestID: PendingCommit] = [:]
         /// The background releases in flight by their handles, with the events of those who wait for them.
         var releases: [Resource: [ObjectIdentifier: [Wakeup]]] = [:]
         /// Store calls that the service makes on behalf of callers with a wait limit.
@@ -105,6 +107,12 @@ final class Engine: Sendable {
     let records: (any RecordStore)?
     /// The store, if it keeps records of schedules.
     let jobs: (any JobStore)?
+    let jobClock = JobClock()
+    let jobRequests = RequestWatch()
+    /// Keeps many schedules with the same time from overrunning the store.
+    let jobLooks = TaskLimiter(capacity: 8)
+    /// The store, if transactions of users can check its locks.
+    let transactions: (any TransactionalStore)?
     /// The log of the observer, if it has one.
     let logSink: (any LogSink)?
     /// The store, if it has warnings for the log.
@@ -148,6 +156,7 @@ final class Engine: Sendable {
         self.store = (observer?.callObserver).map { MeasuredStore(store, observer: $0) } ?? store
         self.records = store as? any RecordStore
         self.jobs = store as? any JobStore
+        self.transactions = store as? any TransactionalStore
         self.warnings = store as? any WarningSource
         self.logSink = observer?.logSink
         self.storeIdentity = ObjectIdentifier(store as AnyObject)

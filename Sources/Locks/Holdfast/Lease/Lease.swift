@@ -13,7 +13,7 @@ public import HoldfastCore
 /// expires.
 public final class Lease: Sendable {
     let core: LeaseCore
-    private let engine: Engine
+    let engine: Engine
     /// Whether the end of a scope waits for the release.
     let awaitsRelease: Bool
     /// Whether this handle has released its hold.

@@ -14,9 +14,9 @@ public struct JobEvent: Sendable {
     public enum Outcome: String, Sendable, Hashable, CaseIterable {
         /// The job returned while this process held its lock.
         case succeeded
-        /// The job threw an error, or its process died in three attempts; the run is not repeated.
+        /// The job threw an error, or its process died in three attempts; only ``ScheduleOptions/retries`` repeat it.
         case failed
-        /// The job reached ``ScheduleOptions/atMost``; the run is not repeated.
+        /// The job reached ``ScheduleOptions/atMost``, which counts as a failure.
         case timedOut
         /// The job was cancelled or lost its lock; the next process that gets the lock starts it again.
         case interrupted
@@ -47,7 +47,7 @@ public struct JobEvent: Sendable {
 
     /// The name of the job.
     public let name: Resource
-    /// The run that has ended, or `nil` when the schedule starts.
+    /// The run that has ended, or `nil` when the schedule starts and when only ``due`` has changed, as in a pause.
     public let run: Run?
     /// When this process last saw the job succeed, here or elsewhere; `nil` if it has not since the schedule started.
     public let lastSuccess: Date?

@@ -79,10 +79,10 @@ struct CompletionRecord: Sendable {
         }
     }
 
-    /// - Returns: Whether the record exists.
-    private func send(_ kind: Completion) async throws -> Bool {
+    /// Returns a new request for the lock that is the record.
+    func request(_ kind: Completion) -> LockRequest {
         let engine = self.locks.engine
-        let request = LockRequest(
+        return LockRequest(
             id: engine.identifiers.requestID(),
             resource: self.resource,
             // Shared, so that each process can hold a copy.
@@ -91,6 +91,12 @@ struct CompletionRecord: Sendable {
             lease: self.retention,
             contention: .fail
         )
+    }
+
+    /// - Returns: Whether the record exists.
+    private func send(_ kind: Completion) async throws -> Bool {
+        let engine = self.locks.engine
+        let request = self.request(kind)
         if let records = engine.records {
             try await records.write(record: request)
             return true

@@ -69,14 +69,16 @@ struct CronExpression: Sendable, Hashable {
             if let first, first < day.start - CalendarDay.seconds { break }
             guard self.matches(day) else { continue }
             let offset = zone.offset(at: day.start - CalendarDay.seconds)
-            let isEven = offset == zone.offset(at: day.start + 2 * CalendarDay.seconds)
-            for hour in self.hours {
+            let laterOffset = zone.offset(at: day.start + 2 * CalendarDay.seconds)
+            let isEven = offset == laterOffset
+            // Local times up to this one are too early by either offset.
+            let passed = time + min(offset, laterOffset)
+            for hour in self.hours where day.start + Int64(hour + 1) * 3600 > passed {
                 for minute in self.minutes {
                     let local = day.start + Int64(hour * 3600 + minute * 60)
-                    if isEven {
-                        if local - offset > time { return min(first ?? .max, local - offset) }
-                        continue
-                    }
+                    guard local > passed else { continue }
+                    if isEven { return min(first ?? .max, local - offset) }
+                    if let first, first <= local - max(offset, laterOffset) { return first }
                     let times = zone.times(ofLocal: local)
                     for candidate in self.hours.isAny ? times[...] : times.prefix(1) where candidate > time {
                         first = min(first ?? candidate, candidate)
@@ -89,7 +91,7 @@ struct CronExpression: Sendable, Hashable {
 
     private func matches(_ day: CalendarDay) -> Bool {
         guard self.months.contains(day.month) else { return false }
-        let isDay = self.days.contains(day.day)
+        let isDay = self.days.contains(day.day) || self.days.hasLast && CalendarDay(number: day.number + 1).day == 1
         let isWeekday = self.weekdays.contains(day.weekday)
         return self.days.isAny || self.weekdays.isAny ? isDay && isWeekday : isDay || isWeekday
     }
@@ -99,6 +101,8 @@ struct CronExpression: Sendable, Hashable {
         private var bits: UInt64 = 0
         /// Whether it begins with `*`.
         let isAny: Bool
+        /// Whether it has `L`, the last day of the month.
+        private(set) var hasLast = false
 
         /// Reads a list of numbers, ranges and steps, such as `*/15`, `1-5` or `mon,wed-fri`.
         init(
@@ -111,6 +115,10 @@ struct CronExpression: Sendable, Hashable {
             self.isAny = text.hasPrefix("*") || text == "?"
             let unit = Unit(name: name, range: range, words: words, firstWord: firstWord)
             for part in text.split(separator: ",", omittingEmptySubsequences: false) {
+                if name == "day", part.uppercased() == "L" {
+                    self.hasLast = true
+                    continue
+                }
                 for number in try unit.numbers(part) {
                     // Sunday is 0 and 7.
                     self.bits |= 1 << UInt64(name == "weekday" ? number % 7 : number)

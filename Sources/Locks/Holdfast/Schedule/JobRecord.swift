@@ -2,34 +2,50 @@
 
 package import HoldfastCore
 
-/// What the store knows of a schedule, as a pure value.
+/// What the store knows of a schedule, as a pure value: what is intended, and what has happened.
 ///
-/// Times are seconds since 1970, by the clock of the process that wrote them.
+/// Times are seconds since 1970, by the ``JobClock`` of the process that wrote them.
 package struct JobRecord: Sendable, Hashable {
-    /// The last run that was begun.
+    /// An attempt to run the job for one time.
     package struct Run: Sendable, Hashable {
         /// The time of the schedule.
         package var time: Int64
-        /// How many attempts before this one have ended with their process.
-        package var crashes = 0
-        /// Who began the attempt; `nil` for an earlier version, which leaves only a completion record.
+        /// How many attempts before this one have failed, or ended without a record.
+        package var earlierAttempts = 0
+        /// Who began the attempt.
         package var owner: OwnerID?
         /// The fencing token of the attempt.
         package var token: FencingToken?
         /// When the attempt began.
         package var started: Double?
+        /// When it was last known to go on.
+        var heartbeat: Double?
         /// When it ended.
         package var ended: Double?
-        /// How it ended; `nil` while it goes on, and after its process has died.
+        /// How it ended; `nil` while it goes on, and after its process has died or lost the lock.
+        package var outcome: JobEvent.Outcome?
+        /// The text of its error.
+        package var error: String?
+        /// When the attempt after this failed one is due.
+        package var retryAt: Double?
+    }
+
+    /// The last run that an operator has asked for.
+    package struct Request: Sendable, Hashable {
+        /// The fencing token under which it was written.
+        var id: FencingToken
+        /// Until when a process may take it; `nil` once one has.
+        var openUntil: Double?
+        /// The time to run the job for; `nil` for the moment at which it is taken.
+        package var time: Int64?
+        /// How its last attempt has ended, which is kept here because later runs replace ``JobRecord/run``.
         package var outcome: JobEvent.Outcome?
         /// The text of its error.
         package var error: String?
     }
 
-    /// How long the record outlasts the next time of its schedule.
+    /// How long the record outlasts the next time of its schedule, at least.
     private static let retention: Int64 = 7 * 24 * 60 * 60
-    /// The largest number of Unicode scalars in the text of an error.
-    private static let longestError = 500
 
     /// The last run.
     package var run: Run?
@@ -37,108 +53,108 @@ package struct JobRecord: Sendable, Hashable {
     package var lastSuccess: Double?
     /// The first time of the schedule that has not succeeded since then.
     package var due: Int64?
-    /// The next time of the schedule when the record was written.
+    /// The first time that was neither begun nor given up.
     package var next: Int64?
-
     /// The latest time for which a run was begun.
     var latest: Int64?
     /// The last range of earlier times for which none was, because a clock was ahead or nobody was there.
     var gap: Range<Int64>?
+    /// The schedule of the last process that has looked; see ``Schedule/text``.
+    package var schedule: String?
+    /// Its time limit for a run, in seconds.
+    package var atMost: Double?
+    /// Whether the clock of a process has agreed with that of the store.
+    var trustsStoreClock = false
+    /// The last time that has failed, unless it has succeeded since.
+    package var failedTime: Int64?
+    var request: Request?
 
-    /// Returns whether the schedule has moved on from a time other than that of the last run.
-    func isPast(_ time: Int64) -> Bool {
-        time != self.run?.time && time <= self.latest ?? .min && self.gap?.contains(time) != true
+    /// The run that is in progress, or waits for another attempt.
+    var unfinishedRun: Run? { self.run.flatMap { $0.completion == nil || $0.retryAt != nil ? $0 : nil } }
+
+    /// The first time after all that were begun which is still owed.
+    var owed: Int64? { self.due ?? .min > self.latest ?? .min ? self.due : self.next }
+
+    /// Returns the request that waits for a process.
+    func openRequest(at now: Double) -> Request? { self.request.flatMap { now < $0.openUntil ?? 0 ? $0 : nil } }
+
+    /// Returns whether the schedule has moved on from a time.
+    func isPast(_ time: Int64) -> Bool { time <= self.latest ?? .min && self.gap?.contains(time) != true }
+
+    /// Returns the first time of a schedule after another one that is not past.
+    func firstTime(of schedule: Schedule, after start: Int64) -> Int64? {
+        guard let time = schedule.next(after: start) else { return nil }
+        return self.isPast(time) ? self.latest.flatMap(schedule.next(after:)) : time
     }
 
-    /// Returns how long the store has to keep the record.
-    func retention(at now: Double) -> Duration {
-        .seconds(max(0, (self.next ?? 0) - Int64(now)) + Self.retention)
-    }
-
-    /// Sets the next time, and the times that are past.
-    mutating func plan(_ schedule: Schedule, at now: Double) {
-        if let time = self.run?.time, time > self.latest ?? .min {
-            let first = schedule.next(after: self.latest ?? time - StartWindow.clockTolerance) ?? time
-            if first < time { self.gap = first..<time }
-            self.latest = time
-        } else if let time = self.run?.time, let gap = self.gap, gap.contains(time) {
-            self.gap = (time + 1)..<gap.upperBound
-        }
-        self.next = schedule.next(after: max(Int64(now), self.latest ?? .min))
-        // A time that has not come may be one of another schedule.
-        if self.due ?? .max > Int64(now), self.run?.outcome == .succeeded || self.run == nil { self.due = self.next }
+    /// Returns how long the store has to keep the record, if a run may begin some seconds late.
+    func retention(at now: Double, window: Int64 = 0) -> Duration {
+        .seconds(max(0, (self.next ?? 0) - Int64(now)) + max(window, Self.retention))
     }
 
     /// Notes the beginning of an attempt.
-    mutating func begin(_ run: Run) { (self.run, self.due) = (run, min(self.due ?? run.time, run.time)) }
+    mutating func begin(_ run: Run, of schedule: Schedule) {
+        self.run = run
+        self.due = min(self.due ?? run.time, run.time)
+        if run.time > self.latest ?? .min {
+            let first = schedule.next(after: self.latest ?? run.time - JobClock.tolerance) ?? run.time
+            if first < run.time { self.gap = first..<run.time }
+            self.latest = run.time
+        } else if let gap = self.gap, gap.contains(run.time) {
+            self.gap = (run.time + 1)..<gap.upperBound
+        }
+    }
 
-    /// Notes how the run for a time has ended.
-    mutating func end(_ time: Int64, as outcome: JobEvent.Outcome, error: String?, at now: Double) {
-        if self.run?.time != time { self.begin(Run(time: time)) }
-        let text = error?.unicodeScalars.prefix(Self.longestError).map { $0.value < 0x20 ? " " : $0 }
-        self.run?.outcome = outcome
-        self.run?.ended = now
-        self.run?.error = text.map { String(String.UnicodeScalarView($0)).withoutControls }
-        if outcome == .succeeded { (self.lastSuccess, self.due) = (now, nil) }
+    /// Notes the end of an attempt; it undoes neither a later attempt nor a later run.
+    mutating func end(_ ended: Run, of schedule: Schedule) {
+        if let run = self.unfinishedRun {
+            guard run.time == ended.time, run.token == ended.token || ended.outcome == .succeeded else { return }
+        } else {
+            guard !self.isPast(ended.time) else { return }
+        }
+        self.begin(ended, of: schedule)
+        if ended.completion == .failed { self.failedTime = ended.time }
+        if ended.completion == .done {
+            self.lastSuccess = ended.ended
+            self.due = nil
+            if self.failedTime == ended.time { self.failedTime = nil }
+        }
+        if self.unfinishedRun == nil, self.request?.time == ended.time, self.request?.openUntil == nil {
+            self.request?.outcome = ended.outcome
+            self.request?.error = ended.error
+        }
+    }
+
+    /// Drops what is owed up to a time, as during a pause.
+    mutating func excuse(through end: Int64, of schedule: Schedule) {
+        if self.next ?? .max <= end { self.next = self.firstTime(of: schedule, after: end) }
+        if self.due ?? .max <= end { self.due = self.next }
     }
 }
 
 extension JobRecord.Run {
-    /// How the run has ended; `nil` if it is still to be finished.
-    var completion: Completion? { self.outcome?.completion }
-}
-
-extension JobEvent.Outcome {
-    /// The completion record of a run that has ended in this way in this process.
+    /// How the attempt has ended; `nil` if the run is still to be finished.
     var completion: Completion? {
-        switch self {
+        switch self.outcome {
         case .succeeded: .done
         case .failed, .timedOut: .failed
-        case .interrupted, .succeededElsewhere, .failedElsewhere, .missed, .unrecorded: nil
-        }
-    }
-}
-
-// The stored form: fields with tabs between them, to which later versions can add.
-extension JobRecord {
-    /// Reads a record; fields that cannot be read count as missing.
-    init(_ stored: StoredJob) {
-        let fields = stored.content.utf8.split(separator: UInt8(ascii: "\t"), omittingEmptySubsequences: false)
-            .map { String(decoding: $0, as: UTF8.self) }
-        func field(_ index: Int) -> String? { index < fields.count && !fields[index].isEmpty ? fields[index] : nil }
-        func number(_ index: Int) -> Int64? {
-            field(index).flatMap { Int64($0) }.flatMap { $0.magnitude < 1 << 50 ? $0 : nil }
-        }
-        func moment(_ index: Int) -> Double? { number(index).map { Double($0) / 1000 } }
-        (self.next, self.due, self.lastSuccess) = (number(0), number(1), moment(2))
-        self.latest = number(3)
-        if let start = number(4), let end = number(5), start <= end { self.gap = start..<end }
-        self.run = number(6).map { time in
-            Run(
-                time: time,
-                crashes: Int(number(7) ?? 0),
-                owner: OwnerID(line: fields.dropFirst(13).prefix(6).joined(separator: "\t")),
-                token: field(8).flatMap { UInt64($0) }.map { FencingToken(rawValue: $0) },
-                started: moment(9),
-                ended: moment(10),
-                // An outcome of a later version has ended the run too.
-                outcome: field(11).map { JobEvent.Outcome(rawValue: $0) ?? .failed },
-                error: field(12)
-            )
+        case nil, .interrupted, .succeededElsewhere, .failedElsewhere, .missed, .unrecorded: nil
         }
     }
 
-    /// The stored form.
-    var content: String {
-        func number(_ value: Int64?) -> String { value.map { String($0) } ?? "" }
-        func moment(_ value: Double?) -> String { number(value.map { Int64(($0 * 1000).rounded()) }) }
-        var fields = [number(self.next), number(self.due), moment(self.lastSuccess)]
-        fields += [self.latest, self.gap?.lowerBound, self.gap?.upperBound].map(number)
-        if let run = self.run {
-            fields += [number(run.time), String(run.crashes), run.token.map { String($0.rawValue) } ?? ""]
-            fields += [moment(run.started), moment(run.ended), run.outcome?.rawValue ?? "", run.error ?? ""]
-            fields.append(run.owner?.line ?? "")
-        }
-        return fields.joined(separator: "\t")
+    /// The attempts that count, including this one; one that a shutdown has interrupted does not.
+    var spentAttempts: Int { self.earlierAttempts + (self.outcome == .interrupted ? 0 : 1) }
+
+    /// Since when the run has been waiting for a process, at most.
+    var idleSince: Double { self.retryAt ?? self.ended ?? self.heartbeat ?? self.started ?? Double(self.time) }
+
+    /// Returns the attempt with an end, and without a retry.
+    func ending(as outcome: JobEvent.Outcome, error: (any Error)? = nil, at now: Double) -> Self {
+        var run = self
+        run.outcome = outcome
+        run.ended = now
+        run.error = error.map { RecordFields.shortened("\($0)") }
+        run.retryAt = nil
+        return run
     }
 }

@@ -3,70 +3,116 @@
 import HoldfastCore
 import Synchronization
 
-/// Reads and writes the record of one schedule.
-///
-/// With a store that keeps no such records, there never is one, and a schedule relies on its completion records.
-final class JobRecorder: Sendable {
-    /// A record, and the version that the next write follows.
-    struct Reading: Sendable {
-        var record = JobRecord()
-        var stored: StoredJob?
+/// What the store has on a job.
+struct JobState: Sendable {
+    var record = JobRecord()
+    var pause: JobPause?
+    /// The version of the record that the next write follows.
+    var stored: StoredJob?
+
+    /// Whether the store has a record, and not only the trace of one that was removed.
+    var isRecorded: Bool { self.stored?.isRemoved == false }
+}
+
+extension Engine {
+    /// Returns the store as one that keeps records of schedules, or throws `unsupported`.
+    func jobStore() throws(LockError) -> any JobStore {
+        if let store = self.jobs { return store }
+        return try self.store.keepingJobs()
     }
 
+    /// Reads the records of a job.
+    func state(ofJob name: Resource) async throws -> JobState {
+        let pause = try JobPause.name(of: name)
+        try await self.jobClock.refresh(in: self)
+        let found = try await self.jobStore().jobs(named: [name, pause])
+        let record = found[name].map(JobRecord.init) ?? JobRecord()
+        return JobState(record: record, pause: found[pause].flatMap(JobPause.init), stored: found[name])
+    }
+}
+
+/// Reads and writes the record of one schedule for a process that has it.
+final class JobRecorder: Sendable {
+    /// What stands in for a record that the store does not have.
+    let fallback: CompletionFallback
     private let job: ScheduledJob
     private let background: BackgroundWork
-    /// Whether the store has said that it keeps no records.
-    private let isUnsupported = Atomic(false)
+    private let hasWarned = Atomic(false)
 
-    init(of job: ScheduledJob, as background: BackgroundWork) { (self.job, self.background) = (job, background) }
-
-    /// Whether the store keeps the record, as far as is known.
-    var isKept: Bool { self.job.locks.engine.jobs != nil && !self.isUnsupported.load(ordering: .relaxed) }
-
-    /// Reads the record.
-    func read() async throws -> Reading {
-        guard let stored = try await self.call({ try await $0.job(named: self.job.name) }) ?? nil else {
-            return Reading()
-        }
-        var record = JobRecord(stored)
-        // A process whose clock was far ahead must not stop the schedule.
-        if record.latest ?? .min > Int64(self.job.clock()) + StartWindow.clockTolerance {
-            (record.run, record.latest, record.gap) = (nil, nil, nil)
-        }
-        return Reading(record: record, stored: stored)
+    init(of job: ScheduledJob, as background: BackgroundWork) {
+        self.job = job
+        self.background = background
+        self.fallback = CompletionFallback(of: job)
     }
 
-    /// Writes a change of the record that was read under a lock, and sets the next time in it.
+    /// Reads the state, also of the time for which this process holds the lock.
+    func read(holdingFor time: Int64? = nil) async throws -> JobState {
+        var state = try await self.ifSupported { try await self.job.engine.state(ofJob: self.job.name) } ?? JobState()
+        if state.isRecorded {
+            self.fallback.remember(state)
+        } else {
+            state.record = try await self.fallback.read(holdingFor: time)
+        }
+        return state
+    }
+
+    /// Writes a record as the next version, or again as the same one.
     ///
-    /// - Returns: The new record, or `nil` if the lock is lost.
-    func write(after reading: Reading, under lease: Lease, change: (inout JobRecord) -> Void) async throws -> Reading? {
-        var (record, now) = (reading.record, self.job.clock())
-        change(&record)
-        record.plan(self.job.schedule, at: now)
-        let stored = StoredJob(record.content, after: reading.stored, token: lease.fencingToken)
-        let retention = record.retention(at: now)
-        let isHeld = try await self.call { try await $0.write(stored, under: lease.core.key, keptFor: retention) }
-        return isHeld == false ? nil : Reading(record: record, stored: stored)
+    /// - Returns: The new state, or `nil` if the lock is lost.
+    func write(_ state: JobState, under lease: Lease, asNextVersion: Bool = true) async throws -> JobState? {
+        var written = state
+        let stored = StoredJob(
+            state.record.content,
+            after: state.stored,
+            token: lease.fencingToken,
+            steps: asNextVersion ? 1 : 0
+        )
+        let isHeld = try await self.ifSupported {
+            try await self.job.engine.jobStore().write(
+                stored,
+                under: lease.core.key,
+                keptFor: self.retention(of: state)
+            )
+        }
+        guard let isHeld else {
+            try await self.fallback.write(state.record)
+            return state
+        }
+        guard isHeld else { return nil }
+        written.stored = stored
+        self.fallback.remember(written)
+        return written
     }
 
-    /// Changes the record under the lock of the job, if that is free.
+    /// Returns how long the store has to keep a record.
+    func retention(of state: JobState) -> Duration {
+        state.record.retention(at: self.job.time.now(for: state.record), window: self.job.options.window)
+    }
+
+    /// Reconciles the record under the lock of the job, if that is free.
     ///
     /// - Returns: Whether it was.
     @discardableResult
-    func changeIfFree(_ change: @escaping @Sendable (inout JobRecord) -> Void) async throws -> Bool {
-        let call = AcquireCall(resource: self.job.name, contention: .fail, options: LockOptions(lease: self.job.lease))
-        guard self.isKept, let lease = try await self.job.locks.requestForNewOwner(call) else { return false }
+    func reconcileIfFree(by planner: JobPlanner) async throws -> Bool {
+        let options = LockOptions(lease: self.job.options.lease)
+        let call = AcquireCall(resource: self.job.name, contention: .fail, options: options)
+        guard self.job.engine.jobs != nil, let lease = try await self.job.locks.requestForNewOwner(call) else {
+            return false
+        }
         return try await self.job.locks.holding([lease]) {
-            try await self.write(after: self.read(), under: lease, change: change) != nil
+            var state = try await self.read()
+            planner.reconcile(&state, at: self.job.time)
+            return try await self.write(state, under: lease) != nil
         }
     }
 
-    private func call<Reply>(_ call: (any JobStore) async throws -> Reply) async throws -> Reply? {
-        guard let store = self.job.locks.engine.jobs else { return nil }
+    /// Makes a call, and returns `nil` if the store keeps no records of schedules.
+    private func ifSupported<Reply>(_ call: () async throws -> Reply) async throws -> Reply? {
+        guard self.job.engine.jobs != nil else { return nil }
         do {
-            return try await call(store)
+            return try await call()
         } catch let error as LockError where error.code == .unsupported {
-            if !self.isUnsupported.exchange(true, ordering: .relaxed) {
+            if !self.hasWarned.exchange(true, ordering: .relaxed) {
                 self.background.warn("schedule has no record, so a late process cannot restart a run", error: error)
             }
             return nil

@@ -12,6 +12,13 @@ package struct JobStatus: Sendable, Hashable {
     package let isRunning: Bool
     /// When the state was read, in seconds since 1970.
     package let now: Double
+    /// The pause of the job, while it lasts.
+    package var pause: JobPause?
+
+    /// When the job runs next, for a retry or a time of its schedule; `nil` during a pause.
+    package var next: Int64? {
+        self.pause == nil ? self.record.run?.retryAt.map { Int64($0) } ?? self.record.next : nil
+    }
 
     /// What has become of the last run: `running`, or an outcome; `nil` before the first run.
     package var state: String? {
@@ -26,7 +33,16 @@ package struct JobStatus: Sendable, Hashable {
     }
 
     /// For how long the job should have succeeded, in seconds.
-    package var lateness: Double { max(0, self.record.due.map { self.now - Double($0) } ?? 0) }
+    package var lateness: Double {
+        guard self.pause == nil, !self.isWithinLimit, let due = self.record.due else { return 0 }
+        return max(0, self.now - Double(due))
+    }
+
+    /// Whether a run goes on within the job's own time limit, and no earlier time lacks a success.
+    private var isWithinLimit: Bool {
+        guard self.isRunning, !self.isRunningAfterFailure, let limit = self.record.atMost else { return false }
+        return self.duration ?? .zero <= .seconds(limit)
+    }
 
     /// Whether the last run has failed or reached its time limit.
     package var hasFailed: Bool { self.record.run?.completion == .failed }
@@ -36,10 +52,11 @@ package struct JobStatus: Sendable, Hashable {
 
     /// Whether a time has passed a minute ago without a success since.
     ///
-    /// The run for that time may go on for an hour, as in the alert, but not until the next time is missed.
+    /// The run for that time may go on until its `atMost`. Without one it has an hour, but not until the next time is missed.
     package var isOverdue: Bool {
         let grace = Double(MissedRuns.skip.reach)
-        guard self.isRunning, self.record.run?.time == self.record.due else { return self.lateness > grace }
+        guard self.isRunning, self.record.run?.time == self.record.due, self.record.atMost == nil, self.pause == nil
+        else { return self.lateness > grace }
         return self.lateness > 3600 || self.record.next.map { self.now > Double($0) + grace } == true
     }
 }
@@ -50,38 +67,28 @@ extension LockService {
 
     /// Returns the state of all schedules in the store, by name.
     package func jobs() async throws -> [JobStatus] {
-        let store = try self.jobStore()
+        let store = try self.engine.jobStore()
+        let all = try await store.jobs()
+        if !all.isEmpty { try await self.engine.jobClock.refresh(in: self.engine) }
         var statuses: [JobStatus] = []
-        for (name, stored) in try await store.jobs().sorted(by: { $0.key < $1.key }) {
-            var (record, isRunning) = (JobRecord(stored), false)
+        for (name, stored) in all.sorted(by: { $0.key < $1.key }) where !stored.isRemoved && JobPause(stored) == nil {
+            var record = JobRecord(stored)
+            var isRunning = false
             if let run = record.run, run.outcome == nil {
                 isRunning = try await self.holders(of: name).contains { $0.owner == run.owner }
                 // The run may just have ended.
                 if !isRunning, let later = try await store.job(named: name) { record = JobRecord(later) }
             }
-            statuses.append(JobStatus(name: name, record: record, isRunning: isRunning, now: self.engine.timeOfDay))
+            let now = self.engine.jobTime.now(for: record)
+            var pause = all[try JobPause.name(of: name)].flatMap(JobPause.init)
+            if let end = pause?.end(at: now), record.due ?? .max <= end,
+                let schedule = record.schedule.flatMap(Schedule.parse)
+            {
+                record.excuse(through: end, of: schedule)
+            }
+            if pause?.isPaused == false { pause = nil }
+            statuses.append(JobStatus(name: name, record: record, isRunning: isRunning, now: now, pause: pause))
         }
         return statuses
-    }
-
-    /// Removes the record of a schedule that no process has any more.
-    ///
-    /// - Returns: Whether there was one.
-    /// - Throws: ``LockError`` with code ``LockError/Code/timeout`` while the job runs.
-    package func forgetJob(_ name: Resource) async throws -> Bool {
-        let store = try self.jobStore()
-        return try await self.withLock(name, waitingAtMost: .zero) { lease in
-            guard let stored = try await store.job(named: name) else { return false }
-            let empty = StoredJob("", after: stored, token: lease.fencingToken)
-            guard try await store.write(empty, under: lease.core.key, keptFor: .milliseconds(1)) else {
-                throw LockError(.lost, "the lock on \(name) was lost")
-            }
-            return true
-        }
-    }
-
-    private func jobStore() throws(LockError) -> any JobStore {
-        if let store = self.engine.jobs { return store }
-        return try self.engine.store.keepingJobs()
     }
 }

@@ -6,9 +6,9 @@ import Synchronization
 extension LockService {
     /// Runs work unless it was completed before, for consumers of queues that deliver messages more than once.
     ///
-    /// **This does not make effects happen exactly once.** If the process dies after the work has taken effect and
-    /// before the store has recorded its completion, the work runs again. Pass the fencing token to what the work
-    /// writes to, or make the effect repeatable.
+    /// **By itself this does not make effects happen exactly once.** If the process dies after the work has taken effect
+    /// and before the store has recorded its completion, the work runs again. On PostgreSQL,
+    /// ``Lease/fenceAndComplete(_:)`` prevents that. Elsewhere, store the name under a unique key with the effect.
     ///
     /// ```swift
     /// for await message in queue {
@@ -22,7 +22,8 @@ extension LockService {
     /// The work runs under an exclusive lock with this name, so concurrent callers wait for it. Work that returns while
     /// it holds the lock is completed, even if its task was cancelled. Work that throws, loses the lock or reaches
     /// ``LockOptions/atMost`` is not. The store records a completion under the name `NAME/done`, which expires by itself,
-    /// and the function returns only when that record exists. A SQLite store loses it when the machine restarts; a
+    /// and the function returns only when that record exists, unless the work's transaction has it.
+    /// A SQLite store loses it when the machine restarts; a
     /// ZooKeeper store cannot keep it.
     ///
     /// Takes one round trip if the work was completed before, and five or six otherwise.
@@ -53,10 +54,13 @@ extension LockService {
                 // Another may have done it while this one waited.
                 if try await completion.isSet(waitingAtMost: nil) { return nil }
                 try lease.checkValid()
-                let result = try await work(lease)
-                guard self.engine.isStillHeld(lease) else { throw self.engine.lossError(of: lease.core) }
-                try await BackgroundWork("record of once", of: resource, in: self.engine, hasStarted: true)
-                    .insisting { try await completion.write(.done) }
+                let commit = PendingCommit { .completion(completion.request(.done)) }
+                let result = try await lease.offering(commit) { try await work(lease) }
+                if !commit.isSent {
+                    guard self.engine.isStillHeld(lease) else { throw self.engine.lossError(of: lease.core) }
+                    try await BackgroundWork("record of once", of: resource, in: self.engine, hasStarted: true)
+                        .insisting { try await completion.write(.done) }
+                }
                 recorded.withLock { $0 = .some(result) }
                 return result
             }

@@ -1,7 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
-import HoldfastSystem
+
+#if canImport(FoundationEssentials)
+package import FoundationEssentials
+#else
+package import Foundation
+#endif
 
 extension LockService {
     /// Runs a job at the times of a schedule, once for each time among all processes that use the same name.
@@ -17,13 +22,15 @@ extension LockService {
     ///
     /// Each time has one run, even if the clocks of the hosts differ by up to ten minutes and the job takes a second.
     /// If a process stops, dies or loses its lock during a run, any process that is there within 24 hours starts the run
-    /// again; use ``ScheduledRun/fencingToken`` to reject late writes of the first one. After three attempts whose
-    /// processes have died, the run counts as failed. The store keeps one record for the schedule, which
-    /// `holdfast jobs` shows.
+    /// again, even if its writes have taken effect; ``Lease/fenceAndComplete(_:)`` prevents that. After three attempts
+    /// whose processes have died or lost the lock, the run counts as failed. The store keeps one record for the
+    /// schedule, which `holdfast jobs` shows.
     ///
-    /// Only the holder of the job's lock can write the record, and each process reads it every 30 s. It keeps the first
+    /// Only the holder of the job's lock can write the record. A service reads the records of all its schedules in one
+    /// call every 2 s, or up to 5 s with many, and reconciles each one every 30 s. A record keeps the first
     /// 500 characters of an error, survives a reboot on SQLite, and expires seven days after the next time. A store of
-    /// your own has no such record: there a run is restarted only by a process that has seen it in progress.
+    /// your own has no such record: there a run is restarted only by a process that has seen it in progress,
+    /// and retried only by the one in which it failed.
     ///
     /// A job that returns while it holds its lock is completed, even if its task was cancelled. After its first answer,
     /// no error of the store ends the schedule. A ``JobObserver`` receives the outcome of each run.
@@ -66,7 +73,7 @@ extension LockService {
         options: ScheduleOptions,
         _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
     ) async throws {
-        try await self.job(name, every: schedule, options: options, work).run()
+        try await self.job(name, every: schedule, options: options).run(work)
     }
 
     /// Checks the settings of a schedule, and returns it.
@@ -76,20 +83,23 @@ extension LockService {
         options: ScheduleOptions,
         _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
     ) throws(LockError) -> BackgroundJob {
-        try ScheduledJob(
-            locks: self,
-            name: name,
-            schedule: schedule,
-            missed: options.missed,
-            lease: options.lease,
-            atMost: options.atMost,
-            continuesAfterFailure: options.continuesAfterFailure,
-            clock: { [engine = self.engine] in engine.timeOfDay }
-        ).prepare(work)
+        try self.job(name, every: schedule, options: options).prepare(work)
     }
-}
 
-extension Engine {
-    /// The time of day in seconds since 1970, by the clock of a test if that has one.
-    var timeOfDay: Double { ((self.clock as? any TestClock)?.sinceEpoch ?? WallClock.sinceEpoch).inSeconds }
+    private func job(_ name: Resource, every schedule: Schedule, options: ScheduleOptions) -> ScheduledJob {
+        ScheduledJob(locks: self, name: name, schedule: schedule, options: options) { [engine] in engine.timeOfDay }
+    }
+
+    /// Runs a job under its lock, and neither reads nor writes its record.
+    package func runUnrecorded(
+        _ name: Resource,
+        for time: Date?,
+        options: ScheduleOptions,
+        work: @escaping @Sendable (ScheduledRun) async throws -> Void
+    ) async throws {
+        let time = time ?? Date(seconds: Int64(self.engine.timeOfDay))
+        try await self.withLock(name, options: LockOptions(lease: options.lease, atMost: options.atMost)) { lease in
+            try await lease.offering(PendingCommit { nil }) { try await work(ScheduledRun(time: time, lease: lease)) }
+        }
+    }
 }

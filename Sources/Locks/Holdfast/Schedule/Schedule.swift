@@ -24,6 +24,24 @@ public struct Schedule: Sendable, Hashable {
     }
 
     private let rule: Rule
+    /// The schedule for people and in records, such as `every 300s` or `0 3 * * * Europe/Berlin`.
+    let text: String
+
+    /// Returns whether two schedules have the same rule, however it was written.
+    public static func == (left: Schedule, right: Schedule) -> Bool { left.rule == right.rule }
+
+    /// Hashes the rule.
+    ///
+    /// - Parameter hasher: The hasher.
+    public func hash(into hasher: inout Hasher) { hasher.combine(self.rule) }
+
+    /// Reads ``text``.
+    static func parse(_ text: String) -> Schedule? {
+        let words = text.split(separator: " ")
+        guard let last = words.last else { return nil }
+        if words[0] == "every" { return Int64(last.dropLast()).flatMap { try? .interval(.seconds($0)) } }
+        return try? .cron(words.dropLast().joined(separator: " "), in: String(last))
+    }
 
     /// Runs at equal intervals, counted from 1970-01-01 00:00 UTC: every 300 seconds is at :00, :05, :10 and so on.
     ///
@@ -38,13 +56,14 @@ public struct Schedule: Sendable, Hashable {
                 "a schedule repeats after whole seconds, at least 1, not \(interval.brief)"
             )
         }
-        return Schedule(rule: .interval(seconds: seconds))
+        return Schedule(rule: .interval(seconds: seconds), text: "every \(seconds)s")
     }
 
     /// Runs at the times of a crontab line: `minute hour day month weekday`.
     ///
     /// Lists (`1,15`), ranges (`mon-fri`), steps (`*/10`), names of months and weekdays, and `@hourly`, `@daily`,
-    /// `@weekly`, `@monthly` and `@yearly` work as in Vixie cron. When the clocks of the time zone change, a time that
+    /// `@weekly`, `@monthly` and `@yearly` work as in Vixie cron. The day `L` is the last of its month.
+    /// When the clocks of the time zone change, a time that
     /// is left out comes after the gap, and one that comes twice counts once, unless the hour is `*`.
     ///
     /// - Parameters:
@@ -53,7 +72,8 @@ public struct Schedule: Sendable, Hashable {
     /// - Returns: The schedule.
     /// - Throws: ``LockError`` with code ``LockError/Code/invalidArgument`` that says what is wrong.
     public static func cron(_ line: String, in timeZone: String = "UTC") throws(LockError) -> Schedule {
-        Schedule(rule: .cron(try CronExpression(line), try TimeZoneRules(name: timeZone)))
+        let text = "\(line) \(timeZone)".split(whereSeparator: \.isWhitespace).joined(separator: " ")
+        return Schedule(rule: .cron(try CronExpression(line), try TimeZoneRules(name: timeZone)), text: text)
     }
 
     /// The first time after a date, or `nil` if there is none.
@@ -80,11 +100,17 @@ public struct Schedule: Sendable, Hashable {
             let last = end.dividedDown(by: seconds) * seconds
             return last > start ? last : nil
         }
-        var last: Int64?
-        var time = start
-        while let next = self.next(after: time), next <= end {
-            last = next
-            time = next
+        // A binary search: no time lies after `high` and up to the end.
+        guard var last = self.next(after: start), last <= end else { return nil }
+        var high = end
+        while let following = self.next(after: last), following <= high {
+            let middle = following + (high - following) / 2
+            if let later = self.next(after: middle), later <= high {
+                last = later
+            } else {
+                last = following
+                high = middle
+            }
         }
         return last
     }

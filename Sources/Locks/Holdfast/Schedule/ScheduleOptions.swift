@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCore
+
 /// The settings of a scheduled job; use the same ones on all hosts.
 public struct ScheduleOptions: Sendable, Hashable {
     /// What to do about times at which no process could run the job.
@@ -8,13 +10,35 @@ public struct ScheduleOptions: Sendable, Hashable {
     public var lease: Duration?
     /// The longest time for a run, or `nil` for no limit; see ``LockOptions/atMost``.
     ///
-    /// A run that reaches the limit is cancelled and counts as failed, so no process repeats it.
+    /// A run that reaches the limit is cancelled and counts as failed. Until then it is not overdue.
     public var atMost: Duration?
     /// Whether this process continues with the next time after a run that failed.
     ///
     /// The error is then reported to a ``JobObserver``, or without an observer on standard error. Otherwise
     /// `runScheduled` throws it.
     public var continuesAfterFailure: Bool
+    /// How often a run that has failed or reached ``atMost`` is tried again, with the same ``ScheduledRun/time``; 0 to 1,000.
+    ///
+    /// Any process makes the retry, also after a deployment. An attempt whose process has died counts too. Later times
+    /// wait for the retries as they do for a run in progress.
+    public var retries = 0
+    /// The pause before the first retry, at most 24 hours. It doubles with each further one, up to an hour.
+    public var retryDelay: Duration = .seconds(30)
+    /// How long a run may go on at a shutdown before it is cancelled, at most 24 hours.
+    ///
+    /// It applies to the shutdown of a `HoldfastService`. With a grace period, `runScheduled` also returns at the graceful
+    /// shutdown of its service group. The cancellation of its task always cancels the run at once.
+    public var gracePeriod: Duration = .zero
+    /// How long after its time a run may still begin, from 1 s to 366 days; `nil` for what ``missed`` says.
+    ///
+    /// Of several missed times, only the last one runs.
+    public var missedWindow: Duration?
+
+    /// The longest pause to which that before a retry grows.
+    static let longestBackoff: Duration = .seconds(3600)
+
+    /// How many seconds after its time a run may begin.
+    var window: Int64 { self.missedWindow?.components.seconds ?? self.missed.reach }
 
     /// Creates options.
     ///
@@ -33,5 +57,42 @@ public struct ScheduleOptions: Sendable, Hashable {
         self.lease = lease
         self.atMost = atMost
         self.continuesAfterFailure = continuesAfterFailure
+    }
+
+    /// Creates options with retries, a grace period or a window for missed times.
+    ///
+    /// - Parameters:
+    ///   - missedWindow: How long after its time a run may still begin; `nil` for a minute.
+    ///   - atMost: The longest time for a run, or `nil` for no limit.
+    ///   - retries: How often a run that has failed is tried again.
+    ///   - retryDelay: The pause before the first retry.
+    ///   - gracePeriod: How long a run may go on at a shutdown.
+    @_disfavoredOverload
+    public init(
+        missedWindow: Duration? = nil,
+        atMost: Duration? = nil,
+        retries: Int = 0,
+        retryDelay: Duration = .seconds(30),
+        gracePeriod: Duration = .zero
+    ) {
+        self.init(missed: .skip, atMost: atMost)
+        self.missedWindow = missedWindow
+        self.retries = retries
+        self.retryDelay = retryDelay
+        self.gracePeriod = gracePeriod
+    }
+
+    /// Checks the limits of the settings.
+    func check() throws(LockError) {
+        let day = Duration.seconds(24 * 60 * 60)
+        guard (0...1000).contains(self.retries) else {
+            throw LockError(.invalidArgument, "retries must be from 0 to 1000, not \(self.retries)")
+        }
+        guard (.zero...day).contains(self.retryDelay), (.zero...day).contains(self.gracePeriod) else {
+            throw LockError(.invalidArgument, "retryDelay and gracePeriod must be from zero to 24 hours")
+        }
+        guard (.seconds(1)...day * 366).contains(self.missedWindow ?? day) else {
+            throw LockError(.invalidArgument, "missedWindow must be from a second to 366 days")
+        }
     }
 }

@@ -15,26 +15,33 @@ struct ScheduledJob: Sendable {
     let locks: LockService
     let name: Resource
     let schedule: Schedule
-    let missed: MissedRuns
-    let lease: Duration?
-    var atMost: Duration?
-    var continuesAfterFailure = false
-    /// The time of day, in seconds since 1970.
+    var options: ScheduleOptions
+    /// The time of day of this host, in seconds since 1970.
     let clock: @Sendable () -> Double
 
+    var engine: Engine { self.locks.engine }
+    /// The time by the clocks of this host and the store.
+    var time: JobClock.Reading { JobClock.Reading(host: self.clock(), store: self.engine.jobTime.store) }
     /// The options of the job's lock.
-    var lockOptions: LockOptions { LockOptions(lease: self.lease, atMost: self.atMost) }
+    var lockOptions: LockOptions { LockOptions(lease: self.options.lease, atMost: self.options.atMost) }
 
     /// Checks the settings, and returns the schedule of this process.
     func prepare(_ work: @escaping Work) throws(LockError) -> BackgroundJob {
+        try self.options.check()
         _ = try self.completionRecord(of: Int64(self.clock()))
         try self.locks.engine.check(self.lockOptions, for: self.name)
         let background = BackgroundWork("schedule", of: self.name, in: self.locks.engine)
-        return BackgroundJob(work: background) { try await Scheduler(of: self, as: background, work: work).run() }
+        return BackgroundJob(work: background, gracePeriod: self.options.gracePeriod) {
+            try await Scheduler(of: self, as: background, work: work).run()
+        }
     }
 
     /// Runs the job whenever it is time, until the task is cancelled.
-    func run(_ work: @escaping Work) async throws { try await self.prepare(work).run() }
+    func run(_ work: @escaping Work) async throws {
+        let job = try self.prepare(work)
+        guard self.options.gracePeriod > .zero else { return try await job.run() }
+        try await runService(job.run) { job.work.stop(withService: false) }
+    }
 
     func sleep(for duration: Duration) async throws {
         let clock = self.locks.engine.clock
@@ -43,8 +50,14 @@ struct ScheduledJob: Sendable {
 
     /// The record that one time is completed, such as `nightly/2026-12-18T03:00:00Z`.
     func completionRecord(of time: Int64) throws(LockError) -> CompletionRecord {
-        let (suffix, retention) = (Date(seconds: time).text, StartWindow.retention(for: self.missed))
-        return try CompletionRecord(of: self.name, suffix: suffix, retention: retention, on: self.locks)
+        let window = min(self.options.window, MissedRuns.runLast.reach)
+        let retention = Duration.seconds(window + JobPlanner.outageAllowance + JobClock.tolerance)
+        return try CompletionRecord(
+            of: self.name,
+            suffix: Date(seconds: time).text,
+            retention: retention,
+            on: self.locks
+        )
     }
 }
 

@@ -11,6 +11,8 @@ public import Foundation
 /// One run of a scheduled job.
 public struct ScheduledRun: Sendable {
     /// The time of the schedule that this run is for; the clock may show a later one.
+    ///
+    /// A restart or a retry has the same time. For a run on request, it is the second in which a process took it.
     public let time: Date
     /// The lock under which the job runs.
     public let lease: Lease
@@ -25,7 +27,8 @@ public enum MissedRuns: Sendable, Hashable {
     case skip
     /// Run the job once for the last of them, if it is less than 23 hours ago.
     ///
-    /// This applies to the first start of a new job too.
+    /// This applies to the first start of a new job too. A changed schedule makes up only for a time that the
+    /// former one has missed.
     case runLast
 
     /// How long after its time a run may begin, in seconds.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import Synchronization
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials
@@ -10,130 +11,202 @@ import Foundation
 
 /// The loop of one process for one schedule.
 ///
-/// Each process waits for the time on its own clock, and then for the lock of the job. The first process to get the
-/// lock records that it begins, runs the job, and records the end before it releases the lock. So the clocks decide only
-/// when a run starts; the store decides which process runs it. Between the times, each process looks for a run that was
-/// begun and has not ended, and stands by for it.
-struct Scheduler: Sendable {
-    /// The longest sleep, because the clock can be set and a run can be interrupted in the meantime.
-    private static let longestSleep = 30.0
-    /// A holder that has the lock for this long runs the job; others only look for its record.
-    private static let shortestWork: Duration = .seconds(2)
+/// At each time, and every 30 s in between, a process reads the record and asks its ``JobPlanner`` what is owed. For a run,
+/// all processes queue for the lock of the job, and each reads the record again when it has the lock. So the clocks decide
+/// only when a run starts; the store decides which process runs it, and the others stand by to restart it.
+final class Scheduler: Sendable {
+    /// The longest sleep, because the clock can be set and the record can change in the meantime.
+    static let lookInterval: Duration = .seconds(30)
+    /// After how long in the queue a process looks again.
+    private static let longestWait: Duration = .seconds(60)
+    /// The pauses while the store fails.
+    private static let backoff = RetrySchedule(base: .milliseconds(500), cap: .seconds(5))
+
+    /// What the loop remembers.
+    private struct Memory {
+        var planner: JobPlanner
+        /// What was last read.
+        var state: JobState?
+        /// Why the last look has run nothing.
+        var obstacle: (any Error)?
+        var hasWarnedOfClock = false
+    }
+
+    /// What follows a look.
+    private enum Step {
+        case look
+        case sleep(until: Double)
+        case end((any Error)?)
+    }
 
     let job: ScheduledJob
     let work: ScheduledJob.Work
     let background: BackgroundWork
     let recorder: JobRecorder
     let progress: JobProgress
+    /// Whether this process holds the lock for a run.
+    private let isWorking = Atomic(false)
+    private let request = Wakeup()
 
-    /// What the loop remembers.
-    private struct State {
-        /// The time after which passed times are reported: when the loop began, or the last that the record knows.
-        var start: Int64
-        /// The last time that this process has dealt with.
-        var last: Int64
-        /// Whether the record has to be read before the next time is dealt with.
-        var mustLook = true
-        /// Whether the store has answered once.
-        var hasLooked = false
-        /// Whether the record was found to have the times of this schedule.
-        var isRegistered = false
-    }
+    private var engine: Engine { self.job.engine }
 
     init(of job: ScheduledJob, as background: BackgroundWork, work: @escaping ScheduledJob.Work) {
-        let now = Int64(job.clock())
-        let first = job.schedule.last(after: now - job.missed.reach, through: now) ?? job.schedule.next(after: now)
-        (self.job, self.work, self.background) = (job, work, background)
+        self.job = job
+        self.work = work
+        self.background = background
         self.recorder = JobRecorder(of: job, as: background)
-        self.progress = JobProgress(of: job, due: first)
+        self.progress = JobProgress(of: job)
     }
 
-    /// Runs the job whenever it is time, until the task is cancelled or the schedule has no more times.
+    /// Runs the job whenever it is owed, until the task is cancelled, the work is stopped or no time is left.
     func run() async throws {
-        let start = Int64(self.job.clock())
-        var state = State(start: start, last: start - self.job.missed.reach)
-        do {
-            while true {
-                try Task.checkCancellation()
-                try self.job.locks.engine.checkNotStopped()
-                if state.mustLook || self.dueTime(&state) == nil, let run = try await self.look(&state) {
-                    try await run.run()
-                    state.last = max(state.last, run.time)
+        let failure = await withTaskGroup(of: (any Error)?.self) { group in
+            group.addTask {
+                do { try await self.loop() } catch {
+                    return error is CancellationError && Task.isCancelled ? nil : error
                 }
-                let due = self.dueTime(&state)
-                self.reportPassedTimes(before: due, &state)
-                if let time = due {
-                    state.mustLook = try await !RunOperation(for: time, by: self).run()
-                    if state.mustLook { try await self.job.sleep(for: BackgroundWork.pause) } else { state.last = time }
-                    continue
-                }
-                let now = self.job.clock()
-                guard let next = self.job.schedule.next(after: max(state.last, Int64(now) - 1)) else { return }
-                try await self.job.sleep(for: .seconds(min(max(0, Double(next) - now), Self.longestSleep)))
+                return nil
             }
-        } catch is CancellationError where Task.isCancelled {
-            return
-        }
-    }
-
-    /// Returns the time that has come; of several, the last.
-    private func dueTime(_ state: inout State) -> Int64? {
-        let now = Int64(self.job.clock())
-        // The clock was set back. The store knows which times are completed.
-        if now < state.last - StartWindow.clockTolerance { state.last = now }
-        return self.job.schedule.last(after: max(state.last, now - self.job.missed.reach), through: now)
-    }
-
-    /// Reports the first of the times that have passed while this process was busy, suspended or not there.
-    private func reportPassedTimes(before due: Int64?, _ state: inout State) {
-        let end = due ?? Int64(self.job.clock()) - self.job.missed.reach
-        guard let time = self.job.schedule.next(after: max(state.last, state.start)), time < end else { return }
-        state.last = end - 1
-        self.progress.report(JobEvent.Run(time: Date(seconds: time), outcome: .missed, duration: nil, error: nil))
-    }
-
-    /// Reads the record, and returns the run that has to be finished, if there is one.
-    private func look(_ state: inout State) async throws -> RunOperation? {
-        state.mustLook = false
-        do {
-            return try await self.background.attempt {
-                let reading = try await self.recorder.read()
-                let run = try await self.unfinishedRun(in: reading.record, isFirst: !state.hasLooked)
-                if !state.hasLooked, let due = reading.record.due {
-                    // The processes that were there at a later time may have ended without reporting it.
-                    state.start = min(state.start, max(due - 1, reading.record.latest ?? .min))
-                    state.last = min(state.last, state.start)
-                }
-                state.hasLooked = true
-                if run == nil, self.dueTime(&state) == nil { try await self.register(reading, in: &state) }
-                return run
+            group.addTask {
+                try? await self.engine.jobRequests.watch(self.job.name, waking: self.request, in: self.engine)
+                return nil
             }
-        } catch  where self.background.waitsOut(error) {
-            return nil
+            group.addTask {
+                await self.awaitEndOfGracePeriod()
+                return nil
+            }
+            var failure: (any Error)?
+            for await error in group {
+                failure = failure ?? error
+                group.cancelAll()
+            }
+            return failure
+        }
+        await self.recorder.fallback.awaitCopy()
+        if let failure { throw failure }
+    }
+
+    private func awaitEndOfGracePeriod() async {
+        _ = await self.background.stopRequest.wait()
+        guard self.isWorking.load(ordering: .sequentiallyConsistent) else { return }
+        try? await self.job.sleep(for: self.job.options.gracePeriod)
+    }
+
+    private func loop() async throws {
+        let planner = JobPlanner(schedule: self.job.schedule, options: self.job.options, start: Int64(self.job.clock()))
+        var memory = Memory(planner: planner)
+        var backoff = Self.backoff
+        while !self.background.isStopping {
+            try Task.checkCancellation()
+            try self.engine.checkNotStopped()
+            let step: Step
+            do {
+                step = try await self.background.attempt { try await self.look(&memory) }
+                backoff.reset()
+            } catch  where self.background.waitsOut(error) {
+                self.noteOutage(error, in: &memory)
+                try await self.job.sleep(for: self.engine.identifiers.pause(&backoff))
+                continue
+            }
+            switch step {
+            case .look: continue
+            case .sleep(let time):
+                await self.sleep(for: .seconds(min(max(0, time - self.now(in: memory)), Limits.maximumLease.inSeconds)))
+            case .end(let error?): throw error
+            case .end(nil): return
+            }
         }
     }
 
-    private func unfinishedRun(in record: JobRecord, isFirst: Bool) async throws -> RunOperation? {
-        if let run = record.run, StartWindow.isRestartable(run, at: self.job.clock()) {
-            return try RunOperation(for: run.time, by: self)
+    /// Reads the record, and runs what it owes or else reconciles it.
+    private func look(_ memory: inout Memory) async throws -> Step {
+        let read = try await self.read(into: &memory)
+        let time = self.job.time
+        var state = read
+        memory.planner.reconcile(&state, at: time)
+        let now = time.now(for: state.record)
+        self.progress.follow(state.record, by: memory.planner)
+        self.progress.reportMissed(in: read, by: memory.planner, at: now, error: memory.obstacle.take())
+
+        if let run = memory.planner.owedRun(in: state, at: now) {
+            return try await self.standBy(for: run.time, with: &memory)
         }
-        // Only the lock tells of a run that takes days, and of one by an earlier version.
-        guard isFirst else { return nil }
-        let asked = self.job.clock()
-        guard let holder = try await self.job.locks.holders(of: self.job.name).first,
-            holder.heldFor ?? .zero >= Self.shortestWork,
-            let date = holder.owner?.label.flatMap({ try? Date($0, strategy: .iso8601) }),
-            date.timeIntervalSince1970 <= asked + Double(StartWindow.clockTolerance)
-        else { return nil }
-        return try RunOperation(for: Int64(date.timeIntervalSince1970), by: self, seenWorkingAt: asked)
+        if state.record.content != read.stored?.content { try await self.recorder.reconcileIfFree(by: memory.planner) }
+        return memory.planner.nextLook(in: state, after: now).map(Step.sleep) ?? .end(nil)
     }
 
-    /// Writes the next time to the record if that is missing, and once if it has another one.
-    private func register(_ reading: JobRecorder.Reading, in state: inout State) async throws {
-        guard reading.stored == nil || !state.isRegistered else { return }
-        var planned = reading.record
-        planned.plan(self.job.schedule, at: self.job.clock())
-        let isCurrent = reading.stored != nil && planned == reading.record
-        state.isRegistered = isCurrent ? true : try await self.recorder.changeIfFree { _ in }
+    private func read(into memory: inout Memory) async throws -> JobState {
+        let asked = self.engine.now
+        let state = try await self.engine.jobLooks.run { try await self.recorder.read() }
+        let time = self.job.time
+        let now = time.now(for: state.record)
+        if memory.state == nil { memory.planner.start += Int64(now - time.host) }
+        memory.planner.start = min(memory.planner.start, Int64(now))
+        if asked.duration(to: self.engine.now) > self.engine.configuration.outageTimeout {
+            memory.planner.lastOutage = now
+        }
+        memory.state = state
+
+        let other = time.store ?? max(time.host, Double(state.record.latest ?? 0))
+        let isWrong = abs(other - time.host) > Double(JobClock.tolerance)
+        if isWrong, !memory.hasWarnedOfClock {
+            let text =
+                "this host has \(Date(seconds: Int64(time.host)).text), the store \(Date(seconds: Int64(other)).text)"
+            self.background.warn("schedule has found a wrong clock", error: LockError(.invalidArgument, text))
+        }
+        memory.hasWarnedOfClock = isWrong
+        return state
+    }
+
+    /// Waits for the lock, and makes an attempt for a time if that is still owed then.
+    private func standBy(for time: Int64, with memory: inout Memory) async throws -> Step {
+        var options = self.job.lockOptions
+        options.label = Date(seconds: time).text
+        options.waitLimit = Self.longestWait
+        let lease: Lease
+        do {
+            lease = try await self.job.locks.standBy(for: self.job.name, options: options, as: self.background)
+        } catch let error as LockError where error.code == .timeout {
+            memory.obstacle = error
+            if error.blockers.first?.owner?.label == options.label {
+                memory.planner.lastSeenRunning = self.now(in: memory)
+            }
+            return .look
+        }
+        self.isWorking.store(true, ordering: .sequentiallyConsistent)
+        defer { self.isWorking.store(false, ordering: .sequentiallyConsistent) }
+        guard let ending = try await RunOperation(for: time, under: lease, planner: memory.planner, by: self).run()
+        else {
+            return .look
+        }
+        if ending.isToBeRecorded, ending.run.completion != nil { memory.planner.lastEnded = ending.run }
+        return self.endsSchedule(ending) ? .end(ending.error) : .look
+    }
+
+    /// Returns whether the caller of `runScheduled` gets the error of an attempt.
+    private func endsSchedule(_ ending: RunOperation.Ending) -> Bool {
+        guard ending.run.outcome == .interrupted else {
+            return ending.run.completion == .failed && ending.run.retryAt == nil
+                && !self.job.options.continuesAfterFailure
+        }
+        return Task.isCancelled && !self.background.isStopping && (ending.error as? LockError)?.code != .lost
+    }
+
+    private func noteOutage(_ error: any Error, in memory: inout Memory) {
+        let now = self.now(in: memory)
+        var state = memory.state ?? JobState()
+        memory.planner.lastOutage = now
+        memory.obstacle = error
+        if let ended = memory.planner.lastEnded { state.record.end(ended, of: self.job.schedule) }
+        self.progress.reportMissed(in: state, by: memory.planner, at: now, error: error)
+    }
+
+    private func now(in memory: Memory) -> Double { self.job.time.now(for: memory.state?.record ?? JobRecord()) }
+
+    /// Sleeps until the next look at most, or until an operator asks for a run.
+    private func sleep(for duration: Duration) async {
+        let clock = self.engine.clock
+        let end = min(clock.now.advanced(by: duration), clock.nextRoutine(after: Self.lookInterval))
+        _ = await self.request.wait(until: end, on: clock)
     }
 }

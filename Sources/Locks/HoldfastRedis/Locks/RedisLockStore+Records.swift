@@ -45,8 +45,21 @@ extension RedisLockStore: RecordStore {
 }
 
 extension RedisLockStore: JobStore {
-    package func job(named name: Resource) async throws -> StoredJob? {
-        try await self.client.run(self.commands.jobs(named: [name]))[0]
+    package func timeOfDay() async throws -> Duration? {
+        do { return try await self.client.run(["TIME"]).microseconds.map { .microseconds($0) } } catch {
+            // A user who may only look has no right to the command.
+            guard error.code == .storeRefused else { throw error }
+            return nil
+        }
+    }
+
+    package func jobs(named names: [Resource]) async throws -> [Resource: StoredJob] {
+        var jobs: [Resource: StoredJob] = [:]
+        for some in names.chunked(by: LockCommands.locksPerSurvey) {
+            let records = try await self.perSlot(some, resource: \.self) { self.commands.jobs(named: $0) }
+            for (name, record) in zip(some, records) { jobs[name] = record }
+        }
+        return jobs
     }
 
     package func write(_ job: StoredJob, under grant: GrantKey, keptFor retention: Duration) async throws -> Bool {
@@ -57,10 +70,7 @@ extension RedisLockStore: JobStore {
         var jobs: [Resource: StoredJob] = [:]
         for master in try await self.masters() {
             let names = try await self.client.jobNames(with: self.commands, on: .master(master))
-            for some in Array(names).chunked(by: LockCommands.locksPerSurvey) {
-                let records = try await self.perSlot(some, resource: \.self) { self.commands.jobs(named: $0) }
-                for (name, record) in zip(some, records) { jobs[name] = record }
-            }
+            jobs.merge(try await self.jobs(named: Array(names))) { $1 }
         }
         return jobs
     }

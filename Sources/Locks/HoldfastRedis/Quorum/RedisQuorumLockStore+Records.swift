@@ -77,7 +77,13 @@ extension RedisQuorumLockStore: RecordStore {
 
 /// A majority has each record of a schedule, so the highest version in any majority is the last one.
 extension RedisQuorumLockStore: JobStore {
-    package func job(named name: Resource) async throws -> StoredJob? { try await self.jobs(named: [name])[name] }
+    package var needsTombstones: Bool { true }
+
+    package func timeOfDay() async throws -> Duration? {
+        // The read of a record reports an outage.
+        let times = try? await self.askAll { node, done in node.readTime(done: done) }.compactMap(\.self).sorted()
+        return times.map { $0[$0.count / 2] }
+    }
 
     package func write(_ job: StoredJob, under grant: GrantKey, keptFor retention: Duration) async throws -> Bool {
         let command = self.nodes[0].commands.write(job, under: grant, keptFor: retention)
@@ -95,14 +101,18 @@ extension RedisQuorumLockStore: JobStore {
             }
         }
         guard self.nodes.count - failures.count >= self.needed else { throw failures[0] }
+        return try await self.jobs(named: Array(names))
+    }
+
+    package func jobs(named names: [Resource]) async throws -> [Resource: StoredJob] {
         var jobs: [Resource: StoredJob] = [:]
-        for some in Array(names).chunked(by: LockCommands.locksPerSurvey) {
-            jobs.merge(try await self.jobs(named: some)) { $1 }
+        for some in names.chunked(by: LockCommands.locksPerSurvey) {
+            jobs.merge(try await self.newestJobs(named: some)) { $1 }
         }
         return jobs
     }
 
-    private func jobs(named names: [Resource]) async throws -> [Resource: StoredJob] {
+    private func newestJobs(named names: [Resource]) async throws -> [Resource: StoredJob] {
         let commands = self.nodes[0].commands
         let answers = try await self.askAll { node, done in
             node.run(for: names, command: { commands.jobs(named: $0) }, done: done)

@@ -31,10 +31,8 @@ extension ZooKeeperLockStore: JobStore {
 
     private func jobPath(of name: Resource) -> String { LockPath.path(of: name, below: self.jobsNode, names: .flat) }
 
-    package func job(named name: Resource) async throws -> StoredJob? {
-        let path = self.jobPath(of: name)
-        return try self.found(await self.connect().reply(to: .current(.read(path: path))), at: path)
-            .flatMap(JobNode.init)?.job
+    package func jobs(named names: [Resource]) async throws -> [Resource: StoredJob] {
+        try await self.jobNodes(at: names.map(self.jobPath), in: self.connect()).mapValues(\.job)
     }
 
     package func write(_ job: StoredJob, under grant: GrantKey, keptFor retention: Duration) async throws -> Bool {
@@ -71,9 +69,16 @@ extension ZooKeeperLockStore: JobStore {
     private func jobNodes(in context: CallContext) async throws -> [Resource: JobNode] {
         let parent = self.jobsNode
         let children = try self.found(await context.reply(to: .current(.children(of: parent))), at: parent)?.children
+        return try await self.jobNodes(at: (children ?? []).map { LockPath.child($0, of: parent) }, in: context)
+    }
+
+    private func jobNodes(at allPaths: [String], in context: CallContext) async throws -> [Resource: JobNode] {
+        let parent = self.jobsNode
         var nodes: [Resource: JobNode] = [:]
-        for paths in (children ?? []).map({ LockPath.child($0, of: parent) }).chunked(by: 256) {
-            for (path, reply) in zip(paths, await context.replies(to: paths.map { .read(path: $0) })) {
+        for paths in allPaths.chunked(by: 256) {
+            // A session keeps the order of its calls, so one `sync` serves all reads.
+            let reads: [ServerCall] = paths.map { $0 == paths.first ? .current(.read(path: $0)) : .read(path: $0) }
+            for (path, reply) in zip(paths, await context.replies(to: reads)) {
                 guard let name = LockPath.resource(at: path, below: parent, names: .flat) else { continue }
                 nodes[name] = try self.found(reply, at: path).flatMap(JobNode.init)
             }

@@ -6,7 +6,7 @@ public enum AuditKind: String, Sendable, Hashable, CaseIterable {
     case operation
     /// Log-ins that succeeded or were refused, and cached values that were shown.
     case access
-    /// Changes that affect others: revoke, forced release, changes of caches, tokens, and configuration.
+    /// Changes that affect others: revoke, forced release, changes of jobs, caches, tokens, and configuration.
     case change
     /// Entries about the log itself, which are always recorded.
     case log
@@ -59,6 +59,16 @@ extension AuditAction {
     public static let revoke = AuditAction("lock.revoke", kind: .change)
     /// A lock was taken away from its holders.
     public static let forceRelease = AuditAction("lock.force-release", kind: .change)
+    /// A run of a job was requested.
+    public static let jobRun = AuditAction("job.run", kind: .change)
+    /// Another run for the time at which a job has failed was requested.
+    public static let jobRetry = AuditAction("job.retry", kind: .change)
+    /// A job was paused.
+    public static let jobPause = AuditAction("job.pause", kind: .change)
+    /// A job was resumed.
+    public static let jobResume = AuditAction("job.resume", kind: .change)
+    /// The record of a job was removed.
+    public static let jobForget = AuditAction("job.forget", kind: .change)
     /// Values of a cache were invalidated.
     public static let invalidate = AuditAction("cache.invalidate", kind: .change)
     /// An operator wrote a value into a cache.

@@ -33,12 +33,17 @@ enum APIRoute: String, RouteList {
     case leader = "GET /locks/leader"
     case events = "GET /events"
     case jobs = "GET /jobs"
+    case runJob = "POST /jobs/run"
+    case retryJob = "POST /jobs/retry"
+    case pauseJob = "POST /jobs/pause"
+    case resumeJob = "POST /jobs/resume"
     case description = "GET /openapi.yaml"
 
     /// Renewals and releases are never limited, because a refused one could cost a lock.
     var isLimited: Bool {
         switch self {
-        case .acquire, .hold, .revoke, .list, .why, .leader, .events, .jobs: true
+        case .acquire, .hold, .revoke, .list, .why, .leader, .events, .jobs, .runJob, .retryJob, .pauseJob, .resumeJob:
+            true
         case .renew, .release, .convert, .description: false
         }
     }

@@ -25,9 +25,9 @@ public final class LockAPI: Sendable {
     let operations: LockOperations
     let locks: LockService
     let feed: SurveyFeed
-    private let audit: AuditLog?
+    let audit: AuditLog?
     private let limits: RequestLimits
-    private let calls = ConcurrencyLimiter(capacity: 2000)
+    let calls = ConcurrencyLimiter(capacity: 2000)
     private let streams = ConcurrencyLimiter(capacity: 400)
 
     /// Creates the API.
@@ -94,6 +94,8 @@ public final class LockAPI: Sendable {
         case .leader: return try await self.leader(call)
         case .events: return try await self.events(call)
         case .jobs: return try await self.jobs(call)
+        case .runJob, .retryJob: return try await self.runJob(call, isRetry: route == .retryJob)
+        case .pauseJob, .resumeJob: return try await self.pauseJob(call, isPaused: route == .pauseJob)
         case .description:
             return Response(
                 status: .ok,
@@ -238,17 +240,6 @@ public final class LockAPI: Sendable {
                 "leader": holder.map(LockView.json) ?? .null,
             ])
         )
-    }
-
-    /// The schedules that the caller may see.
-    private func jobs(_ call: APICall) async throws -> Response {
-        try call.caller.requireSome(.seeNames)
-        let pattern = ResourcePattern(call.request.parameter("pattern") ?? "*")
-        let jobs = try await self.feed.jobs.latest().filter { job in
-            pattern.matches(job.name) && (try? call.caller.require(.seeNames, on: job.name)) != nil
-        }
-        let coverage = Coverage(.complete, age: self.feed.jobs.age)
-        return Response(json: .object(["jobs": .array(jobs.map(JobView.json)), "coverage": coverage.json]))
     }
 
     /// What a caller may see of a read, unless that has failed.

@@ -134,3 +134,15 @@ struct RevokeBody: Decodable {
         if self.isForced, self.reason == nil { throw Problem.missingReason(why: "the lock is taken away") }
     }
 }
+
+/// The body of a request to run, pause or resume a job.
+struct JobBody: Decodable {
+    let name: Resource
+    let reason: String?
+
+    init(from decoder: any Decoder) throws {
+        let fields = try RequestFields(from: decoder, known: ["name", "reason"])
+        self.name = try fields.resource()
+        self.reason = try fields.reason()
+    }
+}

@@ -50,7 +50,7 @@ import Synchronization
 ///
 /// The page shows no values of caches. It does show names of locks, hosts and programs, so protect the routes
 /// with ``AccessControl`` or with the authentication of your application. With the path of a ``LockAPI``, operators can also
-/// ask holders to release a lock, or take it away from them.
+/// ask holders to release a lock, take it away from them, and run and pause jobs.
 ///
 /// The store is read at most once in each interval, regardless of the number of viewers, and not at all without viewers.
 public final class LockDashboard: Sendable {
@@ -173,7 +173,10 @@ public final class LockDashboard: Sendable {
         var members = HealthVerdict(seen).members + ["jobs": .null]
         if case .seen(let all, let coverage)? = seen.jobs {
             let jobs = all.filter { query.filter.isEmpty || $0.name.name.contains(query.filter) }
-            members["jobs"] = .object(JobView.summary(of: jobs, limit: query.limit) + ["coverage": coverage.json])
+            let summary = JobView.summary(of: jobs, limit: query.limit) {
+                self.server.api != nil && Caller.current.client.allows(.operate, lock: $0)
+            }
+            members["jobs"] = .object(summary + ["coverage": coverage.json])
         }
         return .object(members)
     }

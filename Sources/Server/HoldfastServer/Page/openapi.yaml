@@ -258,6 +258,62 @@ paths:
                   jobs: { type: array, items: { $ref: "#/components/schemas/Job" } }
                   coverage: { $ref: "#/components/schemas/Coverage" }
         default: { $ref: "#/components/responses/Problem" }
+  /jobs/run:
+    post:
+      operationId: runJob
+      tags: [state]
+      summary: Run a job now, also while it is paused.
+      description: Needs the permission to operate. Fails with 409 `busy` during a run, and with 409 `noProcess` if no process takes the request within 12 s.
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/JobChange" } } }
+      responses:
+        "202":
+          description: One process has begun the run. `GET /jobs` has its outcome.
+          content: { application/json: { schema: { $ref: "#/components/schemas/JobRun" } } }
+        default: { $ref: "#/components/responses/Problem" }
+  /jobs/retry:
+    post:
+      operationId: retryJob
+      tags: [state]
+      summary: Run a job again for the last time at which it has failed.
+      description: As `/jobs/run`. Fails with 409 `nothingFailed` if there is no such time.
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/JobChange" } } }
+      responses:
+        "202":
+          description: One process has begun the run.
+          content: { application/json: { schema: { $ref: "#/components/schemas/JobRun" } } }
+        default: { $ref: "#/components/responses/Problem" }
+  /jobs/pause:
+    post:
+      operationId: pauseJob
+      tags: [state]
+      summary: Begin no more runs of a job.
+      description: Needs the permission to operate.
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/JobPause" } } }
+      responses:
+        "200":
+          description: The job is paused. A run in progress goes on.
+          content: { application/json: { schema: { $ref: "#/components/schemas/JobPaused" } } }
+        default: { $ref: "#/components/responses/Problem" }
+  /jobs/resume:
+    post:
+      operationId: resumeJob
+      tags: [state]
+      summary: Let a paused job run from its next time on.
+      description: Needs the permission to operate.
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/JobChange" } } }
+      responses:
+        "200":
+          description: The job is not paused.
+          content: { application/json: { schema: { $ref: "#/components/schemas/JobPaused" } } }
+        default: { $ref: "#/components/responses/Problem" }
   /events:
     get:
       operationId: events
@@ -673,15 +729,49 @@ components:
           properties:
             time: { type: string, format: date-time, description: The time of the schedule. }
             outcome: { type: string, enum: [running, succeeded, failed, timedOut, interrupted] }
-            attempts: { type: integer, description: One more than the number of processes that have died during the run. }
+            attempts: { type: integer, description: The number of this attempt. Those that a shutdown has interrupted do not count. }
             started: { type: [string, "null"], format: date-time }
             duration_s: { type: [number, "null"] }
             process: { type: [string, "null"], description: "Who runs it or ran it, as `program[pid]@host`." }
             fencing_token: { type: [string, "null"] }
             error: { type: [string, "null"] }
+            retry_at: { type: [string, "null"], format: date-time }
         last_success: { type: [string, "null"], format: date-time }
         next: { type: [string, "null"], format: date-time }
-        overdue: { type: boolean, description: A time has passed a minute ago without a success since. Its run may take an hour if the next time is not missed. }
+        overdue: { type: boolean, description: A time has passed a minute ago without a success since. Its run may take `at_most_s` or else an hour. }
+        schedule: { type: [string, "null"], examples: ["0 3 * * * UTC", every 300s] }
+        at_most_s: { type: [number, "null"] }
+        failed_time: { type: [string, "null"], format: date-time, description: The time that `/jobs/retry` runs. }
+        paused:
+          type: [object, "null"]
+          required: [since, by, reason]
+          properties: { since: { type: string, format: date-time }, by: { type: string }, reason: { type: [string, "null"] } }
+    JobChange:
+      type: object
+      additionalProperties: false
+      required: [name]
+      properties:
+        name: { $ref: "#/components/schemas/Name" }
+        reason: { type: string, description: "Why, for the audit log." }
+    JobPause:
+      type: object
+      additionalProperties: false
+      required: [name, reason]
+      properties:
+        name: { $ref: "#/components/schemas/Name" }
+        reason: { type: string, pattern: "\\S", description: Why; everybody who sees the job can read it. }
+    JobRun:
+      type: object
+      required: [name, time, outcome, error]
+      properties:
+        name: { type: string }
+        time: { type: string, format: date-time, description: The time that the job runs for. }
+        outcome: { type: string, enum: [running, succeeded, failed, timedOut] }
+        error: { type: [string, "null"] }
+    JobPaused:
+      type: object
+      required: [name, paused, changed]
+      properties: { name: { type: string }, paused: { type: boolean }, changed: { type: boolean } }
     Holder:
       type: object
       required: [mode]

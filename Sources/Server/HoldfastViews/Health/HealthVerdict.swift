@@ -126,17 +126,18 @@ package struct HealthVerdict: Sendable {
         if job.hasFailed || job.isRunningAfterFailure {
             let error = job.record.run?.error ?? (job.isRunning ? "it runs again now" : "it reached its time limit")
             let what = job.hasFailed ? "has failed" : "had no success at its last time"
-            let next =
-                "read the log of \(job.record.run?.owner?.process.name ?? "its process"); the run is not repeated"
+            let remedy =
+                job.record.run?.retryAt == nil ? "`holdfast jobs --retry` repeats a failed run" : "it is retried"
+            let next = "read the log of \(job.record.run?.owner?.process.name ?? "its process"); \(remedy)"
             self.add(.jobFailed, of: .job(name), saying: "The job '\(name)' \(what): \(error)", next: next)
         }
         guard job.isOverdue else { return }
         let next =
             if job.isRunning {
-                "find out whether its run hangs; `holdfast revoke` asks it to end"
+                "find out whether its run hangs; if so, restart its process, and give the job an atMost"
             } else if job.hasFailed {
-                "mend the cause of its error, and check that a process has the job"
-            } else { "start a process that has the job, or remove its record with `holdfast jobs --forget`" }
+                "mend the cause of its error, and run it again with `holdfast jobs --retry`"
+            } else { "start a process that has the job and use `holdfast jobs --run`, or retire it with `--forget`" }
         let lateness = DurationText.short(.seconds(job.lateness.rounded()))
         self.add(.jobOverdue, of: .job(name), saying: "The job '\(name)' is overdue by \(lateness)", next: next)
     }

@@ -2,9 +2,12 @@
 
 package import ArgumentParser
 import Holdfast
+import HoldfastAccess
+import HoldfastAudit
 import HoldfastConsole
 import HoldfastCore
 import HoldfastSupport
+import HoldfastSystem
 import HoldfastViews
 
 /// `holdfast jobs`.
@@ -12,16 +15,21 @@ package struct JobsCommand: AsyncParsableCommand {
     /// The name and the help text.
     package static let configuration = CommandConfiguration(
         commandName: "jobs",
-        abstract: "List the schedules of Swift programs, and how their last runs went.",
+        abstract: "List, run, retry and pause the scheduled jobs of Swift programs.",
         discussion: """
             Examples:
               holdfast jobs
               holdfast jobs --format json | jq -r '.[] | select(.overdue) | .name'
+              holdfast jobs --retry shop/report --wait
+              holdfast jobs --pause shop/report --reason "the bank is down"
               holdfast jobs --forget old-report
 
-            Times are in UTC. A job is overdue from a minute after a time until it succeeds. Its run may take an hour \
-            if the next time is not missed. A schedule is listed until seven days after the next time that a \
-            process has recorded.
+            Times are in UTC. A job is overdue from a minute after a time until it succeeds. Its run may take until \
+            its atMost, or else an hour if the next time is not missed. A schedule is listed until seven days after the \
+            next time that a process has recorded.
+
+            --run and --retry return when one process has begun the run. They exit with 69 if none does within 12 s, with \
+            75 if the job is running, and after --wait with 1 unless it has succeeded.
 
             Outcomes:
               running      a process holds the lock and runs the job
@@ -34,6 +42,19 @@ package struct JobsCommand: AsyncParsableCommand {
 
     @Argument(help: "The names of the jobs; * matches any text, ? one character.")
     var pattern = "*"
+    @Option(name: .customLong("run"), help: ArgumentHelp("Run a job now, also while it is paused.", valueName: "name"))
+    var runNow: String?
+    @Option(
+        name: .long,
+        help: ArgumentHelp("Run a job again for the last time at which it has failed.", valueName: "name")
+    )
+    var retry: String?
+    @Flag(name: .long, help: "With --run or --retry, wait for the outcome.")
+    var wait = false
+    @Option(name: .long, help: ArgumentHelp("Begin no more runs of a job; needs --reason.", valueName: "name"))
+    var pause: String?
+    @Option(name: .long, help: ArgumentHelp("Let a paused job run from its next time on.", valueName: "name"))
+    var resume: String?
     @Option(
         name: .long,
         help: ArgumentHelp("Remove the record of a job that no program has any more.", valueName: "name")
@@ -41,13 +62,44 @@ package struct JobsCommand: AsyncParsableCommand {
     var forget: String?
     @OptionGroup var storage: StoreOptions
     @OptionGroup var output: FormatOptions
+    @OptionGroup var audit: AuditOptions
 
     /// Creates the command for the argument parser.
     package init() {}
 
-    /// Lists the schedules.
+    /// Checks that the options fit together.
+    package func validate() throws {
+        guard [self.runNow, self.retry, self.pause, self.resume, self.forget].count(where: { $0 != nil }) <= 1 else {
+            throw ValidationError("choose one of --run, --retry, --pause, --resume and --forget")
+        }
+        if self.pattern != "*", self.runNow ?? self.retry ?? self.pause ?? self.resume != nil {
+            throw ValidationError("name only one job")
+        }
+        if self.wait, self.runNow ?? self.retry == nil { throw ValidationError("--wait needs --run or --retry") }
+        if self.pause != nil, (self.audit.reason ?? "").allSatisfy(\.isWhitespace) {
+            throw ValidationError("--pause needs --reason, which tells others why the job does not run")
+        }
+    }
+
+    /// Lists the schedules, or changes one.
     package func run() async throws {
-        if let name = self.forget { return try await self.forget(Resource(shown: name)) }
+        do {
+            if let name = self.runNow ?? self.retry { return try await self.request(Resource(shown: name)) }
+            if let name = self.pause ?? self.resume { return try await self.setPause(of: Resource(shown: name)) }
+            if let name = self.forget { return try await self.forget(Resource(shown: name)) }
+            try await self.list()
+        } catch let refusal as JobControl.Refusal {
+            let status =
+                switch refusal.reason {
+                case .noProcess: ExitStatus.unavailable
+                case .busy: ExitStatus.notAcquired
+                case .unknownJob, .nothingFailed, .requestLost: ExitStatus.failure
+                }
+            throw CommandFailure(status, message: TerminalText.escaped(refusal.description))
+        }
+    }
+
+    private func list() async throws {
         let pattern = ResourcePattern(shown: self.pattern)
         let jobs = try await self.storage.withExistingStore { service, _ in try await service.jobs() }
             .filter { pattern.matches($0.name) }
@@ -56,15 +108,66 @@ package struct JobsCommand: AsyncParsableCommand {
             let which = self.pattern == "*" ? "" : " with such a name"
             if jobs.isEmpty { return Output.note("no schedules\(which) are recorded in \(try self.storage.name())") }
             for line in JobView.table(jobs).lines(style: TerminalStyle.forOutput()) { try Output.line(line) }
+            for note in jobs.compactMap(JobView.pauseNote) { Output.note(TerminalText.escaped(note)) }
         case .json, .jsonl: try self.output.writeJSON(jobs.map(JobView.json))
         }
     }
 
-    private func forget(_ name: Resource) async throws {
-        let shown = TerminalText.escaped(name.name)
-        guard try await self.storage.withExistingStore({ service, _ in try await service.forgetJob(name) }) else {
-            throw CommandFailure(ExitStatus.failure, message: "'\(shown)' has no record (`holdfast jobs` lists them)")
+    private func request(_ name: Resource) async throws {
+        let isRetry = self.retry != nil
+        let change = AuditedChange(isRetry ? .jobRetry : .jobRun, of: name.name, details: [[:]])
+        let taken = try await self.audit.recording(change) {
+            try await self.control(name) { try await $0.run(isRetry: isRetry) }
+        } results: { request in
+            ["time": JobView.text(request.time) ?? ""]
         }
-        try Output.line("forgot '\(shown)'")
+        let subject = "the run of '\(name.name)' for \(JobView.text(taken.time) ?? "")"
+        guard self.wait else { return try self.print("\(subject) has begun", or: JobView.json(taken, of: name)) }
+        Output.note(TerminalText.escaped("\(subject) has begun"))
+        let ended = try await self.control(name) { try await $0.awaitOutcome(of: taken) }
+        try self.print(ended.outcome?.rawValue ?? "", or: JobView.json(ended, of: name))
+        guard ended.outcome != .succeeded else { return }
+        let cause = ended.error ?? "it waits for a process to restart it"
+        throw CommandFailure(
+            ExitStatus.failure,
+            message: TerminalText.escaped("\(subject) has not succeeded: \(cause)")
+        )
+    }
+
+    private func setPause(of name: Resource) async throws {
+        let isPaused = self.pause != nil
+        let actor =
+            "\(Environment.process["SUDO_USER"] ?? AuditOptions.user)@\(ProcessIdentity.current(instance: 0).host)"
+        let reason = self.audit.reason.map(ClientToken.hidingSecrets)
+        let change = AuditedChange(isPaused ? .jobPause : .jobResume, of: name.name, details: [[:]])
+        let hasChanged = try await self.audit.recording(change) {
+            try await self.control(name) { try await $0.setPaused(isPaused, by: actor, reason: reason) }
+        }
+        let changed = isPaused ? "is paused; a run in progress goes on" : "is resumed"
+        let unchanged = isPaused ? "was already paused" : "was not paused"
+        try self.print(
+            "'\(name.name)' \(hasChanged ? changed : unchanged)",
+            or: JobView.json(isPaused: isPaused, hasChanged: hasChanged, of: name)
+        )
+    }
+
+    private func forget(_ name: Resource) async throws {
+        try await self.audit.recording(AuditedChange(.jobForget, of: name.name, details: [[:]])) {
+            try await self.control(name) { try await $0.forget() }
+        }
+        try Output.line("forgot '\(TerminalText.escaped(name.name))'")
+    }
+
+    private func control<Result: Sendable>(
+        _ name: Resource,
+        work: @escaping @Sendable (JobControl) async throws -> Result
+    ) async throws -> Result {
+        try await self.storage.withExistingStore(waitsOnlyForStore: false) { service, _ in
+            try await work(JobControl(of: name, on: service))
+        }
+    }
+
+    private func print(_ text: String, or json: JSONValue) throws {
+        try Output.line(self.output.format == .table ? TerminalText.escaped(text) : json.text)
     }
 }

@@ -13,7 +13,7 @@ import HoldfastSystem
 /// A change that a command is about to make.
 struct AuditedChange {
     let action: AuditAction
-    /// The lock or the cache.
+    /// The lock, the job or the cache.
     let resource: String
     /// The details of each entry.
     let details: [[String: String]]
@@ -63,7 +63,7 @@ struct AuditOptions: ParsableArguments {
         change: () async throws -> Result,
         results: (Result) -> [String: String] = { _ in [:] }
     ) async throws -> Result {
-        guard let path = try self.path() else { return try await change() }
+        guard let path = try self.path(for: subject.action) else { return try await change() }
         var configuration = AuditLogConfiguration()
         configuration.capacity += subject.details.count
         if let file = self.auditKeyFile ?? Environment.process["HOLDFAST_AUDIT_KEY_FILE"] {
@@ -109,7 +109,7 @@ struct AuditOptions: ParsableArguments {
     }
 
     /// The file of the log; `nil` if changes are not recorded.
-    private func path() throws -> String? {
+    private func path(for action: AuditAction) throws -> String? {
         let path = self.auditFile ?? Environment.process["HOLDFAST_AUDIT_FILE"]
         // A variable that was not filled in must not turn the log off.
         guard path != "" else {
@@ -118,7 +118,9 @@ struct AuditOptions: ParsableArguments {
                 message: "the name of the audit file is empty; set it, or unset it"
             )
         }
-        guard path != nil || self.reason == nil && self.auditKeyFile == nil else {
+        // The record of a pause has its reason too.
+        let usesReason = action == .jobPause || action == .jobResume
+        guard path != nil || (self.reason == nil || usesReason) && self.auditKeyFile == nil else {
             let message = "--reason and --audit-key-file have no effect without --audit-file or $HOLDFAST_AUDIT_FILE"
             throw CommandFailure(ExitStatus.configuration, message: message)
         }
@@ -151,7 +153,7 @@ struct AuditOptions: ParsableArguments {
     }
 
     /// The name of the user of this process, or the user's number if it has none.
-    private static var user: String {
+    static var user: String {
         guard let name = getpwuid(getuid())?.pointee.pw_name else { return "\(getuid())" }
         return String(cString: name)
     }
@@ -160,6 +162,7 @@ struct AuditOptions: ParsableArguments {
         switch error {
         case let error as CacheError: "\(error.code)"
         case let error as LockError: "\(error.code)"
+        case let refusal as JobControl.Refusal: refusal.reason.rawValue
         case let error as CommandFailure: "exit-\(error.status)"
         case is CancellationError: "cancelled"
         default: "failed"

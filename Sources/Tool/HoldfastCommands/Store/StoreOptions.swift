@@ -96,10 +96,13 @@ package struct StoreOptions: ParsableArguments {
     ///
     /// Where there is no lock file yet, none is made: no locks are held.
     package func withExistingStore<Result: Sendable>(
+        waitsOnlyForStore: Bool = true,
         _ work: @escaping @Sendable (LockService, any LockStore) async throws -> Result
     ) async throws -> Result {
         let url = try self.url()
-        guard let path = StoreFactory.missingFile(of: url) else { return try await self.asking(work) }
+        guard let path = StoreFactory.missingFile(of: url) else {
+            return try await waitsOnlyForStore ? self.asking(work) : self.withService(work)
+        }
         Output.note("there is no lock file at \(TerminalText.escaped(path)); the first lock makes it")
         let store = MemoryStore()
         return try await withLockService(store: store) { try await work($0, store) }

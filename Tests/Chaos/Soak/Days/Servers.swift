@@ -31,6 +31,7 @@ final class Servers {
     init(for store: StoreKind) async throws {
         let settings = [
             "shared_preload_libraries=pg_stat_statements", "log_line_prefix=%n ", "log_parameter_max_length=0",
+            "pg_stat_statements.max=100000",
         ]
         self.postgres = try await PostgresDeployment(isPooled: false, settings: settings)
         self.redis = store == .redis ? try await DistantRedis() : nil
@@ -57,7 +58,7 @@ final class Servers {
             SET LOCAL ROLE app;
             CREATE SCHEMA holdfast;
             GRANT USAGE ON SCHEMA holdfast TO shop;
-            ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO shop;
+            ALTER DEFAULT PRIVILEGES IN SCHEMA public, holdfast GRANT ALL ON TABLES TO shop;
             \(catalogue.joined())
             CREATE TABLE account (id int PRIMARY KEY, paid int NOT NULL DEFAULT 0);
             INSERT INTO account SELECT generate_series(1, \(Self.accounts));
@@ -83,6 +84,8 @@ final class Servers {
         ]
     }
 
+    /// Whether the locks are in the database of the shop.
+    var hasLocksInDatabase: Bool { self.redis == nil }
     var logs: [String] { self.postgres.logs }
 
     var faultsOfStore: [ServerFault] {

@@ -103,6 +103,7 @@ final class ServiceRun {
         let end = History.now
         for number in 0..<Fleet.size { try await self.fleet.stop(number) }
         var history = self.fleet.history.withLock { $0 }
+        history.commitsRecords = self.servers.hasLocksInDatabase
         history.time = history.time.lowerBound...end
         history.verdicts.removeAll { $0.time > end }
         history.failedRuns = try self.fleet.failedRuns()

@@ -45,6 +45,7 @@ extension Judge {
         let isKilled = call.outcome != .succeeded && faults.contains { $0.kind == .kill(replica: call.replica) }
         let hasLostCommit = call.outcome != .succeeded && faults.contains { $0.kind == .store(restartsSource: true) }
         guard call.request.account != nil else {
+            guard !self.history.commitsRecords else { return nil }
             return isKilled ? .unrecordedMessage : hasLostCommit ? .failedMessage : nil
         }
         return isKilled || hasLostCommit || faults.contains { $0.concernsStore && $0.time.length > 10 }
@@ -89,7 +90,7 @@ extension Judge {
             return Finding(
                 "a run that has committed is repeated",
                 [event],
-                allowedBy: wasInterrupted ? .restartedRun : nil
+                allowedBy: wasInterrupted && !self.history.commitsRecords ? .restartedRun : nil
             )
         }
     }

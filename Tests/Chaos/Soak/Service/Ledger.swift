@@ -10,6 +10,9 @@ import ShopAPI
 ///
 /// No table has a unique key that would hide a repeat from the judge.
 struct Ledger {
+    /// The first statement of a transaction.
+    private typealias Check = (Connection) async throws -> Void
+
     private static let levels = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]
 
     let holdfast: HoldfastService
@@ -35,7 +38,7 @@ struct Ledger {
         router.post("messages/:key") { request, context in
             let key = try context.parameters.require("key")
             try await self.holdfast.locks.once("shop/messages/\(key)", keptFor: .seconds(Shop.retention)) { lease in
-                try await self.transaction(fencedBy: lease.fencingToken, of: lease.resource) {
+                try await self.transaction(checkedBy: self.completion(of: lease)) {
                     try await self.book(key, for: request, on: $0)
                 }
             }
@@ -49,7 +52,7 @@ struct Ledger {
                 run in
                 let time = Int(run.time.timeIntervalSince1970)
                 try await Task.sleep(for: .milliseconds(500))
-                try await self.transaction(fencedBy: run.fencingToken, of: run.lease.resource) { sql in
+                try await self.transaction(checkedBy: self.completion(of: run.lease)) { sql in
                     let isDone = try await !sql.query("SELECT 1 FROM result WHERE job = $1 AND time = $2", job, time)
                         .isEmpty
                     try await sql.query("INSERT INTO \(isDone ? "repeat" : "result") VALUES ($1, $2)", job, time)
@@ -58,7 +61,7 @@ struct Ledger {
         }
         try self.holdfast.lead("shop/indexer") { term in
             while true {
-                try await self.transaction(fencedBy: term.token, of: "shop/indexer") { sql in
+                try await self.transaction(checkedBy: self.fence(term.token, of: "shop/indexer")) { sql in
                     try await sql.query("INSERT INTO heartbeat (token) VALUES ($1)", term.token.int64Value)
                 }
                 try await Task.sleep(for: .milliseconds(500))
@@ -70,7 +73,8 @@ struct Ledger {
     private func pay(_ key: String, from account: Int, for request: Request) async throws {
         try await self.holdfast.locks.withLock("shop/accounts/\(account)", waitingAtMost: .seconds(2)) { lease in
             try await Task.sleep(for: .milliseconds(100))
-            try await self.transaction(fencedBy: lease.fencingToken, of: lease.resource, level: account) { sql in
+            try await self.transaction(checkedBy: self.fence(lease.fencingToken, of: lease.resource), level: account) {
+                sql in
                 let paid = try await sql.query("SELECT paid + 1 FROM account WHERE id = $1", account)[0][0]
                 try await sql.query("UPDATE account SET paid = $1 WHERE id = $2", paid, account)
                 try await self.book(key, for: request, on: sql)
@@ -85,8 +89,7 @@ struct Ledger {
 
     /// Runs a fenced transaction, and repeats it after a serialization failure.
     private func transaction(
-        fencedBy token: FencingToken,
-        of resource: Resource,
+        checkedBy check: Check,
         level: Int = 0,
         _ work: (Connection) async throws -> Void
     ) async throws {
@@ -94,7 +97,7 @@ struct Ledger {
             while true {
                 do {
                     try await sql.query("BEGIN ISOLATION LEVEL \(Self.levels[level % Self.levels.count])")
-                    try await self.check(token, of: resource, on: sql)
+                    try await check(sql)
                     try await work(sql)
                     try Task.checkCancellation()
                     try await sql.query("COMMIT")
@@ -109,7 +112,12 @@ struct Ledger {
         }
     }
 
-    private func check(_ token: FencingToken, of resource: Resource, on sql: Connection) async throws {
+    private func completion(of lease: Lease) -> Check {
+        guard self.hasLocks else { return self.fence(lease.fencingToken, of: lease.resource) }
+        return { sql in try await lease.fenceAndComplete { try await sql.query($0) } }
+    }
+
+    private func fence(_ token: FencingToken, of resource: Resource) -> Check {
         let statement =
             self.hasLocks
             ? "SELECT holdfast.check($1, $2)"
@@ -117,8 +125,10 @@ struct Ledger {
             INSERT INTO fence (name, token) VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET token = excluded.token \
             WHERE excluded.token >= fence.token RETURNING token
             """
-        guard try await !sql.query(statement, resource.name, token.int64Value).isEmpty else {
-            throw DatabaseError(state: "", message: "a later holder has written")
+        return { sql in
+            guard try await !sql.query(statement, resource.name, token.int64Value).isEmpty else {
+                throw DatabaseError(state: "", message: "a later holder has written")
+            }
         }
     }
 }

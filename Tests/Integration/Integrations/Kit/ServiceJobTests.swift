@@ -78,6 +78,48 @@ struct ServiceJobTests {
         #expect(#expect(throws: LockError.self) { try holdfast.lead("late") { _ in } }?.code == .notRunning)
     }
 
+    @Test(
+        "A run may finish in its grace period; one that throws or outlasts it is restarted",
+        arguments: [10, 60],
+        [true, false]
+    )
+    func gracePeriod(seconds: Int, fails: Bool) throws {
+        try Simulation(seed: 1).run(for: .seconds(3600)) { world in
+            let holdfast = try HoldfastService(url: "memory:", clock: world.clock)
+            try holdfast.schedule("job", .interval(.seconds(5)), options: ScheduleOptions(gracePeriod: .seconds(20))) {
+                _ in
+                self.steps.add("began")
+                try await world.clock.sleep(for: .seconds(seconds))
+                if fails { throw Broken() }
+            }
+            try await withHoldfast(holdfast) { _ in await world.clock.elapse(.seconds(1)) }
+            #expect(
+                try await holdfast.locks.jobs().map(\.state) == [seconds < 20 && !fails ? "succeeded" : "interrupted"]
+            )
+            #expect(world.clock.elapsed.components.seconds == min(seconds, 21) && self.steps.all == ["began"])
+        }
+    }
+
+    @Test("A test runs a fenced job now, and lets a month pass")
+    func runNow() async throws {
+        try await withHoldfast(url: "memory:", clock: self.clock) { holdfast in
+            try holdfast.schedule("monthly", .cron("0 3 L * *")) { run in
+                try await run.lease.fenceAndComplete { self.steps.add($0) }
+                self.steps.add(run.time.formatted(.iso8601))
+                if self.steps.all.count == 1 { throw Broken() }
+            }
+            await #expect(throws: Broken.self) {
+                try await holdfast.runJob("monthly", for: Date(timeIntervalSince1970: 0))
+            }
+            await #expect(throws: LockError.self) { try await holdfast.runJob("other") }
+            await self.clock.elapse(.seconds(31 * 86_400))
+            let lease = try await holdfast.locks.acquire("x")
+            _ = try await holdfast.locks.forceRelease("x")
+            #expect(await #expect(throws: LockError.self) { try await lease.fence { _ in } }?.code == .lost)
+        }
+        #expect(self.steps.all == ["1970-01-01T00:00:00Z", "2030-01-31T03:00:00Z"])
+    }
+
     #if Logging && Metrics
     @Test("Errors of jobs and leaders are logged and counted, and end nothing")
     func failures() async throws {

@@ -27,8 +27,6 @@ struct JobsCommandTests {
             holdfast jobs | grep -q '^nightly .* failed .*Broken()$' || exit 1
             holdfast jobs 'n*' --format json | grep -q '"outcome":"failed"' || exit 2
             [ "$(holdfast ls --format json)" = '[]' ] || exit 3
-            time=$(holdfast jobs | awk 'NR == 2 { print $2 }')
-            holdfast why "nightly/$time" > why; grep -q 'record.*has failed' why && ! grep -q revoke why || exit 4
             holdfast why message/done | grep -q 'record.*is done' || exit 5
             holdfast jobs --forget nightly > /dev/null || exit 6
             [ "$(holdfast jobs --format json)" = '[]' ] || exit 7
@@ -36,5 +34,35 @@ struct JobsCommandTests {
             """#
         )
         #expect(end == .exited(0), "\(directory.text("said"))")
+    }
+
+    @Test
+    func `a job is paused, run, retried and resumed, with entries in the audit log`() async throws {
+        let directory = try TestDirectory()
+        let files = try TemporaryDirectory.make(prefix: "holdfast-jobs-")
+        defer { TemporaryDirectory.remove(files) }
+        let times = Collector<String>()
+        try await withHoldfast(url: "sqlite:\(files)/locks.db") { holdfast in
+            try holdfast.schedule("leap", .cron("0 3 29 2 *")) { run in
+                times.append("\(run.time)")
+                if times.values.count == 1 { throw Broken() }
+            }
+            try await eventually { try await !holdfast.locks.jobs().isEmpty }
+            let end = try await directory.script(
+                #"""
+                export HOLDFAST_STORE=sqlite:\#(files)/locks.db
+                holdfast jobs --pause leap; [ $? = 64 ] || exit 1
+                holdfast jobs --pause leap --reason 'bank down' || exit 2
+                holdfast jobs >list 2>&1; grep -q 'paused .* 0 3 29 2 . UTC' list && grep -q ' by .*: bank down' list || exit 3
+                export HOLDFAST_AUDIT_FILE=audit.log
+                holdfast jobs --run leap --wait 2>error; [ $? = 1 ] && grep -q Broken error || exit 4
+                holdfast jobs --retry leap --wait --format json | grep -q '"outcome":"succeeded"' || exit 5
+                holdfast jobs --resume leap && holdfast jobs --format json | grep -q '"paused":null' || exit 6
+                [ "$(grep -v change.begin audit.log | grep -c '"action":"job\.')" = 3 ] || exit 7
+                """#
+            )
+            #expect(end == .exited(0), "\(directory.text("said"))")
+        }
+        #expect(times.values.count == 2 && Set(times.values).count == 1)
     }
 }

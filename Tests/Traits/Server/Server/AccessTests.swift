@@ -79,6 +79,10 @@ struct AccessTests {
                 (.release, .lock, #"{"holds":[{"name":"NAME","request":"\#(id)"}]}"#),
                 (.convert, .lock, #"{"holds":[{"name":"NAME","request":"\#(id)","mode":"shared"}]}"#),
                 (.revoke, .operate, #"{"name":"NAME"}"#),
+                (.runJob, .operate, #"{"name":"NAME"}"#),
+                (.retryJob, .operate, #"{"name":"NAME"}"#),
+                (.pauseJob, .operate, #"{"name":"NAME"}"#),
+                (.resumeJob, .operate, #"{"name":"NAME"}"#),
                 (.why, .seeNames, ""), (.leader, .seeNames, ""),
             ]
             for (route, permission, body) in requests {

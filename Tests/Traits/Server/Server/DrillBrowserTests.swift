@@ -105,7 +105,7 @@ struct DrillBrowserTests {
         }
         try await self.expect("The job 'invoices' is overdue")
         try await self.during({ try await schedule(fails: false) }, test: self.awaitWell)
-        _ = try await holdfast.locks.forgetJob("invoices")
+        try await JobControl(of: "invoices", on: holdfast.locks).forget()
     }
 
     private func holderHangs(in directory: TestDirectory) async throws {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if ServiceLifecycle
+import HoldfastTestSupport
 import Holdfast
 import HoldfastCore
 import HoldfastTesting

@@ -41,6 +41,10 @@ struct DocumentedRouteTests {
         Sample("POST /v1/holds/release", 200, #"{"holds":[{"name":"@",\#(request)}]}"#),
         Sample("POST /v1/locks/revoke", 202, #"{"name":"busy"}"#),
         Sample("POST /v1/locks/revoke", 200, #"{"name":"@","force":true,"reason":"test"}"#),
+        Sample("POST /v1/jobs/run", 404, #"{"name":"@","reason":"test"}"#),
+        Sample("POST /v1/jobs/retry", 404, #"{"name":"@","reason":"test"}"#),
+        Sample("POST /v1/jobs/pause", 404, #"{"name":"@","reason":"test"}"#),
+        Sample("POST /v1/jobs/resume", 404, #"{"name":"@","reason":"test"}"#),
         Sample("GET /"), Sample("GET /metrics"), Sample("GET /v1/locks"), Sample("GET /v1/events"),
         Sample("GET /v1/locks/why", 200, "name=@"), Sample("GET /v1/locks/leader", 200, "name=@"),
         Sample("GET /v1/jobs"), Sample("GET /v1/caches"), Sample("GET /v1/caches/show", 200, "cache=products"),
@@ -115,6 +119,7 @@ struct DocumentedRouteTests {
         let commands = [
             "holdfast revoke": ["busy", "busy --force"], "holdfast cache set": ["products 7 1"],
             "holdfast cache rm": ["products 7"], "holdfast cache invalidate": ["products --tag t"],
+            "holdfast jobs": ["--run x", "--retry x", "--pause x", "--resume x", "--forget x"],
         ]
         // Each route has a client of its own, by which its entries are known.
         var script = Self.start + Self.samples.indices.map { "client c\($0) administrator\n" }.joined()

@@ -29,7 +29,8 @@ struct ScheduleFaultTests {
             work: @escaping ScheduledJob.Work = { _ in }
         ) throws -> Task<Void, any Error> {
             var job = Host(bench: bench).job(try .interval(.seconds(3600)))
-            (job.atMost, job.continuesAfterFailure) = (options.atMost, options.continuesAfterFailure)
+            job.options = options
+            job.options.lease = .seconds(30)
             return bench.start { [job] in
                 try await job.run { run in
                     self.runs.append(Int64(run.time.timeIntervalSince1970) - Host.start)
@@ -157,6 +158,7 @@ struct ScheduleFaultTests {
     func copies() throws {
         try Bench.run { bench in
             bench.store.script.withLock { $0.sessionLease = .seconds(5) }
+            bench.store.script.withLock { $0.keepsJobs = false }
             let (a, b, hourly) = (try bench.neighbour(), try bench.neighbour(), Hourly())
             try await a.whileRunning {
                 try await b.whileRunning {
@@ -200,7 +202,7 @@ struct ScheduleFaultTests {
             }
             try await bench.sleep(.seconds(1))
             var late = Host(bench: other, ahead: -5).job(try .interval(.seconds(3600)))
-            late.continuesAfterFailure = true
+            late.options.continuesAfterFailure = true
             let second = bench.start { [late] in try await late.run { _ in } }
             try await bench.sleep(.seconds(3700))
             try await self.stop(first, second)

@@ -32,7 +32,7 @@ struct ScheduleRecordTests {
     ) async throws {
         let host = try bench.distantNeighbour()
         var job = Host(bench: host).job(try .cron("0 8 * * fri"), missed: missed)
-        job.continuesAfterFailure = true
+        job.options.continuesAfterFailure = true
         try await host.whileRunning { [job] in
             let task = bench.start {
                 try await job.run { run in
@@ -67,6 +67,7 @@ struct ScheduleRecordTests {
             try await bench.sleep(.seconds(hours * 3600))
             try await self.host(beside: bench) { _ in try await bench.sleep(.seconds(100)) }
             #expect(self.runs.values == (hours < 24 ? [0, 0] : [0]))
+            #expect(try await self.record(in: bench).run?.outcome == (hours < 24 ? .succeeded : .failed))
         }
     }
 
@@ -84,12 +85,12 @@ struct ScheduleRecordTests {
         }
     }
 
-    @Test("A run that has ended is not repeated when all locks are gone, as after a reboot")
+    @Test("A run that has ended is not repeated although it leaves no lock behind")
     func reboot() throws {
         try Bench.run(for: .seconds(3600)) { bench in
             for _ in 0..<2 {
                 try await self.host(beside: bench, missed: .runLast) { _ in try await bench.sleep(.seconds(10)) }
-                _ = await bench.store.base.forceRelease(Self.marker)
+                #expect(await bench.store.base.status(of: Self.marker).isFree)
             }
             #expect(self.runs.values == [0])
         }
@@ -117,7 +118,10 @@ struct ScheduleRecordTests {
         }
     }
 
-    @Test("The run of an earlier version is taken over, or adopted when it ends", arguments: [true, false])
+    @Test(
+        "Before the first record, a run that only locks tell of is taken over, or adopted when it ends",
+        arguments: [true, false]
+    )
     func earlierVersion(completes: Bool) throws {
         try Bench.run(for: .seconds(10_000)) { bench in
             let lease = try await bench.locks.acquire("job", label: "2027-01-15T08:00:00Z")
@@ -130,7 +134,6 @@ struct ScheduleRecordTests {
             }
             #expect(self.runs.values == (completes ? [] : [0]))
             #expect(try await self.record(in: bench).run?.outcome == .succeeded)
-            #expect(try await bench.locks.status(of: Self.marker).completion == .done)
         }
     }
 
@@ -270,8 +273,21 @@ struct ScheduleRecordTests {
     func storedForm() throws {
         let process = ProcessIdentity(instance: 7, host: "web-1", pid: 41, started: 3, program: "shop")
         var record = JobRecord(lastSuccess: 1.5, due: 2, next: 3, latest: 8, gap: 5..<8)
-        record.run = .init(time: 4, crashes: 1, owner: OwnerID(process: process, serial: 9), token: .zero, started: 5)
-        record.end(4, as: .timedOut, error: "a\tb", at: 6.25)
+        record.run = .init(
+            time: 4,
+            earlierAttempts: 1,
+            owner: OwnerID(process: process, serial: 9),
+            token: .zero,
+            started: 5
+        )
+        record.run = record.run?.ending(as: .timedOut, error: LockError(.lost, "a\tb"), at: 6.25)
+        record.run?.heartbeat = 5.5
+        record.run?.retryAt = 36.25
+        record.schedule = "0 3 * * * UTC"
+        record.atMost = 0.5
+        record.trustsStoreClock = true
+        record.failedTime = 4
+        record.request = .init(id: FencingToken(rawValue: 11), openUntil: 12, time: 13, outcome: .failed, error: "e")
         for rest in ["", "\tmore"] {
             let read = JobRecord(StoredJob(record.content + rest, after: nil, token: .zero))
             #expect(read == record && read.run?.owner?.process.host == "web-1" && read.run?.owner?.label == nil)

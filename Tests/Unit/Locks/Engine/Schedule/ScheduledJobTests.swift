@@ -30,8 +30,7 @@ struct ScheduledJobTests {
                 locks: self.bench.locks,
                 name: "job",
                 schedule: schedule,
-                missed: missed,
-                lease: .seconds(30),
+                options: ScheduleOptions(missed: missed, lease: .seconds(30)),
                 clock: { Double(Self.start) + clock.elapsed.inSeconds + ahead }
             )
         }
@@ -151,6 +150,8 @@ struct ScheduledJobTests {
             #expect(skipped.values.isEmpty)
             skip.cancel()
             try await skip.value
+            // No process is there at the next hour.
+            try await bench.sleep(.seconds(3600))
             let runLast = bench.start {
                 try await Host(bench: bench).job(schedule, missed: .runLast).run {
                     made.append(Int64($0.time.timeIntervalSince1970))
@@ -159,7 +160,7 @@ struct ScheduledJobTests {
             try await bench.sleep(.seconds(3600))
             runLast.cancel()
             try await runLast.value
-            #expect(made.values == [Host.start, Host.start + 3600])
+            #expect(made.values == [Host.start + 3600, Host.start + 7200])
         }
     }
 
@@ -212,8 +213,7 @@ struct ScheduledJobTests {
                 locks: bench.locks,
                 name: "job",
                 schedule: schedule,
-                missed: .skip,
-                lease: nil,
+                options: ScheduleOptions(),
                 // Ten years ahead for ten seconds.
                 clock: { Double(Host.start) + clock.elapsed.inSeconds + (clock.elapsed < .seconds(10) ? 3e8 : 0) }
             )

@@ -147,14 +147,6 @@ final class Occupancy: Sendable {
     var visits: Int { self.state.withLock { $0.visits } }
 }
 
-/// Gives values that tests collect across tasks.
-final class Collector<Value: Sendable>: Sendable {
-    private let items = Mutex<[Value]>([])
-
-    func append(_ value: Value) { self.items.withLock { $0.append(value) } }
-    var values: [Value] { self.items.withLock { $0 } }
-}
-
 /// Draws durations for many tasks, from one seed.
 final class Dice: Sendable {
     private let generator: Mutex<SeededGenerator>
@@ -162,14 +154,4 @@ final class Dice: Sendable {
     init(_ generator: SeededGenerator) { self.generator = Mutex(generator) }
 
     func upTo(_ duration: Duration) -> Duration { self.generator.withLock { $0.duration(in: .zero...duration) } }
-}
-
-/// Says with which code work ends, or `nil` when it ends in another way.
-func lockErrorCode(_ work: () async throws -> Void) async -> LockError.Code? {
-    do {
-        try await work()
-        return nil
-    } catch {
-        return (error as? LockError)?.code
-    }
 }

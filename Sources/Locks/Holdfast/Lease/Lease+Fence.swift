@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+import Synchronization
+
+extension Lease {
+    /// Checks the lock in your open PostgreSQL transaction, and keeps it from passing on until that has ended.
+    ///
+    /// ```swift
+    /// try await client.withTransaction(logger: logger) { connection in
+    ///     try await lease.fence { sql in try await connection.query(PostgresQuery(unsafeSQL: sql), logger: logger) }
+    ///     try await pay(invoice, on: connection)
+    /// }
+    /// ```
+    ///
+    /// Call it first in a transaction in the database of the store. It stops a holder that has lost its lock, but not the
+    /// next holder from repeating the work; see ``fenceAndComplete(_:)``. With a store in memory, it checks the lease and
+    /// does not call the closure.
+    ///
+    /// - Parameter execute: Runs one statement, which has no parameters and returns no rows, and throws if that fails.
+    /// - Throws: ``LockError`` with code ``LockError/Code/lost`` if the lock is lost; with code
+    ///   ``LockError/Code/invalidArgument`` outside a transaction, if the closure's error has the server's message; with
+    ///   code ``LockError/Code/unsupported`` on other stores. Otherwise the error of the closure.
+    public func fence(_ execute: (String) async throws -> Void) async throws {
+        try await self.fence(committing: nil, by: execute)
+    }
+
+    /// Fences your open PostgreSQL transaction, and records in it that this run of a job or of `once` has succeeded.
+    ///
+    /// If the transaction commits, the work is never begun again, even if it throws afterwards or its process dies. If
+    /// not, the work is not completed, even if it returns. Call the function first in the one transaction that has the
+    /// work's effect. The role of that transaction needs the rights that `holdfast sql --grant` gives.
+    ///
+    /// With a store in memory, it checks the lease and does not call the closure; the work is completed when it returns.
+    ///
+    /// - Parameter execute: Runs one statement, which has no parameters and returns no rows, and throws if that fails.
+    /// - Throws: As ``fence(_:)``; ``LockError`` with code ``LockError/Code/invalidArgument`` if the lease is of other
+    ///   work, and with code ``LockError/Code/fenced`` if an earlier transaction has completed this work.
+    public func fenceAndComplete(_ execute: (String) async throws -> Void) async throws {
+        try self.checkValid()
+        guard let commit = self.pendingCommit else {
+            throw LockError(.invalidArgument, "the lock on \(self.resource) is not that of a scheduled run or of once")
+        }
+        try await self.fence(committing: commit, by: execute)
+    }
+
+    /// What ``fenceAndComplete(_:)`` records; `nil` unless the lease is that of a run or of `once`.
+    private var pendingCommit: PendingCommit? { self.engine.state.withLock { $0.commits[self.core.key.id] } }
+
+    private func fence(committing commit: PendingCommit?, by execute: (String) async throws -> Void) async throws {
+        try self.checkValid()
+        guard let store = self.engine.transactions else {
+            guard self.engine.capabilities.scope != .process else { return }
+            throw LockError(
+                .unsupported,
+                "the \(self.engine.capabilities.name) store cannot fence a transaction; compare the fencing token instead"
+            )
+        }
+        let statement = store.fenceStatement(for: self.grant, recording: try commit?.send())
+        do { try await execute(statement) } catch {
+            if let misuse = store.misuse(shownBy: error) { throw misuse }
+            // Only the store can tell whether the loss of the lock is the cause.
+            try? await self.renew()
+            try self.checkValid()
+            throw error
+        }
+    }
+
+    /// Runs work that can complete itself with ``fenceAndComplete(_:)``.
+    func offering<Result>(_ commit: PendingCommit, to work: () async throws -> Result) async rethrows -> Result {
+        let id = self.core.key.id
+        let outer = self.engine.state.withLock { $0.commits.updateValue(commit, forKey: id) }
+        defer { self.engine.state.withLock { $0.commits[id] = outer } }
+        return try await work()
+    }
+}
+
+/// The record of a success that work can write in its own transaction.
+final class PendingCommit: Sendable {
+    private let record: @Sendable () throws -> CommitRecord?
+    private let wasSent = Atomic(false)
+
+    init(_ record: @escaping @Sendable () throws -> CommitRecord?) { self.record = record }
+
+    /// Whether a transaction may have the record, so that nothing else may write it.
+    var isSent: Bool { self.wasSent.load(ordering: .sequentiallyConsistent) }
+
+    fileprivate func send() throws -> CommitRecord? {
+        let record = try self.record()
+        self.wasSent.store(true, ordering: .sequentiallyConsistent)
+        return record
+    }
+}

@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+
+/// The last pause or resume of a job.
+///
+/// It is a record of its own with its own lock, so that it can be written during a run, and no run can overwrite it.
+package struct JobPause: Sendable, Hashable {
+    /// Whether the job is paused, or has been resumed.
+    package var isPaused: Bool
+    /// Since when, in seconds since 1970.
+    package var since: Double
+    /// Who did it.
+    package var actor: String
+    /// Why.
+    package var reason: String?
+
+    /// Returns the name of the record for a job.
+    static func name(of job: Resource) throws(LockError) -> Resource { try job.appending("job-pause") }
+
+    /// Returns the time up to which no time of the schedule is owed.
+    func end(at now: Double) -> Int64 { Int64(self.isPaused ? now : self.since) }
+}

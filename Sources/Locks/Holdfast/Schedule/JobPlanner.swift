@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+
+/// All decisions of one process about one schedule, as a pure value; times are seconds since 1970.
+struct JobPlanner: Sendable {
+    /// How much later than usual a run may start if the store did not answer.
+    static let outageAllowance: Int64 = 300
+    /// How often a run is begun that never records its end, unless the job has more retries.
+    private static let maximumAttempts = 3
+    /// For how long after its last sign of life a run is restarted.
+    private static let restartLimit: Double = 24 * 60 * 60
+    /// A run that is further ahead of a plausible clock was begun by a wrong one.
+    private static let implausibleLead: Int64 = 366 * 24 * 60 * 60
+    /// A clock that shows an earlier time, in 2026, has not been set.
+    private static let firstPlausibleTime: Double = 1_790_000_000
+
+    let schedule: Schedule
+    let options: ScheduleOptions
+    /// Since when this process has had the schedule; it runs an earlier time only if the record owes it.
+    var start: Int64
+    /// When the store last failed to answer.
+    var lastOutage = -Double.infinity
+    /// When this process last saw a run in progress.
+    var lastSeenRunning = -Double.infinity
+    /// The last attempt that this process has ended, which the store may have missed or lost.
+    var lastEnded: JobRecord.Run?
+
+    // MARK: - The record
+
+    /// Brings a record in line with this process's schedule and with the time. It removes nothing that has happened.
+    func reconcile(_ state: inout JobState, at time: JobClock.Reading) {
+        if time.agrees { state.record.trustsStoreClock = true }
+        let now = time.now(for: state.record)
+        state.record.schedule = self.schedule.text
+        state.record.atMost = self.options.atMost.map { min($0, Limits.maximumWait).inSeconds }
+        if let ended = self.lastEnded { state.record.end(ended, of: self.schedule) }
+        if let pause = state.pause { state.record.excuse(through: pause.end(at: now), of: self.schedule) }
+        self.reopenTimes(in: &state.record, at: now)
+
+        let next = self.dueTime(in: state, at: now) ?? state.record.firstTime(of: self.schedule, after: Int64(now))
+        if !self.isStillDue(in: state.record, at: now) { state.record.due = next }
+        state.record.next = next
+    }
+
+    /// Keeps a process whose clock was far ahead from stopping the schedule.
+    private func reopenTimes(in record: inout JobRecord, at now: Double) {
+        let lead = record.trustsStoreClock ? 2 * JobClock.tolerance : Self.implausibleLead
+        guard now > Self.firstPlausibleTime, let latest = record.latest, latest > Int64(now) + lead,
+            record.isPast(Int64(now) + JobClock.tolerance)
+        else { return }
+        record.gap = Int64(now)..<latest
+    }
+
+    /// Returns whether the first time without a success was begun or missed, and not only planned.
+    private func isStillDue(in record: JobRecord, at now: Double) -> Bool {
+        guard let due = record.due else { return false }
+        guard due == record.next else { return true }
+        return due <= Int64(now) && due > record.latest ?? .min && !self.isOfReplacedSchedule(due)
+    }
+
+    /// Returns whether a time is of another schedule, and came when this one was there to replace it.
+    private func isOfReplacedSchedule(_ time: Int64) -> Bool {
+        let deployment = self.options.window > MissedRuns.skip.reach ? 0 : MissedRuns.skip.reach
+        return time > self.start - deployment && self.schedule.next(after: time - 1) != time
+    }
+
+    // MARK: - Runs
+
+    /// Returns the attempt that the holder of the lock has to make now.
+    ///
+    /// - Parameters:
+    ///   - state: The reconciled state.
+    ///   - now: The time.
+    ///   - awaited: The time for which the lock was requested, which goes before one that has come since.
+    /// - Returns: The attempt, or `nil` if there is nothing to run.
+    func owedRun(in state: JobState, at now: Double, awaited: Int64? = nil) -> JobRecord.Run? {
+        let record = state.record
+        let earliest = max(Int64(now) - min(self.options.window, MissedRuns.skip.reach), state.pause?.end(at: now) ?? 0)
+        let awaited = awaited.flatMap { record.isPast($0) ? nil : $0 }
+        if let request = record.openRequest(at: now) {
+            let unused = record.isPast(Int64(now)) ? (record.latest ?? 0) + 1 : Int64(now)
+            return JobRecord.Run(time: record.unfinishedRun?.time ?? request.time ?? awaited ?? unused)
+        }
+        guard state.pause?.isPaused != true else { return nil }
+        if let run = record.unfinishedRun {
+            return now < run.retryAt ?? 0 ? nil : JobRecord.Run(time: run.time, earlierAttempts: run.spentAttempts)
+        }
+        guard let due = self.dueTime(in: state, at: now) else { return nil }
+        guard let awaited, awaited > earliest, self.schedule.next(after: awaited - 1) == awaited else {
+            return JobRecord.Run(time: due)
+        }
+        return JobRecord.Run(time: min(awaited, due))
+    }
+
+    /// Returns the time that has come and may still be begun; of several, the last.
+    func dueTime(in state: JobState, at now: Double) -> Int64? {
+        let window = self.window(in: state)
+        let excused = state.pause?.end(at: now) ?? .min
+        let earliest = max(Int64(now) - window - Self.outageAllowance, self.start - window, excused)
+        let owed = state.record.owed
+        var time = self.schedule.last(after: earliest, through: Int64(now))
+        if let last = time, last <= self.start, last < owed ?? .min { time = nil }
+        if time == nil, let owed, owed > earliest, owed <= Int64(now), !self.isOfReplacedSchedule(owed) { time = owed }
+        guard let time, !state.record.isPast(time) else { return nil }
+        return time > Int64(now) - window || self.lastOutage >= Double(time) ? time : nil
+    }
+
+    /// Returns how many seconds late a run may begin.
+    func window(in state: JobState) -> Int64 {
+        state.isRecorded ? self.options.window : min(self.options.window, MissedRuns.runLast.reach)
+    }
+
+    /// Returns why an unfinished run, whose process does not hold the lock, is not begun again.
+    func reasonToGiveUp(_ run: JobRecord.Run, at now: Double) -> LockError? {
+        if now > max(run.idleSince, self.lastSeenRunning) + Self.restartLimit {
+            return LockError(.limitReached, "the run was not finished, and no process took it up for 24 hours")
+        }
+        guard run.outcome == nil, run.spentAttempts >= max(Self.maximumAttempts, self.options.retries + 1) else {
+            return nil
+        }
+        return LockError(
+            .limitReached,
+            "the run was begun \(run.spentAttempts) times; its process died, lost the lock or did not commit"
+        )
+    }
+
+    /// Returns when an attempt that has ended is followed by another one.
+    func retryTime(after run: JobRecord.Run) -> Double? {
+        guard run.completion == .failed, run.earlierAttempts < self.options.retries else { return nil }
+        let first = self.options.retryDelay.inSeconds
+        let doubled = first * Double(1 << min(max(0, run.earlierAttempts), 32))
+        return run.ended.map { $0 + min(doubled, max(first, ScheduleOptions.longestBackoff.inSeconds)) }
+    }
+
+    /// Returns when there is next something to do; `nil` if the schedule has no more times.
+    func nextLook(in state: JobState, after now: Double) -> Double? {
+        let times = [self.schedule.next(after: Int64(now)).map { Double($0) }, state.record.run?.retryAt]
+        return times.compactMap(\.self).filter { $0 > now }.min()
+    }
+}

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+import HoldfastTestSupport
+import HoldfastTesting
+import Synchronization
+import Testing
+
+@testable import Holdfast
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
+
+/// Replicas with one job, which come and go. A test begins at 00:30, and all times are seconds since midnight.
+struct JobFleet: Sendable {
+    struct Broken: Error {}
+
+    static let hour: Int64 = 3600
+    static let day = 24 * Self.hour
+    static let midnight: Int64 = 1_893_456_000
+
+    let bench: Bench
+    /// The time of each attempt.
+    let runs = Collector<Int64>()
+
+    var control: JobControl { JobControl(of: "job", on: self.bench.locks) }
+    var now: Int64 { Int64(self.bench.locks.engine.timeOfDay) - Self.midnight }
+    var status: JobStatus { get async throws { try #require(try await self.bench.locks.jobs().first) } }
+
+    static func run(_ test: @escaping @Sendable (JobFleet) async throws -> Void) throws {
+        try Bench.run(for: .seconds(100 * Self.day)) { try await test(JobFleet(bench: $0)) }
+    }
+
+    func sleep(until time: Int64) async throws { try await self.bench.sleep(.seconds(time - self.now)) }
+
+    /// Runs a replica until a time.
+    func replica(
+        _ line: String,
+        options: ScheduleOptions = ScheduleOptions(),
+        until end: Int64,
+        work: @escaping ScheduledJob.Work = { _ in }
+    ) async throws {
+        try await self.replica(line, options: options, work: work) { _ in try await self.sleep(until: end) }
+    }
+
+    /// Runs a replica during a closure, with a clock that is some seconds ahead.
+    func replica(
+        _ line: String,
+        options: ScheduleOptions = ScheduleOptions(),
+        ahead: @escaping @Sendable () -> Int64 = { 0 },
+        work: @escaping ScheduledJob.Work = { _ in },
+        during body: @escaping @Sendable (Bench) async throws -> Void
+    ) async throws {
+        let host = try self.bench.distantNeighbour()
+        let storeClock = self.bench.store.script.withLock { $0.timeOfDay }
+        host.store.script.withLock { $0.timeOfDay = storeClock }
+        var job = ScheduledJob(locks: host.locks, name: "job", schedule: try .cron(line), options: options) {
+            host.locks.engine.timeOfDay + Double(ahead())
+        }
+        job.options.continuesAfterFailure = true
+        try await host.whileRunning { [job] in
+            let task = self.bench.start {
+                try await job.run { run in
+                    self.runs.append(Int64(run.time.timeIntervalSince1970) - Self.midnight)
+                    try await work(run)
+                }
+            }
+            try await self.bench.sleep(.seconds(1))
+            try await body(host)
+            task.cancel()
+            try await task.value
+        }
+    }
+}
