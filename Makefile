@@ -54,7 +54,7 @@ COMPRESSIONS := liblz4-dev libsnappy-dev libzstd-dev
 SERVERS := less tmux xz-utils redis-server postgresql pgbouncer memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples test traits optimised conformance server-faults faults chaos soak mutants fuzz sanitize lint api release portability docs check-docs check-manifests format bench instructions command program install install-server package clean
+.PHONY: help demo examples check-examples test traits vapor optimised conformance server-faults faults chaos soak mutants fuzz sanitize lint api release portability docs check-docs check-manifests format bench instructions command program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -94,6 +94,10 @@ traits: ## Test what needs further packages: macros, Hummingbird, encryption, â€
 	@HOLDFAST_TESTS=trait,$(ALSO) .ci/quietly $(SWIFT) test $(EXTRAS) --skip-build --disable-xctest --filter 'TraitTests\.' \
 		--skip 'BrowserTests|ClientTableTests' --experimental-maximum-parallelization-width 4
 	@[ -n "$(ONLY)" ] || PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Examples/run CacheGuard Shop
+
+vapor: ## Test HoldfastVapor with Vapor and Fluent, which nothing else fetches (15 minutes the first time)
+	@.ci/bootstrap $(LIBRARIES) redis-server postgresql
+	@HOLDFAST_TESTS=vapor $(COMPILE) $(SWIFT) test --scratch-path .build-vapor --traits Vapor --disable-xctest
 
 # Without debug information, and only the modules of HoldfastKit.
 optimised: ## Check locks and shared caches on SQLite and Redis in a program that is compiled with -O

@@ -12,7 +12,7 @@ let isLinux = false
 let libraries = [
     "HoldfastCore", "Holdfast", "HoldfastSQLite", "HoldfastSQLiteLocks", "HoldfastRedis", "HoldfastZooKeeper",
     "HoldfastCache", "HoldfastFileCache", "HoldfastMemcached", "HoldfastNATS", "HoldfastHazelcast",
-    "HoldfastPostgres", "HoldfastPostgresCache",
+    "HoldfastPostgres", "HoldfastPostgresCache", "HoldfastPostgresKit", "HoldfastVapor",
     "HoldfastCodec", "HoldfastCompression", "HoldfastEncryption", "HoldfastKit",
     "HoldfastHummingbird", "HoldfastHTTPClient", "HoldfastGRDB", "HoldfastMacros", "HoldfastPrometheus",
     "HoldfastAlerts", "HoldfastServer", "HoldfastAccess", "HoldfastAudit", "HoldfastTesting",
@@ -45,6 +45,7 @@ let package = Package(
         .trait(name: "ServerTLS", description: "TLS of holdfast-serve.", enabledTraits: ["Hummingbird", "RedisTLS"]),
         .trait(name: "Macros", description: "@Cached and @Locked of HoldfastMacros, with swift-syntax."),
         .trait(name: "Hummingbird", description: "Middleware and the server.", enabledTraits: ["ServiceLifecycle"]),
+        .trait(name: "Vapor", description: "HoldfastVapor, with Vapor 4 and Fluent.", enabledTraits: ["Logging"]),
         .trait(name: "HTTPClient", description: "HoldfastHTTPClient, with async-http-client."),
         .trait(name: "LZ4", description: "The compression .lz4Frame of HoldfastCompression, with liblz4."),
         .trait(name: "Snappy", description: "The compressions .snappy and .snappyFramed, with libsnappy."),
@@ -74,6 +75,10 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-http-structured-headers.git", from: "1.7.0"),
         .package(url: "https://github.com/hummingbird-project/hummingbird.git", from: "2.28.1", traits: []),
         .package(url: "https://github.com/swift-server/async-http-client.git", from: "1.37.0"),
+        // SwiftPM fetches these only for those who enable the trait Vapor.
+        .package(url: "https://github.com/vapor/vapor.git", from: "4.122.0"),
+        .package(url: "https://github.com/vapor/fluent.git", from: "4.13.0"),
+        .package(url: "https://github.com/vapor/sql-kit.git", from: "3.36.0"),
     ],
     swiftLanguageModes: [.v6]
 )
@@ -106,6 +111,9 @@ let hummingbird =
     use("Hummingbird", "HummingbirdCore", from: "hummingbird", if: "Hummingbird")
     + use("NIOHTTPTypes", from: "swift-nio-extras", if: "Hummingbird")
     + use("Logging", from: "swift-log", if: "Hummingbird") + serverMetrics + lifecycle
+let vapor =
+    use("Vapor", from: "vapor", if: "Vapor") + use("Fluent", from: "fluent", if: "Vapor")
+    + use("SQLKit", from: "sql-kit", if: "Vapor")
 let syntax =
     use("SwiftSyntax", "SwiftParser", "SwiftDiagnostics", "SwiftSyntaxBuilder", from: "swift-syntax", if: "Macros")
     + use("SwiftSyntaxMacros", "SwiftSyntaxMacroExpansion", "SwiftCompilerPlugin", from: "swift-syntax", if: "Macros")
@@ -180,8 +188,11 @@ area("Values") {
 }
 area("Integrations") {
     let usualStores: Uses = ["HoldfastRedis", "HoldfastRedisCache", "HoldfastSQLiteLocks", "HoldfastFileCache"]
-    let postgres = use("HoldfastPostgres", "HoldfastPostgresCache", if: "Postgres")
-    module("HoldfastKit", uses: cache + usualStores + postgres + configuration + logging + metrics)
+    let setup: Uses = cache + ["HoldfastSetup"] + logging + metrics
+    module("HoldfastSetup", uses: cache + logging + metrics)
+    module("HoldfastPostgresKit", uses: setup + ["HoldfastPostgres", "HoldfastPostgresCache"])
+    module("HoldfastKit", uses: setup + usualStores + use("HoldfastPostgresKit", if: "Postgres") + configuration)
+    module("HoldfastVapor", uses: setup + ["HoldfastPostgresKit"] + vapor)
     module("HoldfastHTTP", uses: cache + http)
     module("HoldfastHTTPClient", uses: cache + ["HoldfastHTTP"] + httpClient)
     module("HoldfastHummingbird", uses: cache + ["HoldfastHTTP", "HoldfastPrometheus"] + hummingbird)
@@ -252,7 +263,7 @@ tests("Locks/ZooKeeper", .fault, uses: ["ZooKeeperTestSupport"] + recorders, scr
 tests("Cache/Cache", .unit, .fault, uses: ["CacheTestSupport"] + recorders)
 tests("Cache/RedisCache", .unit, .integration, uses: ["RedisTestSupport"])
 tests("Cache/RedisCache", .fault, uses: ["RedisTestSupport", "CacheTestSupport"])
-let postgresCache: Uses = ["PostgresTestSupport", "HoldfastPostgresCache", "HoldfastKit"]
+let postgresCache: Uses = ["PostgresTestSupport", "HoldfastPostgresCache", "HoldfastKit", "HoldfastPostgresKit"]
 tests("Cache/PostgresCache", .integration, uses: postgresCache + recorders)
 tests("Cache/FileCache", .integration, uses: ["HoldfastFileCache", "HoldfastSQLiteLocks"])
 tests("Cache/Memcached", .unit, uses: ["HoldfastMemcached"])
@@ -272,7 +283,8 @@ tests("Integrations/GRDB", .integration, uses: ["HoldfastGRDB"])
 tests("Integrations/Recipes", .integration, uses: ["HoldfastKit", "RedisTestSupport"])
 tests("Integrations/Macros", .trait, uses: ["HoldfastMacros"])
 tests("Integrations/HTTPClient", .trait, uses: ["HoldfastHTTPClient"])
-tests("Integrations/Hummingbird", .trait, uses: ["WebTestSupport", "HoldfastGRDB", "HoldfastMacros"] + redis)
+let website: Uses = ["WebTestSupport", "HoldfastGRDB", "HoldfastMacros"]
+tests("Integrations/Hummingbird", .trait, uses: website + redis + postgresCache)
 tests("Server/Access", .unit, uses: ["HoldfastAccess"])
 tests("Server/Audit", .unit, uses: ["HoldfastAudit"])
 tests("Server/Server", .unit, uses: ["HoldfastServer", "HoldfastViews"])
@@ -298,6 +310,15 @@ if kinds.contains("plugin") {
     target.path = "Tests/Traits/Integrations/MacrosPlugin"
     package.targets.append(target)
 }
+// `make vapor`, which needs the trait Vapor.
+if kinds.contains("vapor") {
+    package.dependencies.append(.package(url: "https://github.com/vapor/fluent-postgres-driver.git", from: "2.12.0"))
+    let driver = use("FluentPostgresDriver", from: "fluent-postgres-driver") + use("VaporTesting", from: "vapor")
+    let uses: Uses = ["HoldfastVapor", "PostgresTestSupport"] + vapor + driver
+    package.targets.append(
+        .testTarget(name: "HoldfastVaporTests", dependencies: uses, path: "Tests/Traits/Integrations/Vapor")
+    )
+}
 if kinds.contains("fault") || kinds.contains("trait") {
     let uses: Uses = cache + tiers + ["HoldfastTesting", "CacheTestSupport"]
     package.targets.append(program("CacheWorker", uses: uses, at: "Tests/Support/CacheWorker"))
@@ -309,7 +330,7 @@ if kinds.contains("fault") || kinds.contains("trait") {
 // The service of `make soak`, which needs the kind `fault` too. Like a user's program, it sees only the public API.
 if kinds.contains("soak") {
     let uses: Uses =
-        ["HoldfastKit", "HoldfastHummingbird", "HoldfastPostgresCache", "HoldfastRedisCache"] + hummingbird
+        ["HoldfastKit", "HoldfastHummingbird", "HoldfastPostgresCache"] + hummingbird
     let service = Target.executableTarget(name: "SoakShop", path: "Tests/Chaos/Soak/Service", packageAccess: false)
     service.dependencies = uses + ["ShopAPI", "CShop"]
     service.swiftSettings = [.treatAllWarnings(as: .error)]

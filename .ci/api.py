@@ -29,8 +29,10 @@ EXPORTED = {
     "HoldfastCodec": ["HoldfastJSONSchema", "HoldfastMessagePack", "HoldfastPickle"],
     "HoldfastHTTPClient": ["HoldfastHTTP"],
     "HoldfastHummingbird": ["HoldfastHTTP"],
+    "HoldfastKit": ["HoldfastSetup"],
     "HoldfastMemcached": ["HoldfastMemcachedClient", "HoldfastConnection"],
     "HoldfastPostgres": ["HoldfastPostgresClient"],
+    "HoldfastPostgresKit": ["HoldfastSetup"],
     "HoldfastRedis": ["HoldfastRedisClient"],
     "HoldfastSQLite": ["HoldfastSQLiteLocks"],
 }

@@ -16,8 +16,8 @@ AREAS = ["C", "Base", "Clients", "Locks", "Cache", "Values", "Integrations", "Se
 ENGINES = {"Holdfast", "HoldfastCache", "HoldfastKeyValue"}
 # The product HoldfastSQLite is the store and a table for GRDB. The tier for Python takes a RedisCacheConnection.
 EXCEPTIONS = {("HoldfastSQLite", "HoldfastSQLiteLocks"), ("HoldfastPython", "HoldfastRedisCache")}
-# It makes stores and tiers from a URL.
-KIT = "HoldfastKit"
+# They make stores and tiers from a URL.
+KITS = {"HoldfastKit", "HoldfastPostgresKit"}
 TESTING = "HoldfastTesting"
 C_LIBRARIES = {"Glibc", "Musl", "Darwin"}
 IMPORT = re.compile(r"\s*(?:@\w+(?:\(\w+\))? )*(?:\w+ )?import (?:(?:struct|class|enum|protocol|func|var|let|typealias) )?(\w+)")
@@ -36,7 +36,7 @@ def arrow_problem(module: str, imported: str) -> str | None:
     if AREAS.index(other) > AREAS.index(area):
         return f"the area {area} must not import {imported} of the area {other}"
     is_store_or_tier = other in ("Locks", "Cache") and imported not in ENGINES
-    if is_store_or_tier and area != "Tool" and module != KIT and (module, imported) not in EXCEPTIONS:
+    if is_store_or_tier and area != "Tool" and module not in KITS and (module, imported) not in EXCEPTIONS:
         return f"{module} must not import the store or tier {imported}"
     if module == "HoldfastCore":
         return "HoldfastCore imports no other module of Holdfast"

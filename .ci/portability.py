@@ -157,7 +157,7 @@ class Check:
         flags += ["-swift-version", "6", "-package-name", "holdfast", "-parse-as-library", "-disable-objc-interop"]
         flags += ["-diagnostic-style", "llvm", "-module-name", module, "-plugin-path", RESOURCES / "host" / "plugins"]
         flags += ["-in-process-plugin-server-path", RESOURCES / "host" / "libSwiftInProcPluginServer.so"]
-        flags += [f"-D{trait}" for trait in re.findall(r'\.trait\(name: "(\w+)"', MANIFEST)]
+        flags += [f"-D{trait}" for trait in re.findall(r'\.trait\(name: "(\w+)"', MANIFEST) if trait != "Vapor"]
         flags += ["-strict-memory-safety"] if re.search(rf'"{module}", uses: .*isUnsafe: true', MANIFEST) else []
         # These headers are not modules, so a member of a C type seems to belong to whichever module included it first.
         features.remove("MemberImportVisibility")

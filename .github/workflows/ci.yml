@@ -28,6 +28,18 @@ jobs:
       # It installs the libraries and the servers that the tests need.
       - run: make test
 
+  vapor:
+    name: Vapor
+    runs-on: ubuntu-24.04
+    container:
+      image: swift:6.3-noble
+      options: --init
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - run: apt-get update -q && apt-get install -y -q make
+      - run: make vapor
+
   # On macOS, the manifest leaves out the programs and the tests that need Linux.
   macos:
     name: ${{ matrix.runner }}, Xcode ${{ matrix.xcode }}

@@ -11,6 +11,7 @@ that begins with ```swift manifest is left to manifests.py. The samples of a pag
 Statements become the body of an asynchronous function; a sample with @main or an extension stands by itself.
 Context/Common.swift, and Context/PAGE.swift for one page, declare what samples use without saying where it comes from.
 The pages of Docs/Reference.docc share Context/Reference.swift.
+The page on Vapor is checked together with the sources of HoldfastVapor, against the stand-ins of its context.
 """
 
 import concurrent.futures
@@ -35,7 +36,7 @@ TRAIT_MODULES = {
 IMPORT = re.compile(r"^(?:public )?import (?:struct |class |enum |protocol )?(\w+)", re.MULTILINE)
 SAMPLE = re.compile(r"^```swift *\n(.*?)^```", re.MULTILINE | re.DOTALL)
 STANDS_ALONE = re.compile(r"^(@main|(public |package |private )?(extension|protocol|actor) )", re.MULTILINE)
-STAND_INS = re.compile(r"^import (Vapor|Fluent|FluentPostgresDriver|SQLKit|Queues)$")  # Context/Vapor.swift declares what samples use of these
+STAND_INS = re.compile(r"^import (Vapor|Fluent|FluentPostgresDriver|SQLKit|HoldfastVapor)$")  # Context/Vapor.swift declares what samples use of these
 
 
 def source(page: pathlib.Path) -> tuple[str, int]:
@@ -78,12 +79,22 @@ def compiler(modules: pathlib.Path) -> list[str]:
     return command
 
 
+def vapor_product(folder: pathlib.Path) -> list[str]:
+    """The arguments that add the sources of HoldfastVapor, which use declarations of the package."""
+    for file in (ROOT / "Sources" / "Integrations" / "HoldfastVapor").glob("*.swift"):
+        lines = re.sub(r"\bpublic ", "", file.read_text(encoding="utf-8")).split("\n")
+        (folder / f"Product{file.name}").write_text("\n".join(STAND_INS.sub("", line) for line in lines), encoding="utf-8")
+    return ["-DVapor", "-Xfrontend", "-disable-access-control", *map(str, folder.glob("Product*"))]
+
+
 def check(page: pathlib.Path, command: list[str]) -> bool:
     """Whether all samples of a page pass; prints what the compiler says otherwise."""
     text, count = source(page)
     with tempfile.TemporaryDirectory() as folder:
         file = pathlib.Path(folder, f"{page.stem}Samples.swift")
         file.write_text(text, encoding="utf-8")
+        if page.stem == "Vapor":
+            command = [*command, *vapor_product(pathlib.Path(folder))]
         result = subprocess.run([*command, file, *context(page)], capture_output=True, text=True, check=False)
     errors = [line for line in result.stderr.split("\n") if re.match(r"\S+:\d+:\d+: error: ", line)]
     if result.returncode:

@@ -45,7 +45,7 @@ public struct LockError: Error, Sendable {
         public static let storeUnavailable = Code(description: "storeUnavailable")
         /// The store refused the call, for example because of missing permissions, a wrong password or full memory.
         ///
-        /// Repeating the call without a change does not help.
+        /// ``LockError/isTemporary`` tells whether repeating the call can help.
         public static let storeRefused = Code(description: "storeRefused")
         /// The data in the store cannot be read: a corrupt file, another schema version, or data of another program.
         public static let storeCorrupted = Code(description: "storeCorrupted")
@@ -89,9 +89,25 @@ public struct LockError: Error, Sendable {
     }
 
     /// Whether the same call can succeed later or in another process, as after a timeout, a lost lock or an outage.
+    ///
+    /// A read-only or full store counts as an outage.
     public var isTemporary: Bool {
-        [.timeout, .lost, .fenced, .deadlock, .storeUnavailable, .notRunning, .limitReached].contains(self.code)
+        self.isPassing || [.timeout, .lost, .fenced, .deadlock, .notRunning].contains(self.code)
     }
+
+    /// The status for an HTTP request that ends with this error: 409 for a conflict, 503 if it is temporary, or 500.
+    public var httpStatus: Int {
+        if [.deadlock, .upgradeConflict, .fenced].contains(self.code) { return 409 }
+        return self.isTemporary ? 503 : 500
+    }
+
+    /// The seconds for the header `Retry-After`, or `nil` if the response must not invite a retry.
+    ///
+    /// It is `nil` for a lost lock, because the work may have taken effect.
+    public var httpRetryAfter: Int? { self.isTemporary && self.code != .lost ? 1 : nil }
+
+    /// A message for a client, which reveals no names of locks or holders.
+    package var messageForClients: String { "a lock failed: \(self.code)" }
 
     /// Creates an error.
     ///

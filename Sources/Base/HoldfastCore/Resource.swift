@@ -164,6 +164,14 @@ extension Resource: ExpressibleByStringInterpolation, CustomStringConvertible {
         /// - Throws: Nothing at present. The function is marked as throwing so that `try Resource("invoices/\(id)")`
         ///   compiles without a warning.
         public mutating func appendInterpolation<Value>(_ value: Value) throws(LockError) { self.text += "\(value)" }
+
+        /// Appends the description of the wrapped value, so that an optional id names the same lock, or `nil`.
+        ///
+        /// - Parameter value: The value.
+        /// - Throws: Nothing at present.
+        public mutating func appendInterpolation<Value>(_ value: Value?) throws(LockError) {
+            self.text += value.map { "\($0)" } ?? "nil"
+        }
     }
 
     /// The name as text.

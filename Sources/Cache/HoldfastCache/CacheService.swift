@@ -308,6 +308,9 @@ public final class CacheService: Sendable {
     /// ``CacheServiceConfiguration/sweepInterval``.
     public var isListening: Bool { self.bus?.isListening ?? false }
 
+    /// The tier of shared caches, without the circuit breaker.
+    package var sharedTier: (any CacheTier)? { self.tier?.tier }
+
     /// The tiers that keep the entries of shared caches.
     package var servers: [any CacheTier] { self.tier?.traits.servers.map(\.tier) ?? [] }
 

@@ -123,6 +123,12 @@ extension HoldfastService {
         }
         try self.jobs.add { await invalidator.follow() }
     }
+
+    /// Lets the schedules and elections that are added from now on wait for ``releaseJobs()``, as for a migration.
+    package func holdJobs() { self.jobs.hold() }
+
+    /// Starts the schedules and elections that were held.
+    package func releaseJobs() { self.jobs.release() }
 }
 
 /// The schedules, campaigns and change feeds of a service.
@@ -144,6 +150,8 @@ final class ServiceJobs: Sendable {
         var gracePeriod = Duration.zero
         /// The work of the jobs that were added before the start; `nil` after the end.
         var starting: [BackgroundWork]? = []
+        /// The jobs that wait for ``release()``; `nil` if new ones begin at once.
+        var held: [BackgroundJob]?
         var hasBegun = false
         var hasEnded = false
     }
@@ -166,8 +174,20 @@ final class ServiceJobs: Sendable {
             }
             if let directRun { state.schedules[name] = (job.work, directRun) }
             state.gracePeriod = max(state.gracePeriod, job.gracePeriod ?? .zero)
-            if state.hasBegun { job.work.skipStart() } else { state.starting?.append(job.work) }
-            self.added.continuation.yield(.job(job, isOfStart: !state.hasBegun))
+            if state.held == nil { self.begin(job, in: &state) } else { state.held?.append(job) }
+        }
+    }
+
+    private func begin(_ job: BackgroundJob, in state: inout State) {
+        if state.hasBegun { job.work.skipStart() } else { state.starting?.append(job.work) }
+        self.added.continuation.yield(.job(job, isOfStart: !state.hasBegun))
+    }
+
+    func hold() { self.state.withLock { $0.held = $0.held ?? [] } }
+
+    func release() {
+        self.state.withLock { state in
+            for job in exchange(&state.held, with: nil) ?? [] { self.begin(job, in: &state) }
         }
     }
 
@@ -192,6 +212,7 @@ final class ServiceJobs: Sendable {
     func stop() {
         let schedules = self.state.withLock { state in
             state.starting = nil
+            state.held = nil
             return exchange(&state.schedules, with: [:])
         }
         for name in schedules.keys.sorted() { schedules[name]?.work.stop(withService: true) }

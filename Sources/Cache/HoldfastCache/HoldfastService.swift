@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import Holdfast
-import HoldfastCore
+package import HoldfastCore
 import Synchronization
 
 #if ServiceLifecycle
@@ -45,6 +45,8 @@ public final class HoldfastService: Sendable {
     private let stopRequest = Wakeup()
     private let state = Mutex(State())
 
+    /// The clock of leases, lifetimes and schedules.
+    package var clock: any LeaseClock { self.caches.clock.sleeper }
     /// The clock of a test, if the service has one.
     private var testClock: (any TestClock)? { self.caches.clock.sleeper as? any TestClock }
 

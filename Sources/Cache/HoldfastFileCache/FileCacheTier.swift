@@ -73,6 +73,7 @@ public final class FileCacheTier: CacheTier {
     /// Reads do not wait for writes.
     let reader: CacheDatabase
     let writer: CacheDatabase
+    private let durable: DurableDatabase
     private var files: ValueFiles { self.writer.files }
     /// The database file in which this process has last used each namespace.
     private let lastFiles = Mutex<[[UInt8]: FileIdentity]>([:])
@@ -102,6 +103,7 @@ public final class FileCacheTier: CacheTier {
     {
         try configuration.check()
         self.configuration = configuration
+        self.durable = DurableDatabase(directory: configuration.directory)
         self.keyspace = "file/\((try? BootClock(of: host).bootID) ?? "")"
         self.reader = CacheDatabase(directory: configuration.directory, time: time, host: host)
         self.writer = CacheDatabase(directory: configuration.directory, time: time, host: host)
@@ -405,4 +407,8 @@ extension FileCacheTier: TagTrimmingTier {
         }
         return nextEnd <= CacheTransaction.graceOfTags ? min(nextEnd, old.next ?? nextEnd) : old.next
     }
+}
+
+extension FileCacheTier: VolatileTier {
+    package func durableTable() -> (any DurableTable)? { self.durable }
 }

@@ -36,7 +36,12 @@ struct JetStreamReply: Decodable {
             let words = "NATS cannot use the bucket \(bucket): \(self.description ?? "error \(self.status)")"
             return switch self.number {
             case 10054: CacheError(.invalidArgument, "\(words); raise the largest size of its values")
-            case 10002, 10023, 10028, 10047: CacheError(.tierRefused, "\(words); \(Self.adviceOnRoom)")
+            case 10002, 10023, 10028, 10047:
+                CacheError(
+                    .tierRefused,
+                    "\(words); \(Self.adviceOnRoom)",
+                    underlying: CacheError(.tierUnavailable, words)
+                )
             case 10039, 10076: CacheError(.tierRefused, "\(words); start the server with --jetstream")
             case 10074: CacheError(.tierRefused, "\(words); remove replicas= from the URL")
             case 10077: CacheError(.tierUnavailable, "\(words); a full bucket needs the discard policy `old`")

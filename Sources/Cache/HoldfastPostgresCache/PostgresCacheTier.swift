@@ -34,6 +34,7 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
     private let entryClaims: EntryClaims
     private let table: EntryTable
     private let tier: KeyValueTier
+    private let values: ValueTable
     private let isRunning = Atomic(false)
 
     /// `postgres`.
@@ -65,6 +66,7 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
         (self.pool, self.tier) = (pool, KeyValueTier(table, clock: clock, keepsTombstones: true))
         pool.serve(CacheSchema.script)
         self.table = table
+        self.values = ValueTable(in: pool)
         self.entryClaims = EntryClaims(of: table, in: pool)
         self.sweeper = EntrySweeper(of: self.tier, table: table, in: pool)
     }
@@ -81,6 +83,15 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
         try CacheSchema.script.statement(for: schema)
     }
 
+    /// Returns one statement that creates the logged table of `HoldfastPersistDriver` unless it exists, for a migration.
+    ///
+    /// - Parameter schema: The schema, which is created if it is missing.
+    /// - Returns: The statement, to run after that of ``installationSQL(schema:)``.
+    /// - Throws: `LockError` with code `invalidArgument` if the name of the schema is invalid.
+    public static func persistenceSQL(schema: String = "holdfast") throws(LockError) -> String {
+        try ValueTable.script.statement(for: schema)
+    }
+
     /// Deletes entries that are expired, invalidated or over the limit of size, and wakes waiting loads, until the task
     /// is cancelled.
     ///
@@ -95,6 +106,7 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
         defer { self.isRunning.store(false, ordering: .releasing) }
         try await withThrowingDiscardingTaskGroup { group in
             group.addTask { await self.entryClaims.signals.run() }
+            group.addTask { await self.values.sweep() }
             try await self.sweeper.run()
         }
     }
@@ -189,9 +201,20 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
     }
 }
 
+extension PostgresCacheTier: VolatileTier {
+    package func durableTable() async throws -> (any DurableTable)? {
+        try await self.values.install() ? self.values : nil
+    }
+}
+
 extension PostgresCacheTier: WarningSource {
-    package func onWarning(_ handler: @escaping Handler) { self.pool.serve(CacheSchema.script, onWarning: handler) }
+    package func onWarning(_ handler: @escaping Handler) {
+        self.pool.serve(CacheSchema.script, onWarning: handler)
+        self.values.onWarning(handler)
+    }
 
     /// Compares the installed SQL of caches with that of this version, and changes nothing.
-    package func diagnose() async -> [Finding] { await self.pool.diagnose(CacheSchema.script) }
+    package func diagnose() async -> [Finding] {
+        await self.pool.diagnose(CacheSchema.script) + self.pool.diagnose(ValueTable.script)
+    }
 }

@@ -42,16 +42,19 @@ extension RedisCacheTier {
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             var found = try await self.fetch(entries, names: names, for: purpose)
             // Other users of the tier, such as a store of sessions, cannot load their values again, and keep them.
-            let isCache = purpose != .storage
+            let isCache = purpose != .storage && purpose != .lastingStorage
             var minimum =
                 isCache ? try await self.losses.minimum(in: namespace, checking: [names.generations] + entries) : 0
             if !found.record.lasts(from: found.time) || found.record.minimum < minimum {
                 // The error of a plain command names a missing permission, which that of a script does not.
                 for value in found.values { _ = try Self.bytes(value) }
+                let ttl = purpose == .lastingStorage ? TierReadPurpose.longestStorage + CacheLimits.markLife : .zero
                 let reply = try await self.client.run(
                     CacheScripts.epoch,
                     keys: [names.generations, names.index],
-                    arguments: [purpose == .inspection ? "read" : "try", String(minimum)]
+                    arguments: [
+                        purpose == .inspection ? "read" : "try", String(minimum), String(ttl.millisecondsRoundedUp),
+                    ]
                 )
                 // The generations must not be newer than the entries.
                 if !entries.isEmpty { found = try await self.fetch(entries, names: names, for: purpose) }

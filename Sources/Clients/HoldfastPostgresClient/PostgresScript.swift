@@ -50,7 +50,7 @@ package struct PostgresScript: Sendable {
         self.ownDefects = ownDefects
     }
 
-    /// What the names of the part begin with: `lock` or `cache`.
+    /// What the names of the part begin with: `lock`, `cache` or `value`.
     var subject: String { String(self.mainTable.prefix { $0 != "_" }) }
     /// The function that all versions of the part have.
     var name: String { self.steps[0].marker }

@@ -29,7 +29,7 @@ extension Cache {
         options: CacheOptions? = nil,
         fetch: @escaping @Sendable (TaggingReader) throws -> Value
     ) async throws -> Value {
-        try await self.value(for: key, options: options) { try await database.load(for: self, $0, fetch: fetch) }
+        try await self.value(for: key, options: options) { try await database.load($0, fetch: fetch) }
     }
 }
 
@@ -53,6 +53,6 @@ extension SharedCache {
         options: CacheOptions? = nil,
         fetch: @escaping @Sendable (TaggingReader) throws -> Value
     ) async throws -> Value {
-        try await self.value(for: key, options: options) { try await database.load(for: self, $0, fetch: fetch) }
+        try await self.value(for: key, options: options) { try await database.load($0, fetch: fetch) }
     }
 }

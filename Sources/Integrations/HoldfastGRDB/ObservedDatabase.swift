@@ -85,11 +85,12 @@ public final class ObservedDatabase: Sendable {
     ///
     /// - Parameter fetch: Reads the value.
     /// - Returns: The value.
-    /// - Throws: `CacheError` with code `invalidArgument` if the closure reads a table that is not observed, or the
-    ///   error of the closure or of the database.
+    /// - Throws: `CacheError` with code `invalidArgument` if the closure reads a table that is not observed, or if the
+    ///   loader is of a shared cache that is not named in `invalidating:`; or the error of the closure or of the database.
     public func read<Value: Sendable>(
         _ fetch: @escaping @Sendable (TaggingReader) throws -> Value
     ) async throws -> Value {
+        try self.checkCache(mayBeFound: true)
         let loader = RunningLoader.reading(self.invalidator.dependents)
         return try await self.read(fetch) { loader?.inherit($0) }
     }
@@ -147,17 +148,22 @@ public final class ObservedDatabase: Sendable {
 
     /// Loads the value of a cache entry, and tags the entry with the tables that the closure reads.
     func load<Value: Sendable>(
-        for cache: some TaggedCache,
         _ context: LoadContext<Value>,
         fetch: @escaping @Sendable (TaggingReader) throws -> Value
     ) async throws -> Value {
-        guard self.invalidator.covers(cache) else {
-            throw CacheError(
-                .invalidArgument,
-                "commits do not invalidate the cache \(cache.name); name it in ObservedDatabase(_:invalidating:)"
-            )
-        }
+        try self.checkCache(mayBeFound: false)
         return try await self.read(fetch) { context.tags.formUnion($0) }
+    }
+
+    /// Throws if commits would not invalidate the entry that the current task loads.
+    private func checkCache(mayBeFound: Bool) throws(CacheError) {
+        guard let loader = RunningLoader.current,
+            let name = self.invalidator.uncoveredCache(of: loader, mayBeFound: mayBeFound)
+        else { return }
+        throw CacheError(
+            .invalidArgument,
+            "commits do not invalidate the cache \(name); name it in ObservedDatabase(_:invalidating:)"
+        )
     }
 
     /// Reads in one transaction, and reports the tags of all that is read.

@@ -50,12 +50,12 @@ extension CacheService {
 }
 
 extension CacheConfiguration<String, CachedResponse> {
-    /// Sets the defaults of response caches, so that a shared tier accepts a body of 1 MiB with its headers.
+    /// Sets the defaults of response caches; `maximumBody` limits the size of an entry.
     fileprivate mutating func keepResponses() {
         self.capacity = .weight(64 << 20)
         self.weigher = { key, response in key.utf8.count + response.size }
         self.options.timeToLive = .seconds(60)
-        self.maximumSharedValue = CacheLimits.defaultMaximumValue + 64 << 10
+        self.maximumSharedValue = CacheLimits.largestValue
     }
 }
 

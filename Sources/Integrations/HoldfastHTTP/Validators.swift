@@ -53,6 +53,12 @@ package enum Validators {
         return fields
     }
 
+    /// Returns whether a `304` is about the version for which a request has asked (RFC 9111, section 4.3.4).
+    package static func isAnswer(_ response: HTTPFields, to conditions: HTTPFields) -> Bool {
+        guard let asked = conditions[.ifNoneMatch], let tag = response[.eTag] else { return true }
+        return Self.opaque(asked[...]) == Self.opaque(tag[...])
+    }
+
     /// Updates a stored response with the headers of a `304 Not Modified` (RFC 9111, section 3.2).
     ///
     /// - Parameters:

@@ -61,7 +61,9 @@ struct ClientFetch: Sendable {
             // The connection can be reused once the empty body has been read.
             _ = try? await response.body.collect(upTo: 0)
             // After a redirect, the validators were compared with those of another resource.
-            guard response.history.count <= 1 else { return await self.send(validating: nil) }
+            guard response.history.count <= 1, Validators.isAnswer(HTTPFields(response.headers), to: conditions) else {
+                return await self.send(validating: nil)
+            }
             var confirmed = HTTPClientResponse(present, to: self.request.original)
             confirmed.headers = HTTPHeaders(Validators.update(present.fields, by: HTTPFields(response.headers)))
             confirmed.history[0].responseHead.headers = confirmed.headers
@@ -129,6 +131,23 @@ extension StoredResponse {
     ///
     /// A redirected response has none, because the redirect can lead to another resource by now.
     var conditions: HTTPFields { self.history.count == 1 ? Validators.request(for: self.fields) : [:] }
+
+    /// Sets the body, and removes the headers of an encoding that `HTTPClient` has already undone.
+    mutating func complete(with body: ByteBuffer) {
+        self.body = body
+        let start = body.getInteger(at: body.readerIndex, as: UInt16.self)
+        let isDecompressed =
+            switch self.fields[.contentEncoding]?.lowercased() {
+            // The first bytes of RFC 1952, and those of RFC 1950.
+            case "gzip": start != 0x1F8B
+            case "deflate": start.map { $0 & 0x0F00 != 0x0800 || $0 % 31 != 0 } ?? true
+            default: false
+            }
+        // The length of a compressed body shows that it is unchanged.
+        guard isDecompressed, self.fields[.contentLength] != String(body.readableBytes) else { return }
+        self.fields[.contentEncoding] = nil
+        self.fields[.contentLength] = String(body.readableBytes)
+    }
 
     /// Returns the response with its current age in the `Age` header.
     func aged(at now: Date) -> StoredResponse {

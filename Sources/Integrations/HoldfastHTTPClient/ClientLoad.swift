@@ -139,7 +139,7 @@ struct ClientLoad: Sendable {
                 }
             }
             switch report {
-            case .body(let bytes): response.body = bytes
+            case .body(let bytes): response.complete(with: bytes)
             case .excess: return self.bypass(context)
             default: return self.skip(context, because: CancellationError())
             }

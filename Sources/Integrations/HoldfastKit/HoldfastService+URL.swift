@@ -3,6 +3,7 @@
 import Holdfast
 public import HoldfastCache
 public import HoldfastCore
+public import HoldfastSetup
 import HoldfastSupport
 import HoldfastSystem
 
@@ -49,26 +50,12 @@ extension HoldfastService {
         clock: any LeaseClock = ContinuousClock(),
         configuration: HoldfastConfiguration = HoldfastConfiguration()
     ) throws {
-        let parts = try ServiceParts.make(url, clock: clock)
-        var configuration = configuration
-        configuration.observe(logger: logger, metrics: metrics, store: parts.store.capabilities.name)
-        let locks = try LockService(
-            store: parts.store,
-            configuration: configuration.locks,
-            observer: configuration.lockObserver,
-            clock: clock
+        try self.init(
+            ServiceParts.make(url, clock: clock),
+            logger: logger,
+            metrics: metrics,
+            configuration: configuration
         )
-        let loadLocks =
-            try parts.loadStore.map { try LockService(store: $0, configuration: configuration.locks) } ?? locks
-        let caches = try CacheService(
-            configuration: configuration.caches,
-            tier: parts.tier,
-            bus: parts.bus,
-            locks: loadLocks,
-            observer: configuration.cacheObserver,
-            clock: clock
-        )
-        self.init(locks: locks, caches: caches, loadLocks: loadLocks, logsFailures: configuration.logsFailures)
     }
 
     /// Creates locks and caches in the store of a URL, as ``init(url:logger:metrics:clock:configuration:)`` does.

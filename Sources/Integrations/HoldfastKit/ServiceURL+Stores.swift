@@ -26,8 +26,7 @@ extension ServiceURL {
     /// Creates the store of the locks; several Redis servers are a Redlock.
     ///
     /// For loads it is `nil` unless they need another store: one that accepts a Redis that evicts keys.
-    package func lockStore(forLoads: Bool = false, clock: any LeaseClock = ContinuousClock()) throws -> (any LockStore)?
-    {
+    package func lockStore(forLoads: Bool = false) throws -> (any LockStore)? {
         switch self {
         case .redis(let url) where RedisQuorumConfiguration.names(severalIn: url):
             var quorum = try RedisQuorumConfiguration(url: url)
@@ -40,7 +39,7 @@ extension ServiceURL {
             if forLoads { server.allowsEviction = true }
             return try RedisLockStore(configuration: server)
         case _ where forLoads, .postgres, .other: return nil
-        case .memory: return MemoryStore(clock: clock)
+        case .memory: return MemoryStore()
         case .sqlite(let path): return SQLiteLockStore(path: path)
         case .directory(let path): return SQLiteLockStore(path: Self.lockFile(in: path))
         }

@@ -7,8 +7,7 @@ import Synchronization
 ///
 /// A function that finds the entry or the load of another one under its key runs without the cache.
 public struct CachedFunction: Sendable {
-    /// The functions that have loaded values in this process.
-    private static let known = Mutex<Set<FunctionFingerprint>>([])
+    private static let rivals = Mutex(RivalFunctions())
 
     @usableFromInline
     let fingerprint: FunctionFingerprint
@@ -80,18 +79,21 @@ public struct CachedFunction: Sendable {
         configure: @escaping @Sendable (LoadContext<Value>) -> Void,
         remove: () async -> Void
     ) async throws -> Value {
+        let start = ContinuousClock.now
         for isFirst in [true, false] {
             do {
                 return try await cache.value(for: key, of: self.fingerprint) { context in
-                    Self.known.withLock { _ = $0.insert(self.fingerprint) }
+                    Self.rivals.withLock { _ = $0.local.insert(self.fingerprint) }
                     context.tags.formUnion(self.tags())
                     configure(context)
                     return try await body()
                 }
             } catch let conflict as FunctionFingerprint.Conflict {
-                // An unknown function may have been renamed, and its entry may never expire.
-                guard isFirst, !Self.known.withLock({ $0.contains(conflict.other) }) else { break }
+                let rival = RivalFunctions.Rival(function: conflict.other, cache: ObjectIdentifier(cache))
+                guard isFirst, !Self.rivals.withLock({ $0.isRunning(rival, foundAt: key.hashValue, since: start) })
+                else { break }
                 await remove()
+                Self.rivals.withLock { $0.noteRemoval(of: key.hashValue, from: rival, at: .now) }
             }
         }
         cache.noteBypass(of: key, tags: self.tags())

@@ -23,19 +23,24 @@ public enum KeyText {
     ///   - separators: ASCII characters to escape as `%XX`. If there are any, percent signs are escaped too.
     /// - Returns: The text.
     public static func of(_ value: some CacheKey, escaping separators: String = "") -> String {
-        separators.isEmpty ? value.cacheKey : self.escape(separators, in: value.cacheKey)
+        var text = value.cacheKey
+        // A UUID is in upper case, as in an interpolated name of a lock and in the tag of a row.
+        if text.utf8.count == 36, let id = self.uuid(in: value), id.cacheKey == text { text = id.uuidString }
+        return separators.isEmpty ? text : self.escape(separators, in: text)
     }
 
     /// Returns the text of an optional key, which is a percent sign for `nil`.
     ///
-    /// No key has this text, because percent signs in keys are escaped.
+    /// Any other key has the text that it has where it is not optional. One of only percent signs gets one more.
     ///
     /// - Parameters:
     ///   - value: The key.
     ///   - separators: ASCII characters to escape as `%XX`.
     /// - Returns: The text.
     public static func of(_ value: (some CacheKey)?, escaping separators: String = "") -> String {
-        value.map { self.escape(separators, in: $0.cacheKey) } ?? "%"
+        guard let value else { return "%" }
+        let text = self.of(value, escaping: separators)
+        return !text.isEmpty && text.allSatisfy { $0 == "%" } ? text + "%" : text
     }
 
     /// Returns the text of a UUID.
@@ -64,6 +69,12 @@ public enum KeyText {
     )
     @_disfavoredOverload
     public static func of<Value>(_ value: Value, escaping separators: String = "") -> String { "" }
+
+    /// Returns the UUID that a value is, or has as its raw value.
+    private static func uuid(in value: Any) -> UUID? {
+        guard let wrapper = value as? any RawRepresentable else { return value as? UUID }
+        return self.uuid(in: wrapper.rawValue)
+    }
 
     /// Escapes separators and percent signs as `%XX`.
     private static func escape(_ separators: String, in text: String) -> String {

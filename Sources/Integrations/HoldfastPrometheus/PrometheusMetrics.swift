@@ -36,7 +36,8 @@ public final class PrometheusMetrics: MetricsFactory {
         var meters: [Meter: any MetricSeries] = [:]
         var series: [SeriesName: any MetricSeries] = [:]
         var kinds: [String: MetricKind] = [:]
-        var rejected = 0
+        /// The hashes of the series beyond the limit, up to `mostRejected`.
+        var rejected: Set<Int> = []
     }
 
     private let configuration: PrometheusConfiguration
@@ -54,7 +55,7 @@ public final class PrometheusMetrics: MetricsFactory {
     /// - Parameter format: The format.
     /// - Returns: The text, with series in a fixed order.
     public func text(as format: ExpositionFormat = .text) -> String {
-        let (series, rejected) = self.state.withLock { (Array($0.series), $0.rejected) }
+        let (series, rejected) = self.state.withLock { (Array($0.series), $0.rejected.count) }
         var families: [String: [(labels: [MetricLabel], value: MetricValue)]] = [:]
         for (name, series) in series {
             if let value = series.value { families[name.family, default: []].append((name.labels, value)) }
@@ -68,13 +69,14 @@ public final class PrometheusMetrics: MetricsFactory {
         if rejected > 0 {
             writer.add(
                 family: Self.rejectedSeries,
-                help: "Series beyond the limit, which are not exported.",
+                help: "Series beyond the limit, which are not exported; counted up to \(Self.mostRejected).",
                 samples: [([], .gauge(Double(rejected)))]
             )
         }
         return writer.finish()
     }
 
+    private static let mostRejected = 100_000
     private static let rejectedSeries = "holdfast_metrics_rejected_series"
 
     // MARK: - MetricsFactory
@@ -145,10 +147,11 @@ public final class PrometheusMetrics: MetricsFactory {
             // Meters with different names can have the same name here.
             let known = state.series[name] as? Series
             guard known != nil || state.series.count < self.configuration.maximumSeries else {
-                state.rejected += 1
+                if state.rejected.count < Self.mostRejected { state.rejected.insert(name.hashValue) }
                 return make()
             }
             let series = known ?? make()
+            state.rejected.remove(name.hashValue)
             state.kinds[family] = kind
             state.series[name] = series
             state.meters[meter] = series

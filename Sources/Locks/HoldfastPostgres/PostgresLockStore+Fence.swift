@@ -10,7 +10,7 @@ import HoldfastPostgresClient
 /// two messages are compared, in any language.
 extension PostgresLockStore: TransactionalStore {
     private static let outsideMessage = "a fence is void outside a transaction"
-    private static let repeatMessage = "an earlier transaction has completed this work"
+    private static let repeatMessage = "this or an earlier transaction has completed this work"
 
     package func fenceStatement(for grant: Grant, recording record: CommitRecord?) -> String {
         """

@@ -1,18 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Stand-ins for what the samples call in the frameworks, in the versions that the page names. They keep labels, effects and
-// `Sendable` requirements, and leave out parameters that no sample passes.
+// Stand-ins for what HoldfastVapor and the samples call in the frameworks. They keep labels, effects and
+// `Sendable` requirements, and leave out parameters that nothing passes.
 
 import Foundation
-import HoldfastKit
 import Logging
+import NIOCore
 
 // MARK: Vapor
 
 final class Application: Sendable {
     struct Lifecycle { mutating func use(_ handler: any LifecycleHandler) {} }
 
-    var environment: Environment { placeholder() }
+    var environment: Environment {
+        get { placeholder() }
+        set {}
+    }
+    var asyncCommands: AsyncCommands {
+        get { placeholder() }
+        set {}
+    }
+    var eventLoopGroup: any EventLoopGroup { placeholder() }
     var logger: Logger { placeholder() }
     var server: any Server { placeholder() }
     var storage: Storage {
@@ -28,7 +36,6 @@ final class Application: Sendable {
         set {}
     }
 
-    func execute() async throws {}
     func get<Answer: AsyncResponseEncodable>(
         _ path: String...,
         use: @escaping @Sendable (Request) async throws -> Answer
@@ -56,23 +63,48 @@ final class Request: Sendable {
     var parameters: Parameters { placeholder() }
 }
 
-enum HTTPStatus: AsyncResponseEncodable { case noContent, notFound, serviceUnavailable }
+enum HTTPResponseStatus: AsyncResponseEncodable {
+    case noContent, notFound
+    init(statusCode: Int) { self = placeholder() }
+}
+typealias HTTPStatus = HTTPResponseStatus
+struct HTTPHeaders: ExpressibleByDictionaryLiteral { init(dictionaryLiteral: (String, String)...) {} }
+struct CommandContext { var application: Application }
+struct AsyncCommands {
+    var commands: [String: any AsyncCommand]
+    mutating func use(_ command: any AsyncCommand, as name: String) {}
+}
 final class Response: Sendable {}
-struct Abort: Error { init(_ status: HTTPStatus, headers: KeyValuePairs<String, String> = [:]) {} }
-struct Middlewares { mutating func use(_ middleware: any AsyncMiddleware) {} }
+struct Abort: Error { init(_ status: HTTPStatus) {} }
+struct Middlewares { mutating func use(_ middleware: any Middleware) {} }
 struct Parameters {
     func require<Value: LosslessStringConvertible>(_ name: String, as type: Value.Type) throws -> Value {
         placeholder()
     }
 }
 
-protocol AsyncMiddleware: Sendable {
-    func respond(to request: Request, chainingTo next: any AsyncResponder) async throws -> Response
+protocol AbortError: Error {
+    var reason: String { get }
+    var status: HTTPResponseStatus { get }
+    var headers: HTTPHeaders { get }
 }
-protocol AsyncResponder: Sendable { func respond(to request: Request) async throws -> Response }
+protocol AsyncCommand: Sendable {
+    associatedtype Signature
+    var help: String { get }
+    func run(using context: CommandContext, signature: Signature) async throws
+}
+protocol Middleware: Sendable {
+    func respond(to request: Request, chainingTo next: any Responder) -> EventLoopFuture<Response>
+}
+protocol Responder: Sendable { func respond(to request: Request) -> EventLoopFuture<Response> }
 protocol AsyncResponseEncodable {}
 protocol Content: Codable, AsyncResponseEncodable, Sendable {}
-protocol LifecycleHandler: Sendable { func shutdownAsync(_ application: Application) async }
+protocol LifecycleHandler: Sendable {
+    func willBootAsync(_ application: Application) async throws
+    func didBoot(_ application: Application) throws
+    func shutdown(_ application: Application)
+    func shutdownAsync(_ application: Application) async
+}
 protocol Server: Sendable { func shutdown() async }
 protocol StorageKey { associatedtype Value: Sendable }
 
@@ -85,15 +117,23 @@ extension UUID: @retroactive LosslessStringConvertible {
 // MARK: Fluent
 
 protocol Database: Sendable {
-    func transaction<Result: Sendable>(
-        _ closure: @escaping @Sendable (any Database) async throws -> Result
-    ) async throws -> Result
+    var eventLoop: any EventLoop { get }
+    var inTransaction: Bool { get }
+    func transaction<Result>(_ closure: @escaping @Sendable (any Database) -> EventLoopFuture<Result>)
+        -> EventLoopFuture<Result>
+}
+
+final class MigrateCommand: AsyncCommand {
+    struct Signature {}
+    var help: String { placeholder() }
+    func run(using context: CommandContext, signature: Signature) async throws {}
 }
 
 extension Application {
     var db: any Database { placeholder() }
     var databases: Databases { placeholder() }
     func autoMigrate() async throws {}
+    func autoRevert() async throws {}
 }
 
 extension Request { var db: any Database { placeholder() } }
@@ -102,37 +142,16 @@ final class Databases: Sendable { func use(_ factory: DatabaseConfigurationFacto
 struct DatabaseConfigurationFactory { static func postgres(url: String) throws -> Self { placeholder() } }
 enum DatabaseID { case psql }
 
-// MARK: SQLKit and PostgresNIO, which FluentPostgresDriver exports
+// MARK: SQLKit
 
 protocol SQLDatabase: Sendable { func raw(_ query: SQLQueryString) -> SQLRawBuilder }
 final class SQLRawBuilder { func run() async throws {} }
 
-struct SQLQueryString: ExpressibleByStringInterpolation {
-    struct StringInterpolation: StringInterpolationProtocol {
-        init(literalCapacity: Int, interpolationCount: Int) {}
-        mutating func appendLiteral(_ text: String) {}
-        mutating func appendInterpolation(bind: any Encodable & Sendable) {}
-    }
-
-    init(stringLiteral: String) {}
-    init(stringInterpolation: StringInterpolation) {}
-}
-
-struct PSQLError: Error {
-    struct ServerInfo {
-        enum Field { case sqlState }
-        subscript(name: Field) -> String? { placeholder() }
-    }
-
-    var serverInfo: ServerInfo? { placeholder() }
-}
+struct SQLQueryString { init(_ text: some StringProtocol) {} }
 
 // MARK: The reader's program
 
 struct ProductDTO: Content {}
-
-let app: Application = placeholder()
-let url: String = placeholder()
 
 func findProduct(_ id: UUID, on database: any Database) async throws -> ProductDTO? { nil }
 func payIfUnpaid(order: UUID, on database: any Database) async throws {}

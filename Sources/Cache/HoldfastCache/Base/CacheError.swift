@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCore
+
 /// An error of a cache.
 ///
 /// Errors of loaders and writers, and `CancellationError`, reach callers unchanged. Messages name keys only where the
@@ -22,7 +24,7 @@ public struct CacheError: Error, Sendable {
         public static let bulkheadFull = Code(description: "bulkheadFull")
         /// The shared tier or the bus is unavailable.
         public static let tierUnavailable = Code(description: "tierUnavailable")
-        /// The shared tier rejected a request that would fail again.
+        /// The shared tier rejected a request; ``CacheError/isTemporary`` tells whether that can pass.
         public static let tierRefused = Code(description: "tierRefused")
         /// A key, value, tag or option is out of range.
         ///
@@ -50,12 +52,35 @@ public struct CacheError: Error, Sendable {
     public let message: String
     /// The cause.
     public let underlying: (any Error)?
+    /// Whether the call usually follows the caller's effect, so that its request must not be repeated.
+    package var followsEffect = false
 
     /// Whether the same call can succeed later or in another process, as after a timeout, an overload or an outage.
+    ///
+    /// A read-only or full server counts as an outage.
     public var isTemporary: Bool {
-        [.deadline, .conflict, .lockUnavailable, .tierUnavailable, .bulkheadFull, .writerFull, .notRunning]
-            .contains(self.code)
+        switch self.code {
+        case .deadline, .conflict, .lockUnavailable, .tierUnavailable, .bulkheadFull, .writerFull, .notRunning: true
+        case .tierRefused:
+            (self.underlying as? LockError)?.isPassing ?? (self.underlying as? Self)?.isTemporary ?? false
+        default: false
+        }
     }
+
+    /// The status for an HTTP request that ends with this error: 409 for a conflict, 503 if a retry can help, or 500.
+    public var httpStatus: Int {
+        if self.code == .conflict { return 409 }
+        return self.httpRetryAfter == nil ? 500 : 503
+    }
+
+    /// The seconds for the header `Retry-After`, or `nil` if the response must not invite a retry.
+    ///
+    /// It is `nil` for a failed `set`, removal or invalidation: the request has usually changed the source by then, and
+    /// the service completes the removal by itself.
+    public var httpRetryAfter: Int? { self.isTemporary && !self.followsEffect ? 1 : nil }
+
+    /// A message for a client, which reveals no names of caches or keys.
+    package var messageForClients: String { "a cache failed: \(self.code)" }
 
     /// Creates an error.
     public init(_ code: Code, _ message: String, underlying: (any Error)? = nil) {

@@ -31,8 +31,20 @@ package final class TableInvalidator: Sendable {
         }
     }
 
-    /// Whether a cache is one of those that are invalidated.
-    package func covers(_ cache: some TaggedCache) -> Bool { self.targets.contains { $0.cache === cache } }
+    /// Returns the name of a loader's cache if its entries would miss changes.
+    ///
+    /// A local cache is found when its loader reads the tables. The entries of a shared one outlive this process, and
+    /// are made by others, so it must be among ``caches``.
+    package func uncoveredCache(of loader: RunningLoader, mayBeFound: Bool) -> String? {
+        guard let cache = loader.cache as? any ErasedCache else { return nil }
+        let isCovered =
+            if let recovery = cache.tierClient?.recovery {
+                self.caches.contains { ($0 as? any TieredCache)?.invalidationRecovery === recovery }
+            } else {
+                mayBeFound || self.caches.contains { $0 === cache }
+            }
+        return isCovered ? nil : cache.name
+    }
 
     /// Invalidates what was made from changed tables, without waiting for a shared tier.
     package func invalidate(_ changes: TableChanges) { self.invalidate(changes, except: []) }

@@ -695,13 +695,16 @@ final class LoadOperation: Sendable {
         )
         // Early 0.1.0 cannot read entries with other tags.
         let areShareable = (try? CacheOptions.check(options.tags)) != nil
+        var renewed: TierValue?
+        if result.settings.isRenewal, case .found(let present) = lookup { renewed = present }
         if areShareable, tierClient.mayReplace(lookup),
             var write = try? tierClient.write(
                 content,
                 for: item.name,
                 metadata: metadata,
                 generation: keyState.generation,
-                if: .version(keyState.version)
+                if: .version(keyState.version),
+                renewing: renewed
             )
         {
             write.token = item.grant?.token.rawValue ?? 0

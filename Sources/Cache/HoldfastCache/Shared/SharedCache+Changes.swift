@@ -20,8 +20,9 @@ extension SharedCache {
     ///   of the tier. In that case the key is removed, as after an error of ``remove(_:)-(Key)``.
     public func set(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
         let options = try self.checked(options)
-        try await self.memory.service.awaitBus()
-        try await self.store(.value(value), for: key, options: options, purpose: .change)
+        try await self.withRecovery {
+            try await self.store(.value(value), for: key, options: options, purpose: .change)
+        }
     }
 
     /// Stores the state of a key, whatever the tier has.
@@ -171,10 +172,18 @@ extension SharedCache {
 
     func beginChange() -> TierChange { TierChange(self.memory, tierClient: self.tierClient) }
 
-    /// Begins a change when the other processes can be told of it.
-    private func beginCallersChange() async throws -> TierChange {
+    /// Makes a caller's change, which the service completes as a removal if it fails.
+    private func withRecovery(_ change: () async throws -> Void) async throws {
         try await self.memory.service.awaitBus()
-        return self.beginChange()
+        do {
+            try await change()
+        } catch var error as CacheError where [.tierUnavailable, .tierRefused, .conflict].contains(error.code) {
+            error.followsEffect = true
+            guard RecordedWork.isRunning else { throw error }
+            self.memory.invalidationFailed(error)
+        } catch let error as CancellationError where RecordedWork.isRunning {
+            self.memory.invalidationFailed(error)
+        }
     }
 
     /// Validates the options of a new entry, and passes its tags to the loader that makes it.
@@ -195,6 +204,7 @@ extension SharedCache {
     /// - Throws: ``CacheError`` with a code of the tier, or `CancellationError`. The service then repeats the removal
     ///   until the tier has it. This process does not get the old value meanwhile; others may. Like every change, it
     ///   throws ``CacheError/Code/notRunning`` and does nothing if the service has a bus and does not run.
+    ///   In a request with an idempotency key, a failure that the service repeats is logged instead of thrown.
     public func remove(_ key: Key) async throws { try await self.remove([key]) }
 
     /// Removes keys from the cache of all processes.
@@ -205,7 +215,7 @@ extension SharedCache {
     /// - Parameter keys: The keys.
     /// - Throws: As ``remove(_:)-(Key)``.
     public func remove(_ keys: some Sequence<Key>) async throws {
-        try await self.beginCallersChange().remove(keys.map { self.memory.box($0) })
+        try await self.withRecovery { try await self.beginChange().remove(keys.map { self.memory.box($0) }) }
     }
 
     /// Makes a value stale in all processes: the next read loads the key, and returns the old value if the load fails
@@ -218,7 +228,10 @@ extension SharedCache {
     /// - Throws: ``CacheError`` with a code of the tier, or ``CacheError/Code/conflict``. In that case the value is
     ///   stale in this process, and the service removes the key from the tier as soon as it can.
     public func expire(_ key: Key) async throws {
-        let (key, change) = (self.memory.box(key), try await self.beginCallersChange())
+        try await self.withRecovery { try await self.expire(self.memory.box(key), by: self.beginChange()) }
+    }
+
+    private func expire(_ key: BoxedKey, by change: TierChange) async throws {
         _ = try await change.step(for: [key], isExpiry: true) {
             try await CacheLimits.pausesBetweenAttempts.untilWritten(on: self.memory.service.clock.sleeper) {
                 () -> UInt64? in
@@ -229,7 +242,7 @@ extension SharedCache {
                 // Without a usable entry another process may be loading the key, or only this one hides the entry.
                 guard case .found(let found) = lookup, let metadata = found.metadata.expired(at: found.age),
                     let write = try? self.tierClient.write(
-                        found.content,
+                        encoded: found.encoded,
                         for: key.name,
                         metadata: metadata,
                         generation: found.generation,
@@ -252,7 +265,7 @@ extension SharedCache {
     /// - Parameter tag: The tag.
     /// - Throws: As ``remove(_:)-(Key)``.
     public func invalidate(tag: String) async throws {
-        try await self.beginCallersChange().invalidate(.tag(tag))
+        try await self.withRecovery { try await self.beginChange().invalidate(.tag(tag)) }
     }
 
     /// Removes all entries whose key starts with a prefix, in all processes.
@@ -262,7 +275,7 @@ extension SharedCache {
     /// - Parameter prefix: The prefix, compared by bytes after Unicode normalization.
     /// - Throws: As ``remove(_:)-(Key)``.
     public func invalidate(prefix: String) async throws {
-        try await self.beginCallersChange().invalidate(.prefix(prefix))
+        try await self.withRecovery { try await self.beginChange().invalidate(.prefix(prefix)) }
     }
 
     /// Removes all entries, in all processes.
@@ -271,6 +284,6 @@ extension SharedCache {
     ///
     /// - Throws: As ``remove(_:)-(Key)``.
     public func invalidateAll() async throws {
-        try await self.beginCallersChange().invalidate(.all)
+        try await self.withRecovery { try await self.beginChange().invalidate(.all) }
     }
 }

@@ -190,13 +190,14 @@ final class TierClient: Sendable {
                 isOfSecondary: reading.isOfSecondary
             )
             do throws(EntryRejection) {
-                guard let content = try self.content(verdict, for: name), let envelope = verdict.valid else {
+                guard let decoded = try self.decode(verdict, for: name), let envelope = verdict.valid else {
                     return .nothing(keyState)
                 }
                 let (metadata, age) = (EntryMetadata(envelope), entry.age.nanoseconds)
                 return .found(
                     TierValue(
-                        content: content,
+                        content: decoded.content,
+                        encoded: decoded.bytes,
                         metadata: metadata,
                         age: age,
                         keyState: keyState,
@@ -212,16 +213,25 @@ final class TierClient: Sendable {
 
     /// The content of a valid entry; `nil` if there is none.
     func content(_ verdict: EntryVerdict, for name: String) throws(EntryRejection) -> BoxedContent? {
+        try self.decode(verdict, for: name)?.content
+    }
+
+    private struct Decoded {
+        let content: BoxedContent
+        let bytes: ArraySlice<UInt8>?
+    }
+
+    private func decode(_ verdict: EntryVerdict, for name: String) throws(EntryRejection) -> Decoded? {
         if case .unreadable(let fault) = verdict { throw EntryRejection(fault) }
         if let codec = verdict.envelope?.codec, codec != self.codec.id { throw EntryRejection(codec: "id \(codec)") }
         guard let envelope = verdict.valid else { return nil }
-        do throws(ValueRejection) { return try self.content(envelope, for: name) } catch {
+        do throws(ValueRejection) { return try self.decode(envelope, for: name) } catch {
             throw EntryRejection(error, of: envelope)
         }
     }
 
     /// Decrypts, decompresses, decodes and validates the value of an entry.
-    private func content(_ envelope: Envelope, for name: String) throws(ValueRejection) -> BoxedContent {
+    private func decode(_ envelope: Envelope, for name: String) throws(ValueRejection) -> Decoded {
         let span = self.begin(.codec, of: [name])
         defer { span?.end() }
         let packing = self.packing.accepting(envelope, for: name, in: self.namespace)
@@ -229,10 +239,13 @@ final class TierClient: Sendable {
             envelope.context(for: name, in: self.namespace, form: $0)
         }
         if let keyID = envelope.form?.keyID { self.meter.countRead(encryptedBy: keyID) }
-        return envelope.isNotFound ? .notFound : try self.codec.decode(bytes)
+        guard !envelope.isNotFound else { return Decoded(content: .notFound, bytes: nil) }
+        return Decoded(content: try self.codec.decode(bytes), bytes: bytes)
     }
 
     /// The write of an entry; `nil` when the value is too large to be shared.
+    ///
+    /// The renewal of an unchanged value keeps its bytes.
     ///
     /// - Throws: When the value is not valid, or cannot be encoded or encrypted.
     func write(
@@ -240,17 +253,30 @@ final class TierClient: Sendable {
         for name: String,
         metadata: EntryMetadata,
         generation: UInt64,
-        if condition: TierWrite.Condition
+        if condition: TierWrite.Condition,
+        renewing present: TierValue? = nil
     ) throws -> TierWrite? {
         let span = self.begin(.codec, of: [name])
         defer { span?.end() }
+        var encoded = content.hasValue ? try self.codec.encode(content)[...] : nil
+        if let present, present.content.hasValue, try self.codec.encode(present.content)[...] == encoded {
+            encoded = present.encoded
+        }
+        return try self.write(encoded: encoded, for: name, metadata: metadata, generation: generation, if: condition)
+    }
+
+    /// Returns the write of a value that is encoded already, or of its absence; `nil` if it is too large.
+    func write(
+        encoded: ArraySlice<UInt8>?,
+        for name: String,
+        metadata: EntryMetadata,
+        generation: UInt64,
+        if condition: TierWrite.Condition
+    ) throws -> TierWrite? {
         var envelope = metadata.envelope(codec: self.codec.id, generation: generation)
         envelope.writer = self.writer
-        if content.hasValue {
-            envelope.payload = try self.codec.encode(content)[...]
-        } else {
-            envelope.isNotFound = true
-        }
+        envelope.payload = encoded ?? []
+        envelope.isNotFound = encoded == nil
         guard envelope.payload.count <= self.maximumValue else { return nil }
         // Every process must understand a removal.
         if !envelope.isTombstone {

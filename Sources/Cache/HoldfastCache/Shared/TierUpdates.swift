@@ -21,10 +21,17 @@ extension ErasedCache {
     func update(from found: TierValue, options: CacheOptions, since generation: UInt64) -> TierUpdate {
         let now = self.now
         let lifetime = Lifetime(found.metadata, age: found.age, options: options, now: now)
+        var limit = options.memoryTimeToLive
+        // Another program sends no message when it replaces its value, which can have a longer TTL.
+        if limit == nil, let ttl = options.timeToLive, lifetime.freshUntil > now.after(ttl),
+            self.tierClient?.tier.traits.servers.contains(where: \.hasForeignKeys) == true
+        {
+            limit = ttl
+        }
         return TierUpdate(
             content: found.content,
             version: found.keyState.version,
-            lifetime: lifetime.inMemory(for: options.memoryTimeToLive, from: now),
+            lifetime: lifetime.inMemory(for: limit, from: now),
             tags: Set(found.metadata.tags),
             entityTag: found.metadata.entityTag,
             generation: generation,

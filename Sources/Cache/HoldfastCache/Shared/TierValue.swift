@@ -5,6 +5,8 @@ import HoldfastCore
 /// A decoded entry of a tier.
 struct TierValue: Sendable {
     let content: BoxedContent
+    /// What the codec has read, which can have properties that this program does not know; `nil` without a value.
+    let encoded: ArraySlice<UInt8>?
     let metadata: EntryMetadata
     /// The age in nanoseconds.
     var age: Int64

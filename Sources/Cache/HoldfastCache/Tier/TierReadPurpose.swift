@@ -5,7 +5,7 @@
 /// A tier that forwards calls passes it on; see ``CacheTier/read(_:in:for:)``.
 public struct TierReadPurpose: Sendable, Hashable {
     private enum Kind: Hashable {
-        case storage, lookup, confirmation, inspection, versions
+        case storage, lastingStorage, lookup, confirmation, inspection, versions
         case load(timeout: Duration)
     }
 
@@ -15,8 +15,12 @@ public struct TierReadPurpose: Sendable, Hashable {
     /// For whom a ``ClaimingTier`` claims the keys that have no entry.
     package internal(set) var claimant: Claimant?
 
-    /// A caller that is no cache reads a value that it cannot load again, such as a session.
+    /// A caller that is no cache reads a value that it cannot load again.
     package static let storage = TierReadPurpose(kind: .storage)
+    /// The same for values that can outlive all entries of caches, such as sessions, so generations must last as long.
+    package static let lastingStorage = TierReadPurpose(kind: .lastingStorage)
+    /// The longest TTL of such a value: ten years.
+    package static let longestStorage: Duration = .seconds(10 * 365 * 24 * 60 * 60)
     /// A cache reads, and no load follows.
     package static let lookup = TierReadPurpose(kind: .lookup)
     /// A cache reads at the level `confirmed`, so a server that may have been replaced must not answer.

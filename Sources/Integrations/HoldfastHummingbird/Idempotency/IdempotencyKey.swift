@@ -70,7 +70,7 @@ public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
     /// Handles a request, or returns the stored response to an earlier one.
     ///
     /// - Parameters:
-    ///   - request: The request. Its body is read into memory, up to the `maxUploadSize` of the context.
+    ///   - request: The request. Its body is read into memory, unless it is longer than `maxUploadSize`.
     ///   - context: The context of the request.
     ///   - next: The next middleware or the handler.
     /// - Returns: The response.
@@ -89,9 +89,8 @@ public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
             return try await next(request, context)
         }
         var request = request
-        let body = try await request.collectBody(upTo: context.maxUploadSize)
+        let fingerprint = try await KeptResponse.fingerprint(of: &request, readingUpTo: context.maxUploadSize)
         let client = try self.client(request, context)
-        let fingerprint = KeptResponse.fingerprint(of: request, body: body)
         // The length of the client's ID makes the names of the clients `a/b` and `a` differ.
         let plainName = "\(client.utf8.count):\(client)/\(key)"
         let hasPlainName = !(self.store is HoldfastPersistDriver) || plainName.utf8.count <= CacheLimits.maximumKey
@@ -106,10 +105,12 @@ public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
         )
         if let response = try await self.keptResponse(to: call) { return response }
         return try await NextResponder.lend(next) { next in
-            try await self.respond(underLocksOf: call) {
-                // Another process may have handled the request since the first lookup.
-                if let response = try await self.keptResponse(to: call) { return response }
-                return try await self.keep(try await self.response(to: call, by: next), to: call)
+            try await RecordedWork.$isRunning.withValue(true) {
+                try await self.respond(underLocksOf: call) {
+                    // Another process may have handled the request since the first lookup.
+                    if let response = try await self.keptResponse(to: call) { return response }
+                    return try await self.keep(try await self.response(to: call, by: next), to: call)
+                }
             }
         }
     }
@@ -184,29 +185,46 @@ public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
     private func keep(_ response: Response, to call: Call) async throws -> Response {
         guard self.options.isFinal(response.status) else { return response }
         var response = response
-        let body = try await BodyCollector.collect(&response, upTo: self.options.maximumResponse)
         let record = (self.options.usesPlainNames ? call.plain : nil) ?? call.hashed
+        let body: ByteBuffer?
+        do { body = try await BodyCollector.collect(&response, upTo: self.options.maximumResponse) } catch {
+            // The handler has had its effect, whatever becomes of its body.
+            _ = await self.save(
+                KeptResponse(fingerprint: record.fingerprint, head: response.head, body: nil),
+                as: record,
+                for: call
+            )
+            throw error
+        }
         let kept = KeptResponse(fingerprint: record.fingerprint, head: response.head, body: body)
+        return await self.save(kept, as: record, for: call) ?? response
+    }
+
+    /// Stores a response, even if the request is cancelled.
+    ///
+    /// - Returns: The response that the store has instead, if any.
+    private func save(_ kept: KeptResponse, as record: Record, for call: Call) async -> Response? {
         let end = ContinuousClock.now + min(self.options.storeRetryTime, .seconds(3600))
-        while true {
+        let other = await self.requests.locks.runUncancelled { () -> Response? in
             do {
-                try await self.store.create(key: record.name, value: kept, expires: self.options.keptFor)
-                return response
+                try await RetrySchedule(base: .milliseconds(200), cap: .milliseconds(200)).retrying(
+                    while: {
+                        $0 as? PersistError != .duplicate && ($0 as? CacheError)?.code != .invalidArgument && .now < end
+                    },
+                    sleep: { try await Task.sleep(for: $0) },
+                    { try await self.store.create(key: record.name, value: kept, expires: self.options.keptFor) }
+                )
             } catch let error as PersistError where error == .duplicate {
                 // The reply to an earlier attempt was lost, or this process lost the lock and another one handled the
                 // request. All clients get the stored response.
-                return (try? await self.keptResponse(to: call)) ?? response
+                return try? await self.keptResponse(to: call)
             } catch {
-                if ContinuousClock.now < end, (error as? CacheError)?.code != .invalidArgument,
-                    (try? await Task.sleep(for: .milliseconds(200))) != nil
-                {
-                    continue
-                }
                 // The handler has finished its work. An error would make the client repeat the request.
                 call.context.logger.error("response to an Idempotency-Key not stored", metadata: ["error": "\(error)"])
-                return response
             }
+            return nil
         }
+        return other ?? nil
     }
 }
 #endif

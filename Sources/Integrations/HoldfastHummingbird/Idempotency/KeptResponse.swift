@@ -45,7 +45,13 @@ struct KeptResponse: Codable, Sendable {
     ///
     /// It detects mistakes of the client. A short hash is sufficient, because a client that forges a fingerprint only
     /// gets its own earlier response.
-    static func fingerprint(of request: Request, body: ByteBuffer) -> String {
+    ///
+    /// The body is read into memory, unless its `Content-Length` exceeds the limit. Only that length counts then.
+    static func fingerprint(of request: inout Request, readingUpTo limit: Int) async throws -> String {
+        if let length = request.headers[.contentLength].flatMap({ Int($0) }), length > limit {
+            return "\(request.method.rawValue) \(request.uri.string) \(length)"
+        }
+        let body = try await request.collectBody(upTo: limit)
         let hash = Hex.text(of: FNV1a.hash(body.readableBytesView))
         return "\(request.method.rawValue) \(request.uri.string) \(body.readableBytes) \(hash)"
     }

@@ -2,9 +2,11 @@
 
 #if Hummingbird
 public import Holdfast
+import HoldfastCache
 public import HoldfastCore
 import HoldfastHTTP
 import Hummingbird
+import Synchronization
 
 extension Lease {
     /// The lease of the current request in ``RequestLock`` and ``IdempotencyKey``, or `nil` outside of them.
@@ -58,11 +60,16 @@ struct LockedRequests: Sendable {
         options: LockOptions,
         _ handler: @escaping @Sendable () async throws -> Response
     ) async throws -> Response {
+        let returned = Mutex<Response?>(nil)
         do {
             return try await self.locks.withLock(resource, mode: mode, options: options) { lease in
                 do {
                     return try await Lease.$ofRequest.withValue(self.replacesLease ? lease : Lease.ofRequest ?? lease) {
-                        try await Lease.$allOfRequest.withValue(Lease.allOfRequest + [lease]) { try await handler() }
+                        try await Lease.$allOfRequest.withValue(Lease.allOfRequest + [lease]) {
+                            let response = try await handler()
+                            returned.withLock { $0 = response }
+                            return response
+                        }
                     }
                 } catch let error as LockError {
                     throw HandlerFailure(error: error)
@@ -70,8 +77,9 @@ struct LockedRequests: Sendable {
             }
         } catch let failure as HandlerFailure {
             throw failure.error
-        } catch let error as LockError {
-            throw self.answer(to: error)
+        } catch {
+            if RecordedWork.isRunning, let response = returned.withLock({ $0 }) { return response }
+            throw (error as? LockError).map(self.answer) ?? error
         }
     }
 
@@ -85,7 +93,7 @@ struct LockedRequests: Sendable {
         case .timeout, .deadlock: self.busy
         // The handler may have done part of its work, so the response has no `Retry-After`.
         case .lost: HTTPError(.serviceUnavailable, message: "the request was stopped, because its lock was lost")
-        case .storeUnavailable, .notRunning, .limitReached: HTTPError.unavailable("the lock service does not respond")
+        case _ where error.isTemporary: HTTPError.unavailable("the lock service does not respond")
         default: error
         }
     }

@@ -44,7 +44,8 @@ public struct RequestRateLimit<Context: RequestContext>: RouterMiddleware {
     ///   - context: The context of the request.
     ///   - next: The next middleware or the handler.
     /// - Returns: The handler's response, with the headers `RateLimit` and `RateLimit-Policy`.
-    /// - Throws: The handler's error, `HTTPError` with status 429, or `LockError` if the store fails.
+    /// - Throws: The handler's error, with these headers if it is an `HTTPResponseError`; `HTTPError` with status 429;
+    ///   or `LockError` if the store fails.
     @concurrent
     public func handle(
         _ request: Request,
@@ -61,8 +62,30 @@ public struct RequestRateLimit<Context: RequestContext>: RouterMiddleware {
                 message: "too many requests; try again in \(decision.pauseSeconds) s"
             )
         }
-        var response = try await next(request, context)
-        response.headers.append(contentsOf: headers)
+        do {
+            var response = try await next(request, context)
+            response.headers.append(contentsOf: headers)
+            return response
+        } catch var error as HTTPError {
+            error.headers.append(contentsOf: headers)
+            throw error
+        } catch let error as any HTTPResponseError {
+            throw ErrorWithHeaders(cause: error, headers: headers)
+        }
+    }
+}
+
+/// An error whose response has further headers.
+private struct ErrorWithHeaders: HTTPResponseError, CustomStringConvertible {
+    let cause: any HTTPResponseError
+    let headers: HTTPFields
+
+    var status: HTTPResponse.Status { self.cause.status }
+    var description: String { "\(self.cause)" }
+
+    func response(from request: Request, context: some RequestContext) throws -> Response {
+        var response = try self.cause.response(from: request, context: context)
+        response.headers.append(contentsOf: self.headers)
         return response
     }
 }

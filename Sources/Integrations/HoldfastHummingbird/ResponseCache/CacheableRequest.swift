@@ -32,13 +32,16 @@ struct CacheableRequest: Sendable {
         var head = request.head
         let fields = head.headerFields
         let hasBody = fields.contains(.transferEncoding) || (fields[.contentLength] ?? "0") != "0"
-        guard !hasBody, !Self.bypassing.contains(where: { fields.contains($0) }),
+        let wholeQuery = request.uri.query ?? ""
+        // RFC 6750 lets a client send its bearer token in the query.
+        let hasToken = !QueryItems.select(from: wholeQuery, named: ["access_token"]).isEmpty
+        guard !hasBody, !hasToken, !Self.bypassing.contains(where: { fields.contains($0) }),
             !configuration.credentials.contains(where: { $0 != .cookie && fields.contains($0) }),
             !Self.hasSession(fields, cookies: configuration.sessionCookies)
         else {
             throw NotCacheable(reason: .bypass)
         }
-        let query = QueryItems.select(from: request.uri.query ?? "", named: configuration.queryItems)
+        let query = configuration.listedQueryItems.map { QueryItems.select(from: wholeQuery, named: $0) } ?? wholeQuery
         // The path is not normalized, because the router passes its parameters to handlers without decoding them.
         let path = request.uri.path
         head.path = query.isEmpty ? path : "\(path)?\(query)"

@@ -35,12 +35,19 @@ struct RenderOperation<Context: RequestContext>: Sendable {
         let rendering = await load.run {
             await self.call(next, if: conditions) { response in
                 var response = response
+                // A renewal gives the load the times of the entry, which include the time for validation.
+                var defaults = load.options
                 if response.status == .notModified, !conditions.isEmpty, let known {
-                    // Keeps the tags of the entry.
-                    _ = try load.notModified()
-                    response = known.renewed(by: response.headers)
+                    if Validators.isAnswer(response.headers, to: conditions) {
+                        // Keeps the tags of the entry.
+                        _ = try load.notModified()
+                        response = known.renewed(by: response.headers)
+                    } else {
+                        response = try await next(self.request.request(if: [:]), self.context)
+                    }
+                    defaults.tags = load.tags
                 }
-                return try await self.judge(response, defaults: load.options, storesFailure: !canReplaceFailure)
+                return try await self.judge(response, defaults: defaults, storesFailure: !canReplaceFailure)
             }
         }
         // A handler whose request was cancelled may have read only a part of its rows.

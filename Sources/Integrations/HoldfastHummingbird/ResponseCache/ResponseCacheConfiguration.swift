@@ -13,12 +13,16 @@ package import Foundation
 
 /// The parts of a request that cached responses depend on, and the responses that a ``ResponseCache`` stores.
 public struct ResponseCacheConfiguration: Sendable {
-    /// The names of the query items that responses depend on.
+    /// The names of the query items that responses depend on; until you set it, they depend on the whole query.
     ///
-    /// All other items are removed before the handler gets the request. Therefore clients cannot bypass the cache by
-    /// adding items to a URL, and a response cannot depend on an item that is not listed. The name `filter` also
-    /// stands for items such as `filter[color]`.
-    public var queryItems: Set<String> = []
+    /// All other items are removed before the handler gets the request, so clients cannot bypass the cache by adding
+    /// items to a URL. List those that earlier middleware reads too. The name `filter` also stands for items such as
+    /// `filter[color]`.
+    public var queryItems: Set<String> {
+        get { self.listedQueryItems ?? [] }
+        set { self.listedQueryItems = newValue }
+    }
+    var listedQueryItems: Set<String>?
     /// The request headers that all responses depend on, such as `Accept-Language`.
     ///
     /// The cache also distinguishes the headers that a response names in `Vary`. Listing these headers here saves one

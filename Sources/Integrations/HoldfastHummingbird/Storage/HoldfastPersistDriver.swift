@@ -9,8 +9,7 @@ public import Hummingbird
 /// A persist driver that stores sessions, one-time codes and other values of Hummingbird in a shared cache tier.
 ///
 /// ```swift
-/// let redis = try RedisCacheConnection(url: url)
-/// let persist = try HoldfastPersistDriver(RedisCacheTier(redis), name: "sessions")
+/// let persist = try holdfast.persistDriver("sessions")
 /// try await persist.create(key: id, value: session, expires: .seconds(3600))
 /// ```
 ///
@@ -19,6 +18,8 @@ public import Hummingbird
 ///
 /// Guarantees:
 ///
+/// - A value is as durable as the server. With a `PostgresCacheTier` or a `FileCacheTier`, it is also in a table that is
+///   flushed to disk and never evicted, which doubles the round trips of each call. A tier that wraps them has no table.
 /// - If several tasks or processes call ``create(key:value:expires:)`` for the same key, only one call succeeds. The
 ///   others throw `PersistError.duplicate`. The key can be created again when its value has expired or was removed.
 /// - ``set(key:value:expires:)`` without `expires` keeps the expiration time of the current value.
@@ -36,20 +37,19 @@ public import Hummingbird
 /// `CacheService` that uses the same tier.
 ///
 /// After a removal, `set` throws `conflict` until the value would have expired, for at least 10 minutes and at most 30
-/// days. After `removeAll`, it does so for 10 minutes from the first attempt. An expired value is not protected.
+/// days. After `removeAll`, it does so for 10 minutes from the first attempt, or with a table until the value would have
+/// expired. An expired value is not protected. The response to a refused session deletes its cookie.
 ///
 /// Values are JSON of at most 8 MiB, and keys have at most 1,024 bytes. A value without an expiration time is kept for
 /// ten years. Reading a value as another type returns `nil`. A `FallbackTier` is refused.
 public struct HoldfastPersistDriver: PersistDriver {
     /// The maximum time to live of a value, and the default for values without an expiration time: ten years.
-    public static let longestLife: Duration = .seconds(10 * 365 * 24 * 60 * 60)
+    public static let longestLife: Duration = TierReadPurpose.longestStorage
 
     /// The beginning of hashed names.
     private static let hashPrefix = "holdfast:sha256:"
     /// The time for which a hashed name is reserved while the plain name is created.
     private static let reservation: Duration = .seconds(10)
-    /// The minimum time for which a removed key rejects `set`.
-    private static let tombstoneTTL: Duration = .seconds(10 * 60)
     /// The maximum number of attempts to change a key that other calls change at the same time.
     ///
     /// One of the calls succeeds in each round of attempts.
@@ -66,7 +66,9 @@ public struct HoldfastPersistDriver: PersistDriver {
     ///
     /// The default is that of Hummingbird's `SessionMiddleware`. Set it to an empty string if all values are sessions.
     public var sessionPrefix = "hbs."
-    private let tier: any CacheTier
+    /// The path and domain of the session cookie, with which it is deleted, such as `Path=/; Domain=example.com`.
+    public var sessionCookieScope = "Path=/"
+    private let storage: ValueStorage
     private let clock: any LeaseClock
 
     /// Creates a driver.
@@ -90,7 +92,7 @@ public struct HoldfastPersistDriver: PersistDriver {
                 "a FallbackTier cannot hold sessions, because a key could be created in both of its tiers; use one of them"
             )
         }
-        self.tier = tier
+        self.storage = ValueStorage(tier: tier, namespace: name)
         self.name = name
         self.clock = clock
     }
@@ -110,7 +112,7 @@ public struct HoldfastPersistDriver: PersistDriver {
     public func create<Object: Codable & Sendable>(key: String, value: Object, expires: Duration?) async throws {
         try await self.change(key) { present, _ in
             guard present.value == nil else { throw PersistError.duplicate }
-            return try self.write(value, expires: expires, over: present)
+            return try Change(to: value, expires: expires)
         }
     }
 
@@ -131,8 +133,10 @@ public struct HoldfastPersistDriver: PersistDriver {
             // The value existed in an earlier attempt and was removed since. Do not restore a session that has ended.
             if hadValue, present.value == nil { return nil }
             hadValue = present.value != nil
-            if !hadValue, expires == nil || key.hasPrefix(self.sessionPrefix) { try await self.refuseIfRemoved(names) }
-            return try self.write(value, expires: expires ?? self.remaining(of: present), over: present)
+            if !hadValue, expires == nil || key.hasPrefix(self.sessionPrefix) {
+                try await self.refuseIfRemoved(key, under: names)
+            }
+            return try Change(to: value, expires: expires ?? self.remaining(of: present))
         }
     }
 
@@ -180,7 +184,7 @@ public struct HoldfastPersistDriver: PersistDriver {
         // A tombstone shows its name, so a plain name gets one only if it is in use.
         let used = names.prefix(1) + names.dropFirst().filter { self.usesPlainNames || $0.version > 0 }
         let ttl = Self.removalTTL(of: names.last { $0.value != nil })
-        _ = try await self.tier.remove(used.map(\.key), in: self.name, keepFor: ttl)
+        try await self.storage.remove(used.map(\.key), keptFor: ttl)
     }
 
     // MARK: - Beyond PersistDriver
@@ -203,21 +207,21 @@ public struct HoldfastPersistDriver: PersistDriver {
         var taken: Object?
         try await self.change(key) { present, _ in
             taken = present.value(as: type)
-            return taken == nil ? nil : present.replacement(nil, ttl: .zero, keptFor: Self.removalTTL(of: present))
+            return taken == nil ? nil : Change(payload: nil, ttl: .zero, keptFor: Self.removalTTL(of: present))
         }
         return taken
     }
 
     /// Removes all values for all processes, for example to end all sessions after a leak.
     ///
-    /// The call takes one round trip for any number of values.
+    /// The call takes one round trip for any number of values, and with a table one more for each 1,000.
     ///
-    /// The command `holdfast cache invalidate` is no replacement: its effect ends after 31 days, and values that live
-    /// longer would be valid again.
+    /// The command `holdfast cache invalidate` is no replacement: it does not reach a table, and its effect can end after
+    /// 31 days.
     ///
     /// - Throws: `CacheError` if the tier fails. It is then unknown whether the values were removed.
     public func removeAll() async throws {
-        _ = try await self.tier.invalidate(.all, in: self.name, keepFor: Self.longestLife)
+        try await self.storage.removeAll()
     }
 
     // MARK: - Entries
@@ -230,15 +234,15 @@ public struct HoldfastPersistDriver: PersistDriver {
         let keys = [Self.hashPrefix + Credentials.digest(of: [key])] + (key.hasPrefix(Self.hashPrefix) ? [] : [key])
         for _ in 0..<Self.maximumAttempts {
             let askedAt = self.clock.now
-            let reading = try await self.tier.read(keys, in: self.name)
-            let names = keys.indices.map { StoredValue(reading, at: $0, of: keys, in: self.name, askedAt: askedAt) }
+            guard let slots = try await self.storage.read(keys) else { continue }
+            let names = slots.indices.map { StoredValue(slots, at: $0, in: self.storage, askedAt: askedAt) }
             guard names[0].isSuperseded else { return names }
             // An earlier version has replaced or removed the value, which must not return when the plain name ends.
-            let removal =
-                names.contains(where: { $0.isRemoved })
-                ? names[0].replacement(nil, ttl: .zero, keptFor: Self.removalTTL(of: names[0]))
-                : names[0].replacement([], ttl: .zero, keptFor: .milliseconds(1))
-            _ = try await self.tier.write([removal], in: self.name)
+            if names.contains(where: \.isRemoved) {
+                _ = try await names[0].replace(by: nil, ttl: .zero, keptFor: Self.removalTTL(of: names[0]))
+            } else {
+                _ = try await names[0].replace(by: [], ttl: .zero, keptFor: .milliseconds(1))
+            }
         }
         throw Self.contention
     }
@@ -249,23 +253,18 @@ public struct HoldfastPersistDriver: PersistDriver {
     ///   - key: The key.
     ///   - makeWrite: Returns the write for the name to change, or `nil` to change nothing. It also gets all names.
     /// - Throws: The error of `makeWrite`, or `CacheError`.
-    private func change(_ key: String, makeWrite: (StoredValue, [StoredValue]) async throws -> TierWrite?) async throws
-    {
-        attempts: for _ in 0..<Self.maximumAttempts {
+    private func change(_ key: String, makeWrite: (StoredValue, [StoredValue]) async throws -> Change?) async throws {
+        for _ in 0..<Self.maximumAttempts {
             let names = try await self.read(key)
             let present = names.last { $0.value != nil } ?? names[self.usesPlainNames ? names.count - 1 : 0]
             guard let write = try await makeWrite(present, names) else { return }
-            var writes = [write]
             if present.value == nil, present.key != names[0].key {
                 // Excludes processes that create the hashed name. The write of the plain name supersedes this value.
-                writes.insert(names[0].replacement([], ttl: Self.reservation, keptFor: Self.reservation), at: 0)
-            }
-            for write in writes {
-                guard case .written? = try await self.tier.write([write], in: self.name).first else {
-                    continue attempts
+                guard try await names[0].replace(by: [], ttl: Self.reservation, keptFor: Self.reservation) else {
+                    continue
                 }
             }
-            return
+            if try await present.replace(by: write.payload, ttl: write.ttl, keptFor: write.keptFor) { return }
         }
         throw Self.contention
     }
@@ -275,23 +274,28 @@ public struct HoldfastPersistDriver: PersistDriver {
     }
 
     /// Throws an error if the value of a key was removed.
-    private func refuseIfRemoved(_ names: [StoredValue]) async throws {
+    private func refuseIfRemoved(_ key: String, under names: [StoredValue]) async throws {
         let invalidated = names.filter(\.isInvalidated).map(\.key)
         guard !invalidated.isEmpty || names.contains(where: \.isRemoved) else { return }
         if !invalidated.isEmpty {
             // The entry could stay for years. Its tombstone rejects writes for a limited time.
-            _ = try await self.tier.remove(invalidated, in: self.name, keepFor: Self.tombstoneTTL)
+            try await self.storage.remove(invalidated, keptFor: ValueStorage.tombstoneTTL)
         }
-        throw CacheError(
+        let id = key.hasPrefix(self.sessionPrefix) ? String(key.dropFirst(self.sessionPrefix.count)) : nil
+        var error = CacheError(
             .conflict,
-            "the value was removed, and set does not restore it; call create to use the key again"
+            "the value was removed, and set does not restore it; call create to use the key again",
+            underlying: id.map { EndedSession(id: $0, cookieScope: self.sessionCookieScope) }
         )
+        // A session is saved after its handler has run.
+        error.followsEffect = true
+        throw error
     }
 
     /// Returns the time for which the tier remembers the removal of a value.
     private static func removalTTL(of present: StoredValue?) -> Duration {
         let left = present?.value == nil ? .zero : present?.timeToLive ?? CacheLimits.longestLife
-        return min(max(left, Self.tombstoneTTL), CacheLimits.longestLife)
+        return min(max(left, ValueStorage.tombstoneTTL), CacheLimits.longestLife)
     }
 
     /// Returns the remaining time to live of a value, less the time since it was read.
@@ -300,13 +304,17 @@ public struct HoldfastPersistDriver: PersistDriver {
     private func remaining(of present: StoredValue) -> Duration? {
         present.timeToLive.map { $0 - present.askedAt.duration(to: self.clock.now) }
     }
+}
 
-    /// Returns a write that replaces the current value.
-    private func write<Object: Codable & Sendable>(
-        _ value: Object,
-        expires: Duration?,
-        over present: StoredValue
-    ) throws -> TierWrite {
+/// The new state of a key; see ``StoredValue/replace(by:ttl:keptFor:)``.
+private struct Change {
+    let payload: [UInt8]?
+    let ttl: Duration?
+    let keptFor: Duration
+}
+
+extension Change {
+    init<Object: Codable & Sendable>(to value: Object, expires: Duration?) throws {
         let payload = try JSONCacheCodec<Object>().encode(value)
         guard payload.count <= CacheLimits.largestValue else {
             throw CacheError(
@@ -314,10 +322,27 @@ public struct HoldfastPersistDriver: PersistDriver {
                 "a value must have at most \(CacheLimits.largestValue) bytes, this one has \(payload.count)"
             )
         }
-        let ttl = expires.map { min(max($0, .zero), Self.longestLife) }
+        let ttl = expires.map { min(max($0, .zero), HoldfastPersistDriver.longestLife) }
         // The tier requires a positive time, so it keeps a value that has already expired for 1 ms. The value is never
         // valid.
-        return present.replacement(payload, ttl: ttl, keptFor: max(ttl ?? Self.longestLife, .milliseconds(1)))
+        self.init(payload: payload, ttl: ttl, keptFor: max(ttl ?? HoldfastPersistDriver.longestLife, .milliseconds(1)))
+    }
+}
+
+extension HoldfastService {
+    /// Returns a driver for sessions, idempotency keys and other values, on the connections of this service.
+    ///
+    /// - Parameter name: Separates the values from those of other drivers and caches; the same in all processes.
+    /// - Returns: The driver.
+    /// - Throws: `CacheError` with code `invalidArgument` if the name is invalid, or the service has no suitable tier.
+    public func persistDriver(_ name: String = "persist") throws(CacheError) -> HoldfastPersistDriver {
+        guard let tier = self.caches.sharedTier else {
+            throw CacheError(
+                .invalidArgument,
+                "a persist driver needs a service with a tier; use file:/DIRECTORY instead of sqlite:"
+            )
+        }
+        return try HoldfastPersistDriver(tier, name: name, clock: self.clock)
     }
 }
 #endif

@@ -148,3 +148,17 @@ extension Engine {
         return handover.take()
     }
 }
+
+extension LockService {
+    /// Runs work in a task of the service, which the caller's cancellation does not reach, and waits for it.
+    ///
+    /// - Returns: Its result, or `nil` if the service has stopped meanwhile.
+    package func runUncancelled<Result: Sendable>(_ work: @escaping @Sendable () async -> Result) async -> Result? {
+        let limit = self.engine.now.advanced(by: Limits.maximumLease)
+        return await self.engine.call(for: self.engine.identifiers.requestID(), until: limit) {
+            // The work must not delay renewals.
+            await withTaskExecutorPreference(globalConcurrentExecutor) { await work() }
+        } late: { _ in
+        }
+    }
+}

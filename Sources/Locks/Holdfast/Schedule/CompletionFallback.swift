@@ -31,7 +31,7 @@ final class CompletionFallback: Sendable {
     func remember(_ state: JobState) {
         let record = state.record
         let run = record.run?.outcome == nil ? record.run : nil
-        self.known.withLock { $0 = JobRecord(run: run, next: record.next, latest: record.latest, gap: record.gap) }
+        self.known.withLock { $0 = JobRecord(run: run, next: record.next, latest: record.latest, gaps: record.gaps) }
     }
 
     /// Reads what the locks tell, also of the time for which this process holds that of the job.

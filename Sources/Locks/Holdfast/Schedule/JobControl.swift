@@ -48,9 +48,15 @@ package struct JobControl: Sendable {
     /// - Returns: The request, with the time of its run.
     /// - Throws: ``Refusal``, or an error of the store.
     package func run(isRetry: Bool) async throws -> JobRecord.Request {
-        _ = try await self.read()
+        let seen = try await self.read().record
+        if let run = seen.run, run.outcome == nil,
+            let holder = try await self.locks.holders(of: self.name).first(where: { $0.owner == run.owner })
+        {
+            throw self.busy(because: holder)
+        }
         let id = try await self.changeRecord { record, token, now in
-            guard record.openRequest(at: now) == nil else {
+            // The run of another operator's request may have ended while this one waited for the lock.
+            guard seen.openRequest(at: now) == nil, record.request?.id == seen.request?.id else {
                 throw self.refusal(.busy, saying: "already has a request for a run")
             }
             if isRetry {
@@ -73,7 +79,8 @@ package struct JobControl: Sendable {
             guard self.engine.now >= deadline, try await self.withdraw(id) else { continue }
             throw self.refusal(
                 .noProcess,
-                saying: "was not run: no process that has this job is alive, or only ones of 0.3"
+                saying:
+                    "was not run: no process that has this job is alive, or only ones of 0.3, or this host's clock is behind"
             )
         }
     }
@@ -169,6 +176,7 @@ package struct JobControl: Sendable {
     private func read() async throws -> JobState {
         let state = try await self.engine.state(ofJob: self.name)
         guard state.isRecorded || state.pause?.isPaused == true else { throw self.unknownJob }
+        guard state.stored.flatMap(JobPause.init) == nil else { throw self.unknownJob }
         return state
     }
 
@@ -186,8 +194,7 @@ package struct JobControl: Sendable {
                 return result
             }
         } catch let error as LockError where error.code == .timeout {
-            let holder = error.blockers.first?.owner?.process.name ?? "another process"
-            throw self.refusal(.busy, saying: "cannot start: \(holder) is running it, or holds its lock")
+            throw self.busy(because: error.blockers.first)
         }
     }
 
@@ -214,6 +221,11 @@ package struct JobControl: Sendable {
     }
 
     private var unknownJob: Refusal { self.refusal(.unknownJob, saying: "has no record (`holdfast jobs` lists them)") }
+
+    private func busy(because holder: Holder?) -> Refusal {
+        let process = holder?.owner?.process.name ?? "another process"
+        return self.refusal(.busy, saying: "cannot start: \(process) is running it, or holds its lock")
+    }
 
     private var lostRequest: Refusal {
         self.refusal(.requestLost, saying: "may have run: another request or a process of 0.3 has replaced this one")

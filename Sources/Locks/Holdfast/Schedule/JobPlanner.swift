@@ -49,7 +49,7 @@ struct JobPlanner: Sendable {
         guard now > Self.firstPlausibleTime, let latest = record.latest, latest > Int64(now) + lead,
             record.isPast(Int64(now) + JobClock.tolerance)
         else { return }
-        record.gap = Int64(now)..<latest
+        record.addGap(Int64(now)..<latest)
     }
 
     /// Returns whether the first time without a success was begun or missed, and not only planned.

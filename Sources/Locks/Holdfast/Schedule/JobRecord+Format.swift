@@ -68,7 +68,11 @@ extension JobRecord {
         self.due = fields[number: 1]
         self.lastSuccess = fields[seconds: 2]
         self.latest = fields[number: 3]
-        if let start = fields[number: 4], let end = fields[number: 5], start <= end { self.gap = start..<end }
+        let bounds = "\(fields[30] ?? "") \(fields[4] ?? ""),\(fields[5] ?? "")".split(separator: " ")
+        self.gaps = bounds.compactMap { text in
+            let ends = text.split(separator: ",").compactMap { Int64($0) }.filter { $0.magnitude < 1 << 50 }
+            return ends.count == 2 && ends[0] <= ends[1] ? ends[0]..<ends[1] : nil
+        }
         self.run = fields[number: 6].map { time in
             Run(
                 time: time,
@@ -105,8 +109,8 @@ extension JobRecord {
         fields[number: 1] = self.due
         fields[seconds: 2] = self.lastSuccess
         fields[number: 3] = self.latest
-        fields[number: 4] = self.gap?.lowerBound
-        fields[number: 5] = self.gap?.upperBound
+        fields[number: 4] = self.gaps.last?.lowerBound
+        fields[number: 5] = self.gaps.last?.upperBound
         fields[number: 6] = self.run?.time
         fields[number: 7] = self.run.map { Int64($0.earlierAttempts) }
         fields[token: 8] = self.run?.token
@@ -126,6 +130,7 @@ extension JobRecord {
         fields[number: 27] = self.request?.time
         fields[outcome: 28] = self.request?.outcome
         fields[29] = self.request?.error
+        fields[30] = self.gaps.dropLast().map { "\($0.lowerBound),\($0.upperBound)" }.joined(separator: " ")
         return fields.content
     }
 }

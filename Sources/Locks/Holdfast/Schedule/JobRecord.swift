@@ -46,6 +46,7 @@ package struct JobRecord: Sendable, Hashable {
 
     /// How long the record outlasts the next time of its schedule, at least.
     private static let retention: Int64 = 7 * 24 * 60 * 60
+    private static let maximumGaps = 8
 
     /// The last run.
     package var run: Run?
@@ -57,8 +58,8 @@ package struct JobRecord: Sendable, Hashable {
     package var next: Int64?
     /// The latest time for which a run was begun.
     var latest: Int64?
-    /// The last range of earlier times for which none was, because a clock was ahead or nobody was there.
-    var gap: Range<Int64>?
+    /// The last ranges of earlier times for which none was, because a clock was ahead or nobody was there.
+    var gaps: [Range<Int64>] = []
     /// The schedule of the last process that has looked; see ``Schedule/text``.
     package var schedule: String?
     /// Its time limit for a run, in seconds.
@@ -79,7 +80,7 @@ package struct JobRecord: Sendable, Hashable {
     func openRequest(at now: Double) -> Request? { self.request.flatMap { now < $0.openUntil ?? 0 ? $0 : nil } }
 
     /// Returns whether the schedule has moved on from a time.
-    func isPast(_ time: Int64) -> Bool { time <= self.latest ?? .min && self.gap?.contains(time) != true }
+    func isPast(_ time: Int64) -> Bool { time <= self.latest ?? .min && !self.gaps.contains { $0.contains(time) } }
 
     /// Returns the first time of a schedule after another one that is not past.
     func firstTime(of schedule: Schedule, after start: Int64) -> Int64? {
@@ -94,15 +95,24 @@ package struct JobRecord: Sendable, Hashable {
 
     /// Notes the beginning of an attempt.
     mutating func begin(_ run: Run, of schedule: Schedule) {
-        self.run = run
+        defer { self.run = run }
         self.due = min(self.due ?? run.time, run.time)
         if run.time > self.latest ?? .min {
             let first = schedule.next(after: self.latest ?? run.time - JobClock.tolerance) ?? run.time
-            if first < run.time { self.gap = first..<run.time }
+            if first < run.time { self.addGap(first..<run.time) }
             self.latest = run.time
-        } else if let gap = self.gap, gap.contains(run.time) {
-            self.gap = (run.time + 1)..<gap.upperBound
+        } else {
+            self.gaps = self.gaps.map { $0.contains(run.time) ? (run.time + 1)..<$0.upperBound : $0 }
         }
+    }
+
+    /// Opens a range of times; beyond the limit, it replaces the shortest one in which the last run was not.
+    mutating func addGap(_ gap: Range<Int64>) {
+        let unused = self.gaps.enumerated().filter { $0.element.lowerBound - 1 != self.run?.time }
+        if self.gaps.count >= Self.maximumGaps, let shortest = unused.min(by: { $0.element.count < $1.element.count }) {
+            self.gaps.remove(at: shortest.offset)
+        }
+        self.gaps.append(gap)
     }
 
     /// Notes the end of an attempt; it undoes neither a later attempt nor a later run.
@@ -125,10 +135,10 @@ package struct JobRecord: Sendable, Hashable {
         }
     }
 
-    /// Drops what is owed up to a time, as during a pause.
+    /// Drops what is owed up to a time, as during a pause; a run that has failed still lacks its success.
     mutating func excuse(through end: Int64, of schedule: Schedule) {
         if self.next ?? .max <= end { self.next = self.firstTime(of: schedule, after: end) }
-        if self.due ?? .max <= end { self.due = self.next }
+        if let due = self.due, due <= end, due > self.failedTime ?? .min { self.due = self.next }
     }
 }
 

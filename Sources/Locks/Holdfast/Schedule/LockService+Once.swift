@@ -22,8 +22,7 @@ extension LockService {
     /// The work runs under an exclusive lock with this name, so concurrent callers wait for it. Work that returns while
     /// it holds the lock is completed, even if its task was cancelled. Work that throws, loses the lock or reaches
     /// ``LockOptions/atMost`` is not. The store records a completion under the name `NAME/done`, which expires by itself,
-    /// and the function returns only when that record exists, unless the work's transaction has it.
-    /// A SQLite store loses it when the machine restarts; a
+    /// and the function returns only when that record exists. A SQLite store loses it when the machine restarts; a
     /// ZooKeeper store cannot keep it.
     ///
     /// Takes one round trip if the work was completed before, and five or six otherwise.
@@ -56,10 +55,15 @@ extension LockService {
                 try lease.checkValid()
                 let commit = PendingCommit { .completion(completion.request(.done)) }
                 let result = try await lease.offering(commit) { try await work(lease) }
+                let background = BackgroundWork("record of once", of: resource, in: self.engine, hasStarted: true)
                 if !commit.isSent {
                     guard self.engine.isStillHeld(lease) else { throw self.engine.lossError(of: lease.core) }
-                    try await BackgroundWork("record of once", of: resource, in: self.engine, hasStarted: true)
-                        .insisting { try await completion.write(.done) }
+                    try await background.insisting { try await completion.write(.done) }
+                } else if try await background.insisting(completion.read) == nil {
+                    throw LockError(
+                        .fenced,
+                        "the work has returned, but its transaction has not committed within keptFor"
+                    )
                 }
                 recorded.withLock { $0 = .some(result) }
                 return result

@@ -31,6 +31,8 @@ final class RunOperation: Sendable {
         var isSettled = false
         /// Why the end could not be written.
         var failure: (any Error)?
+        /// Whether the store has the ``RunOperation/timeoutMarker(of:)``.
+        var isMarked = false
     }
 
     /// The time of the schedule, in seconds since 1970.
@@ -89,6 +91,12 @@ final class RunOperation: Sendable {
             !self.background.isStopping
         else { return nil }
 
+        if let last = state.record.run, last.outcome == nil, try await self.timeoutMarker(of: last)?.read() != nil {
+            var ended = last.ending(as: .timedOut, at: now)
+            ended.retryAt = self.planner.retryTime(after: ended)
+            _ = try await self.writeWhileHeld(self.state(state, endedBy: ended))
+            return nil
+        }
         if state.record.openRequest(at: now) != nil {
             state.record.request?.openUntil = nil
             state.record.request?.time = run.time
@@ -128,6 +136,7 @@ final class RunOperation: Sendable {
                 await self.sendHeartbeats(until: commit)
                 // The lock of a job that ignores its time limit is released without it, so the record cannot wait.
                 guard self.lease.core.exceededLimit != nil else { return }
+                guard !commit.isSent else { return await self.markTimeout(of: run) }
                 await self.finish(self.ending(of: run, error: nil), after: commit, since: started)
             }
             defer { group.cancelAll() }
@@ -218,6 +227,28 @@ final class RunOperation: Sendable {
 
     // MARK: - A commit by the job
 
+    /// Returns what tells the next holder of the lock that an attempt without an end has reached its time limit.
+    ///
+    /// The record cannot: the job's transaction locks it, and may still commit.
+    private func timeoutMarker(of run: JobRecord.Run) throws -> CompletionRecord? {
+        guard self.engine.transactions != nil, self.job.options.atMost != nil, let token = run.token else { return nil }
+        return try CompletionRecord(
+            of: self.job.name,
+            suffix: "timeout-\(token.rawValue)/done",
+            retention: Limits.maximumLease,
+            on: self.job.locks
+        )
+    }
+
+    private func markTimeout(of run: JobRecord.Run) async {
+        do {
+            try await self.timeoutMarker(of: run)?.write(.failed)
+            self.state.withLock { $0.isMarked = true }
+        } catch {
+            self.background.warn("record of a run was not written", error: error)
+        }
+    }
+
     /// Returns the record of a success, with a version that no other write of this attempt replaces.
     private func commitRecord(of run: JobRecord.Run) throws -> CommitRecord {
         guard self.begun.isRecorded else {
@@ -280,7 +311,8 @@ final class RunOperation: Sendable {
     }
 
     private func reportIfUnrecorded() {
-        guard let run = self.unrecorded, !self.state.withLock({ exchange(&$0.isSettled, with: true) }) else { return }
+        guard let run = self.unrecorded, !self.state.withLock({ exchange(&$0.isSettled, with: true) || $0.isMarked })
+        else { return }
         self.scheduler.progress.report(run, as: .unrecorded, error: self.state.withLock { $0.failure })
     }
 }

@@ -44,7 +44,7 @@ struct HoldWait: Sendable {
                 let time = max(.zero, min(Self.step, self.limit - self.waited))
                 return try await self.clients.acquire(self.request, waitingAtMost: time, after: self.waited)
             }
-        } catch let error as LockError where error.code == .storeUnavailable {
+        } catch let error as LockError where error.isPassing && error.code != .limitReached {
             guard self.waited < self.limit, .now - self.lastAnswer < Self.longestOutage else { throw error }
             try await self.call.waiting(for: lock) { try await Task.sleep(for: Self.retryPause, clock: .continuous) }
             return nil

@@ -93,7 +93,7 @@ extension Problem {
         if !error.blockers.isEmpty { members["blockers"] = .array(error.blockers.map(LockView.json)) }
         let isOutcomeKnown = error.code != .storeUnavailable
         self.init(
-            Self.status(of: error.code),
+            Self.status(of: error),
             code: error.code.description,
             detail: error.message,
             isOutcomeKnown: isOutcomeKnown,
@@ -107,23 +107,20 @@ extension Problem {
             switch error.code {
             case .invalidArgument: 422
             case .unknownCache: 404
-            case .conflict: 409
-            case .tierUnavailable: 503
-            case .tierRefused: 502
-            default: 500
+            case .tierRefused where !error.isTemporary: 502
+            default: error.httpStatus
             }
         self.init(status, code: error.code.description, detail: error.message, isOutcomeKnown: status < 500)
     }
 
-    private static func status(of code: LockError.Code) -> Int {
-        switch code {
+    private static func status(of error: LockError) -> Int {
+        switch error.code {
         case .invalidArgument, .invalidResource, .unsupported: 422
         case .lost: 410
-        case .timeout, .deadlock, .upgradeConflict, .fenced: 409
+        case .timeout: 409
         case .limitReached: 429
-        case .storeUnavailable, .notRunning: 503
-        case .storeRefused: 502
-        default: 500
+        case .storeRefused where !error.isTemporary: 502
+        default: error.httpStatus
         }
     }
 }

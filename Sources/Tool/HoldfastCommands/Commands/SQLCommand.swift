@@ -38,6 +38,7 @@ package struct SQLCommand: ParsableCommand {
         let parts = try [
             PostgresLockStore.installationSQL(schema: self.schema),
             PostgresCacheTier.installationSQL(schema: self.schema),
+            PostgresCacheTier.persistenceSQL(schema: self.schema),
         ]
         let rights = try self.grant.map { try PostgresScript.grant(parts.joined(), to: $0, in: self.schema) }
         try Output.line((parts + rights).joined(separator: "\n"))

@@ -157,7 +157,7 @@ package struct RunSession: Sendable {
     private func outlastingOutage<Result>(_ call: () async throws -> Result) async throws -> Result {
         let end = ContinuousClock.now + self.lock.outageLimit
         return try await RetrySchedule(base: .milliseconds(100), cap: .milliseconds(100)).retrying(
-            while: { ($0 as? LockError)?.code == .storeUnavailable && .now < end },
+            while: { ($0 as? LockError)?.isPassing == true && .now < end },
             sleep: { try await Task.sleep(for: $0) },
             call
         )

@@ -43,12 +43,15 @@ local function read_entry()
     entry.size, entry.ttl = size, ttl
     local ends = ttl < 0 and 0 or now + ttl * 1000
     local digest = digest_of_value(size, ends)
-    local is_moved = size > LONGEST_HASHED and math.abs(ends - entry.ends) > TOLERANCE
-    if digest ~= entry.digest or is_moved then
+    local is_moved = math.abs(ends - entry.ends) > TOLERANCE
+    -- The partner's `touch` moves the end of a value, which keeps its tags.
+    local looks_same = digest == entry.digest or (is_moved and digest_of_value(size, entry.ends) == entry.digest)
+    if not looks_same then entry.head = '' end
+    if not looks_same or (is_moved and size > LONGEST_HASHED) then
       entry.version = math.max(entry.version + 1, now)
-      entry.token, entry.base, entry.ends = ZERO, digits(entry.version), ends
-      entry.digest, entry.head, entry.is_changed = digest, '', true
+      entry.token, entry.base = ZERO, digits(entry.version)
     end
+    if not looks_same or is_moved then entry.ends, entry.digest, entry.is_changed = ends, digest, true end
   elseif entry.digest ~= NO_VALUE then
     if entry.ends == 0 or now < entry.ends - TOLERANCE then
       entry.version = math.max(entry.version + 1, now)

@@ -207,7 +207,15 @@ extension PythonCacheTier {
         else {
             throw .unreadableReply
         }
-        return TierKeyPage(keys: found.compactMap { $0.text.flatMap(names.key) }, next: next == "0" ? nil : next)
+        var keys = found.compactMap { $0.text.flatMap(names.key) }
+        if names.start.isEmpty, !keys.isEmpty {
+            // Without a common start, only its note tells a key of the cache from the other keys of the database.
+            guard let notes = try await self.client.run(["MGET"] + keys.map(names.note)).elements else {
+                throw .unreadableReply
+            }
+            keys = zip(keys, notes).filter { $1 != .null }.map(\.0)
+        }
+        return TierKeyPage(keys: keys, next: next == "0" ? nil : next)
     }
 
     /// Deletes invalidated entries, so that the partner does not read them.

@@ -20,10 +20,10 @@ struct Ledger {
     /// Whether the locks are in the same database as the tables.
     let hasLocks: Bool
 
-    func addRoutes(to router: Router<BasicRequestContext>, tier: any CacheTier) throws {
+    func addRoutes(to router: Router<BasicRequestContext>) throws {
         var options = IdempotencyOptions()
         options.keptFor = .seconds(Shop.retention)
-        let persist = try HoldfastPersistDriver(tier, name: "payments")
+        let persist = try self.holdfast.persistDriver("payments")
         router.group("payments/:account")
             .add(
                 middleware: IdempotencyKey(persist, locks: self.holdfast.locks, options: options) { _, context in

@@ -12,9 +12,9 @@ struct Pages {
     private let sessions: HoldfastPersistDriver
     private let catalogue: Catalogue
 
-    init(_ holdfast: HoldfastService, tier: any CacheTier, catalogue: Catalogue) throws {
+    init(_ holdfast: HoldfastService, catalogue: Catalogue) throws {
         self.cache = try holdfast.caches.sharedResponses("pages") { Catalogue.configure(&$0.options) }
-        self.sessions = try HoldfastPersistDriver(tier, name: "sessions")
+        self.sessions = try holdfast.persistDriver("sessions")
         self.catalogue = catalogue
     }
 

@@ -5,7 +5,6 @@ import Foundation
 import HoldfastHummingbird
 import HoldfastKit
 import HoldfastPostgresCache
-import HoldfastRedisCache
 import Hummingbird
 import Logging
 import ShopAPI
@@ -29,11 +28,9 @@ enum Replica {
         configuration.locks.lease = .seconds(Shop.lease)
         let holdfast = try HoldfastService.fromEnvironment(logger: logger, configuration: configuration)
         let postgres = try PostgresPool(url: feed)
-        let tier: any CacheTier =
-            store == feed ? PostgresCacheTier(postgres) : try RedisCacheTier(RedisCacheConnection(url: store))
 
         let catalogue = try Catalogue(holdfast, database: Database(url: database, connections: 12), release: release)
-        let pages = try Pages(holdfast, tier: tier, catalogue: catalogue)
+        let pages = try Pages(holdfast, catalogue: catalogue)
         let ledger = Ledger(
             holdfast: holdfast,
             database: Database(url: database, connections: 6),
@@ -55,7 +52,7 @@ enum Replica {
         router.add(middleware: CancelWhenClientLeaves())
         catalogue.addRoutes(to: router)
         pages.addRoutes(to: router)
-        try ledger.addRoutes(to: router, tier: tier)
+        try ledger.addRoutes(to: router)
         try await Application(
             router: router,
             configuration: .init(address: .hostname("127.0.0.1", port: port)),

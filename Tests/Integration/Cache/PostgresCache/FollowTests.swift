@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastKit
+import HoldfastPostgresKit
 import HoldfastTestSupport
 import PostgresTestSupport
 import Testing
@@ -36,8 +37,18 @@ struct FollowTests {
     }
 
     @Test func `another store has no tables`() throws {
-        let holdfast = try HoldfastService(url: "memory:")
+        try HoldfastService(postgres: "memory:").follow(["price"], invalidating: [])
+        let holdfast = try HoldfastService(url: "sqlite:")
         let error = #expect(throws: LockError.self) { try holdfast.follow(["price"], invalidating: []) }
         #expect(error?.message.contains("PostgresChangeFeed") == true)
+    }
+
+    @Test func `the variables of a Vapor service make a URL`() throws {
+        var variables = ["DATABASE_HOST": "::1", "DATABASE_PASSWORD": "p@ss/ #%é", "DATABASE_NAME": "shop"]
+        let url = HoldfastService.databaseURL { variables[$0] }
+        #expect(url.uppercased() == "postgres://vapor_username:p%40ss%2F%20%23%25%C3%A9@[::1]:5432/shop".uppercased())
+        #expect(try HoldfastService(postgres: url).locks.capabilities.name == "postgres")
+        variables["DATABASE_URL"] = "memory:"
+        #expect(HoldfastService.databaseURL { variables[$0] } == "memory:")
     }
 }

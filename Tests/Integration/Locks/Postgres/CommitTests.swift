@@ -43,6 +43,12 @@ final class CommitTests: Sendable {
         try await self.send(end)
     }
 
+    private func once(on locks: LockService, work: @escaping @Sendable (Lease) async throws -> Void) async -> LockError
+        .Code?
+    {
+        await lockErrorCode { _ = try await locks.once(self.name, keptFor: .seconds(600), work) }
+    }
+
     @Test func `a fence needs a transaction, keeps the lock during it, and tells of a loss`() async throws {
         try await withLockService(store: self.store) { locks in
             let lease = try await locks.acquire(self.name)
@@ -61,20 +67,16 @@ final class CommitTests: Sendable {
     @Test(arguments: CommitTests.levels)
     func `once is completed if and only if its transaction commits`(level: String) async throws {
         try await withLockService(store: self.store) { locks in
-            func once(_ work: @escaping @Sendable (Lease) async throws -> Void) async throws -> Bool {
-                try await locks.once(self.name, keptFor: .seconds(600), work) != nil
+            let outside = await self.once(on: locks) { try await $0.fenceAndComplete(self.send) }
+            #expect(outside == .invalidArgument)
+            let rolledBack = await self.once(on: locks) { try await self.complete($0, at: level, ending: "ROLLBACK") }
+            #expect(rolledBack == .fenced)
+            let repeated = await self.once(on: locks) {
+                for _ in 0..<2 { try await self.complete($0, at: level, ending: "COMMIT") }
             }
-            #expect(
-                await lockErrorCode { _ = try await once { try await $0.fenceAndComplete(self.send) } }
-                    == .invalidArgument
-            )
-            let hasRun = try await once { try await self.complete($0, at: level, ending: "ROLLBACK") }
-            let code = await lockErrorCode {
-                _ = try await once { for _ in 0..<2 { try await self.complete($0, at: level, ending: "COMMIT") } }
-            }
-            #expect(code == .fenced)
-            let hasRunAgain = try await once { _ in }
-            #expect(hasRun && !hasRunAgain)
+            #expect(repeated == .fenced)
+            let later = await self.once(on: locks) { _ in Issue.record("the work has run again") }
+            #expect(later == nil)
         }
     }
 
@@ -110,5 +112,35 @@ final class CommitTests: Sendable {
             #expect(try await locks.jobs().map(\.record.failedTime) == [nil])
         }
         #expect(times.values[0] == times.values[1] && times.values[1] < times.values[2])
+    }
+
+    @Test(arguments: ["COMMIT", "ROLLBACK"])
+    func `a transaction that outlasts the time limit decides the run, which is not begun again`(end: String)
+        async throws
+    {
+        let times = Collector<Double>()
+        let work: @Sendable (ScheduledRun) async throws -> Void = { run in
+            times.append(run.time.timeIntervalSince1970)
+            guard times.values.count == 1 else { return }
+            try await self.send("BEGIN")
+            try await run.lease.fenceAndComplete(self.send)
+            try? await Task.sleep(for: .seconds(600))
+            try await Task { try await self.send("SELECT pg_sleep(2); \(end)") }.value
+        }
+        try await withLockService(store: self.store) { locks in
+            try await withThrowingDiscardingTaskGroup { group in
+                for _ in 0..<2 {
+                    group.addTask {
+                        var options = ScheduleOptions(atMost: .seconds(8))
+                        options.continuesAfterFailure = true
+                        try await locks.runScheduled(self.name, every: .interval(.seconds(1)), options: options, work)
+                    }
+                }
+                try await eventually { times.values.count >= 2 }
+                group.cancelAll()
+            }
+            #expect(try await locks.jobs().map { $0.record.failedTime == nil } == [end == "COMMIT"])
+        }
+        #expect(times.values[0] < times.values[1])
     }
 }

@@ -29,6 +29,19 @@ struct CachedHTTPClientTests {
         }
     }
 
+    @Test func `a 304 of another version is followed by a request without conditions`() async throws {
+        let bench = try ClientBench()
+        try await bench.run { request in
+            let headers: HTTPHeaders = ["Cache-Control": "no-cache", "ETag": "\"v\(request.number)\""]
+            guard request.headers.contains(name: "If-None-Match") else {
+                return Origin.Answer(headers: headers, body: "\(request.number)")
+            }
+            return Origin.Answer(status: .notModified, headers: headers, hasLength: false)
+        } body: { _, url async throws in
+            for text in ["1", "3"] { #expect(try await bench.send("\(url)/a").text == text) }
+        }
+    }
+
     @Test("an expired response is validated, and renewed by a 304")
     func validated() async throws {
         let bench = try ClientBench()

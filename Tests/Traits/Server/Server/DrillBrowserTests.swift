@@ -97,6 +97,13 @@ struct DrillBrowserTests {
                 try await self.browser.wait(for: "NoPaper", in: "jobs-view")
                 try await self.browser.checkOnPhone("jobs")
                 try await self.browser.show(width: 1200, height: 800)
+                for (action, notice) in [("Pause", "is paused"), ("Run now", "has begun"), ("Resume", "is resumed")] {
+                    try await self.browser.wait(for: action, in: "jobs-view")
+                    try await self.browser.click("\(action)…")
+                    try await self.browser.type("no paper")
+                    try await self.browser.press("Enter")
+                    try await self.browser.wait(for: notice, in: "notice")
+                }
             }
         )
         try await self.during({ try await schedule(fails: false) }, test: self.awaitWell)

@@ -298,4 +298,31 @@ struct SharingTests {
 /// How often a loader was called.
 private final class LoadCount: Sendable {
     let number = Mutex(0)
+
+    @Test func `without a prefix, an invalidation deletes only keys that the cache has used`() async throws {
+        let bench = try await Bench(.dogpile, server: RedisServer())
+        _ = try bench.server.execute("RPUSH", "celery", "task")
+        _ = try bench.server.execute("SET", "nightly", "token")
+        try await bench.caches[0].set(1, for: 1)
+        try await bench.caches[0].invalidateAll()
+        #expect(try ["celery", "nightly", "1"].map { try bench.server.execute("EXISTS", $0) } == ["1", "1", "0"])
+    }
+
+    @Test(arguments: [10, 2000])
+    func `a value keeps its tags when the partner prolongs it`(length: Int) async throws {
+        let bench = try await Bench()
+        let pages: [SharedCache<Int, String>] = try (0..<2).map { _ in
+            try CacheService(tier: bench.tier).sharedCache(bench.name, codec: PythonPartner.django().codec())
+        }
+        try await pages[0].set(
+            String(repeating: "x", count: length),
+            for: 1,
+            options: CacheOptions(timeToLive: .seconds(600), tags: ["shop"])
+        )
+        let key = PythonPartner.django().keys.start(of: bench.name) + "1"
+        _ = try bench.server.execute("EXPIRE", key, "3600")
+        #expect(try await pages[1].get(1)?.count == length)
+        try await pages[0].invalidate(tag: "shop")
+        #expect(try bench.server.execute("EXISTS", key) == "0")
+    }
 }

@@ -99,7 +99,7 @@ struct PrometheusMetricsTests {
         var configuration = PrometheusConfiguration()
         configuration.maximumSeries = 2
         let metrics = PrometheusMetrics(configuration: configuration)
-        for user in 0..<5 {
+        for user in [0, 1, 2, 3, 4, 4, 3] {
             Counter(label: "visits", dimensions: [("user", "\(user)")], factory: metrics).increment()
         }
         let text = metrics.text()

@@ -8,6 +8,8 @@ struct LoaderSettings: Sendable {
     var inherited: Set<String> = []
     var isSkipped = false
     var endsStaleValue = false
+    /// Whether the loader has confirmed the present value.
+    var isRenewal = false
     var isOver = false
     /// Which settings the loader has made, so that ``keep(_:)`` does not replace them.
     var setsLifetime = false
@@ -65,6 +67,7 @@ struct LoaderSettings: Sendable {
 
     /// Copies the settings that the loader has not made from the present entry.
     mutating func keep(_ stale: StaleValue) {
+        self.isRenewal = true
         if !self.saysTags {
             // The number of tags is limited, and those of the entry come first.
             let tagsLeft = CacheLimits.maximumTags - stale.tags.count

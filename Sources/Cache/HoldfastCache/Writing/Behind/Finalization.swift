@@ -135,7 +135,7 @@ extension WriteBehind {
             let (boxed, metadata) = (cache.box(key), found.metadata.remaining(at: found.age))
             guard
                 let write = try? tierClient.write(
-                    found.content,
+                    encoded: found.encoded,
                     for: boxed.name,
                     metadata: metadata,
                     generation: found.generation,

@@ -95,6 +95,29 @@ struct IdempotencyKeyTests {
         }
     }
 
+    @Test func `a failed removal, a cancellation and an outage after the effect do not repeat it`() async throws {
+        let (tier, payments) = (self.tier, self.payments)
+        let broken = MemoryCacheTier()
+        broken.fault = .fail
+        let balances = try CacheService(tier: broken).sharedCache("balances", of: Int.self, keyedBy: Int.self)
+        let handler: Handler = { _, _ in
+            _ = payments.add("10 EUR")
+            try await balances.remove(1)
+            tier.fault = .loseReplies
+            withUnsafeCurrentTask { $0?.cancel() }
+            return Response(status: .created)
+        }
+        try await self.withPayments(handler: handler) { client, _ async throws in
+            async let first = client.pay("10 EUR", key: "a")
+            // Four lookups, and two attempts to store the response.
+            try await eventually { tier.counts.reads >= 6 }
+            tier.fault = .none
+            let status = try await first.status
+            #expect(try await client.pay("10 EUR", key: "a").headers[PaymentClient.replayed] == "true")
+            #expect(status == .created && payments.all.count == 1)
+        }
+    }
+
     @Test("Keys of other clients and requests without a key do not count as repeated")
     func others() async throws {
         let payments = self.payments

@@ -34,6 +34,13 @@ struct RequestRateLimitTests {
         }
     }
 
+    @Test func `the response to an error has the headers too`() async throws {
+        try await Self.run(on: ScriptedStore(clock: ContinuousClock())) { client in
+            let response = try await client.execute(uri: "/missing?key=a", method: .get)
+            #expect(response.status == .notFound && response.headers.contains { $0.name.canonicalName == "ratelimit" })
+        }
+    }
+
     @Test("Two servers share the permits of a key; other keys, and requests without one, pass")
     func shared() async throws {
         let store = ScriptedStore(clock: ContinuousClock())

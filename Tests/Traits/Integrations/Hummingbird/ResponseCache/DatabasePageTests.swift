@@ -42,7 +42,7 @@ struct DatabasePageTests {
             let titles = try caches.cache("titles", of: String.self, keyedBy: Int.self)
             let headings = try caches.sharedCache("headings", of: String.self, keyedBy: String.self)
             let (own, shared) = (try caches.responses("own"), try caches.sharedResponses("shared"))
-            let named: [any TaggedCache] = namesAllCaches ? [shared, own, headings, titles] : [titles]
+            let named: [any TaggedCache] = namesAllCaches ? [shared, own, headings, titles] : [titles, shared]
             let database = try await ObservedDatabase(queue, invalidating: named)
             let catalog = Catalog(database: database, titles: titles, headings: headings)
             let handler = PageHandler { request, number in
@@ -67,6 +67,17 @@ struct DatabasePageTests {
                 seen.append(try await pages())
                 #expect(seen == [["call 1", "A", "a"], ["call 1", "A", "a"], ["call 1", "B", "b"]])
             }
+        }
+    }
+
+    @Test func `a shared cache that commits would miss is refused`() async throws {
+        try await withCacheService(CacheService(tier: MemoryCacheTier())) { caches in
+            let shared = try caches.sharedCache("counts", of: Int.self, keyedBy: Int.self)
+            let database = try await ObservedDatabase(DatabaseQueue(), invalidating: [])
+            let error = await #expect(throws: CacheError.self) {
+                try await shared.value(for: 1) { try await database.read { _ in 1 } }
+            }
+            #expect(error?.code == .invalidArgument)
         }
     }
 }

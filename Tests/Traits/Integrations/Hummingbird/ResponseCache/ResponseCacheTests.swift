@@ -29,6 +29,33 @@ struct ResponseCacheTests {
         }
     }
 
+    @Test func `a page depends on the whole query, and a token in it bypasses the cache`() async throws {
+        try await PageServer().run(.numbers()) { client async throws in
+            var pages: [String] = []
+            for query in ["user=a", "user=b", "user=a", "access_token=a", "access_token=a"] {
+                pages.append(try await client.get("/a?\(query)").text)
+            }
+            #expect(pages == ["1", "2", "1", "3", "4"])
+        }
+    }
+
+    @Test func `a 304 renews only its own version, and for the configured times`() async throws {
+        let server = try PageServer()
+        let handler = PageHandler { request, number in
+            guard number < 5 else { throw HTTPError(.serviceUnavailable) }
+            let headers: HTTPFields = [.eTag: number == 1 ? #""a""# : #""b""#]
+            if request.headers.contains(.ifNoneMatch) { return Response(status: .notModified, headers: headers) }
+            return Response(status: .ok, headers: headers, body: .init(text: "\(number)"))
+        }
+        try await server.run(handler) { client async throws in
+            for page in ["1", "3", "3"] {
+                #expect(try await client.get("/a").text == page)
+                server.clock.advance(by: .seconds(61))
+            }
+            #expect(try await client.get("/a").status == .serviceUnavailable)
+        }
+    }
+
     @Test("concurrent requests share one response")
     func together() async throws {
         let (server, handler) = (try PageServer(), PageHandler.numbers())

@@ -97,4 +97,41 @@ struct JobControlTests {
             #expect(fleet.runs.values == [1800, 1800])
         }
     }
+
+    @Test func `a request is refused during a run that ends soon`() throws {
+        try JobFleet.run { fleet in
+            let work: ScheduledJob.Work = { _ in try await fleet.sleep(until: 1803) }
+            try await fleet.replica("30 0 * * *", work: work) { _ in
+                try await fleet.sleep(until: 1801)
+                #expect(await self.refusal(ofRetry: false, in: fleet) == .busy)
+                try await fleet.sleep(until: 1830)
+            }
+            #expect(fleet.runs.values == [1800])
+        }
+    }
+
+    @Test func `a pause is no job, and does not excuse an earlier failure`() throws {
+        try JobFleet.run { fleet in
+            try await fleet.replica("30 0 * * *", until: 1810) { _ in throw JobFleet.Broken() }
+            try await fleet.control.setPaused(true, by: "ops", reason: "test")
+            let pause = JobControl(of: try await JobPause.name(of: fleet.status.name), on: fleet.bench.locks)
+            let refusal = await #expect(throws: JobControl.Refusal.self) { try await pause.run(isRetry: false) }
+            #expect(refusal?.reason == .unknownJob)
+            try await fleet.replica("30 0 * * *", until: 3 * hour)
+            #expect(try await fleet.control.setPaused(false, by: "ops", reason: nil))
+            #expect(try await fleet.status.isOverdue)
+        }
+    }
+
+    @Test func `clocks that are ahead do not use up the present`() throws {
+        let schedule = try Schedule.interval(.seconds(1))
+        var record = JobRecord()
+        for now in stride(from: Int64(1000), to: 1200, by: 10) {
+            #expect(!record.isPast(now))
+            record.begin(JobRecord.Run(time: now), of: schedule)
+            record.begin(JobRecord.Run(time: now + 300), of: schedule)
+            #expect(record.isPast(now) && record.isPast(now + 300))
+        }
+        #expect(JobPause(isPaused: false, since: 90_000, actor: "ops").end(at: 1200) < 1200)
+    }
 }

@@ -272,7 +272,7 @@ struct ScheduleRecordTests {
     @Test("A record is read as it was written, also with fields of a later version, and garbage is no run")
     func storedForm() throws {
         let process = ProcessIdentity(instance: 7, host: "web-1", pid: 41, started: 3, program: "shop")
-        var record = JobRecord(lastSuccess: 1.5, due: 2, next: 3, latest: 8, gap: 5..<8)
+        var record = JobRecord(lastSuccess: 1.5, due: 2, next: 3, latest: 8, gaps: [1..<2, 3..<4, 5..<8])
         record.run = .init(
             time: 4,
             earlierAttempts: 1,

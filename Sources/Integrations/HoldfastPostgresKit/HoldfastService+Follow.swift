@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Postgres
 public import HoldfastCache
 public import HoldfastCore
 import HoldfastPostgresCache
@@ -14,6 +13,7 @@ extension HoldfastService {
     ///
     /// This runs a `PostgresChangeFeed` on the connections of the service. Call it in every process, before or after
     /// the start. A table that is still missing is watched as soon as a migration has created it.
+    /// With the URL `memory:`, the function does nothing, so that tests can run the same setup.
     ///
     /// - Parameters:
     ///   - tables: The tables in the service's database, written as in SQL.
@@ -23,6 +23,7 @@ extension HoldfastService {
     public func follow(_ tables: [String], invalidating caches: [any TaggedCache], tags: TableTags = TableTags())
         throws(LockError)
     {
+        if self.caches.sharedTier is MemoryTier { return }
         guard let tier = self.caches.servers.first as? PostgresCacheTier else {
             throw LockError(
                 .invalidArgument,
@@ -32,4 +33,3 @@ extension HoldfastService {
         try self.follow(PostgresChangeFeed(tier.pool, watching: tables), invalidating: caches, tags: tags)
     }
 }
-#endif

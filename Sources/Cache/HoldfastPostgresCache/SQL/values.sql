@@ -1,0 +1,67 @@
+-- SPDX-License-Identifier: Apache-2.0
+-- The calls of DurableTable. Namespaces, keys and payloads are in hexadecimal, and times in ms.
+
+-- Grows with each change of these functions, so that no program replaces those of a later version.
+CREATE OR REPLACE FUNCTION holdfast.value_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 1 $$;
+
+-- Makes the commit wait for the disk and for synchronous standbys, whatever the default of the role is.
+CREATE OR REPLACE FUNCTION holdfast.value_durable_v1() RETURNS text LANGUAGE sql AS $$
+SELECT CASE WHEN current_setting('synchronous_commit') IN ('off', 'local') THEN set_config('synchronous_commit', 'on', true) END
+$$;
+
+-- Takes keys with commas between them, and returns for each: `VERSION AGE PAYLOAD`, `VERSION AGE` or an empty row.
+CREATE OR REPLACE FUNCTION holdfast.value_read_v1(space text, keys text) RETURNS SETOF text
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
+DECLARE
+    wanted text;
+BEGIN
+    FOREACH wanted IN ARRAY regexp_split_to_array(keys, ',') LOOP
+        RETURN NEXT coalesce((
+            SELECT concat_ws(' ', version, greatest(0, date_part('epoch', now() - written) * 1000)::bigint, encode(payload, 'hex'))
+            FROM holdfast.value_records WHERE namespace = decode(space, 'hex') AND key = decode(wanted, 'hex') AND expires > now()
+        ), '');
+    END LOOP;
+END $$;
+
+-- Deletes some expired rows, and returns whether more may be left.
+CREATE OR REPLACE FUNCTION holdfast.value_sweep_v1(most integer) RETURNS text
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
+DECLARE
+    deleted integer;
+BEGIN
+    DELETE FROM holdfast.value_records WHERE expires <= now() AND ctid = ANY (ARRAY(
+        SELECT ctid FROM holdfast.value_records WHERE expires <= now() ORDER BY expires LIMIT most FOR UPDATE SKIP LOCKED
+    ));
+    GET DIAGNOSTICS deleted = ROW_COUNT;
+    RETURN (deleted = most)::text;
+END $$;
+
+-- Returns whether the row was written. An empty content is a tombstone, and without `expected` any row is replaced.
+CREATE OR REPLACE FUNCTION holdfast.value_write_v1(space text, wanted text, content text, fresh bigint, expected bigint, age bigint, ttl bigint)
+RETURNS text LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
+BEGIN
+    INSERT INTO holdfast.value_records AS known VALUES (
+        decode(space, 'hex'), decode(wanted, 'hex'), fresh, now() - age * interval '1 ms', now() + ttl * interval '1 ms',
+        decode(nullif(content, ''), 'hex')
+    ) ON CONFLICT (namespace, key) DO UPDATE
+    SET version = fresh, written = excluded.written, expires = excluded.expires, payload = excluded.payload
+    WHERE expected IS NULL OR known.version IN (expected, fresh) OR known.expires <= now();
+    IF NOT FOUND THEN RETURN 'false'; END IF;
+    PERFORM holdfast.value_durable_v1(), holdfast.value_sweep_v1(4);
+    RETURN 'true';
+END $$;
+
+-- Replaces up to 1,000 values from a key on by tombstones, and returns the key that follows them, if there is one.
+CREATE OR REPLACE FUNCTION holdfast.value_clear_v1(space text, start text) RETURNS SETOF text
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' SET enable_seqscan = off AS $$
+DECLARE
+    keys bytea[] := ARRAY(
+        SELECT key FROM holdfast.value_records WHERE namespace = decode(space, 'hex') AND key >= decode(start, 'hex')
+        ORDER BY key LIMIT 1001
+    );
+BEGIN
+    UPDATE holdfast.value_records SET version = 1, payload = NULL, expires = least(expires, now() + interval '30 days')
+    WHERE namespace = decode(space, 'hex') AND key = ANY (keys[:1000]) AND payload IS NOT NULL;
+    PERFORM holdfast.value_durable_v1();
+    IF keys[1001] IS NOT NULL THEN RETURN NEXT encode(keys[1001], 'hex'); END IF;
+END $$;

@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+import HoldfastCache
+import HoldfastCore
+import HoldfastPostgresClient
+import Synchronization
+
+/// The logged table `value_records`; see `values.sql`.
+///
+/// It is a part of its own, so that a database whose programs only cache gets no logged table.
+final class ValueTable: DurableTable {
+    private struct State {
+        var warn: WarningSource.Handler?
+        /// When to look again for the table, which is missing and cannot be created.
+        var nextLook: ContinuousClock.Instant?
+    }
+
+    static let script = PostgresScript(
+        steps: [.init(marker: "value_write_v1", files: [PackageResources.value_table_sql])],
+        functions: [PackageResources.values_sql],
+        mainTable: "value_records",
+        hasLoggedTables: true
+    )
+    /// The states of `install=no`, of a missing right, and of a publication that would carry the table.
+    private static let obstacles = ["3F000", "42501", "42P17"]
+    private static let interval: Duration = .seconds(10)
+
+    private let pool: PostgresPool
+    private let state = Mutex(State())
+
+    init(in pool: PostgresPool) { self.pool = pool }
+
+    func onWarning(_ handler: @escaping WarningSource.Handler) { self.state.withLock { $0.warn = handler } }
+
+    /// Creates the table if it is missing, and returns whether it is there.
+    func install() async throws -> Bool {
+        if let next = self.state.withLock({ $0.nextLook }), .now < next { return false }
+        return try await self.pool.reporting {
+            do throws(PostgresFailure) {
+                _ = try await self.pool.installation(of: Self.script)
+                return true
+            } catch {
+                guard Self.obstacles.contains(error.state) else { throw error }
+                self.noteObstacle(error)
+                return false
+            }
+        }
+    }
+
+    private func noteObstacle(_ failure: PostgresFailure) {
+        guard self.state.withLock({ exchange(&$0.nextLook, with: .now + Self.interval) }) == nil else { return }
+        let warn = self.state.withLock { $0.warn } ?? { StandardErrorLog.shared.log($0, at: .warning) }
+        warn(
+            "a crash would end sessions and idempotency keys, which lack their table: \(self.pool.message(for: failure))"
+        )
+    }
+
+    func read(_ keys: [String], in namespace: String) async throws -> [TierEntry] {
+        let rows = try await self.call(
+            "value_read_v1($1, $2)",
+            binding: [Self.hex(namespace), keys.map(Self.hex).joined(separator: ",")]
+        )
+        guard rows.count == keys.count else { throw CacheSchema.unreadable }
+        return try rows.map { row in
+            guard !row.isEmpty else { return .absent }
+            let fields = row.parts(between: " ")
+            guard fields.count >= 2, let version = UInt64(fields[0]), let age = Int64(fields[1]) else {
+                throw CacheSchema.unreadable
+            }
+            return TierEntry(
+                payload: fields.dropFirst(2).first.flatMap { Hex.bytes(of: $0) },
+                version: version,
+                age: .milliseconds(age)
+            )
+        }
+    }
+
+    func write(_ row: DurableRow, in namespace: String) async throws -> Bool {
+        let numbers = [
+            "\(row.entry.version)", row.expected.map { "\($0)" } ?? "NULL", "\(row.entry.age.millisecondsRoundedUp)",
+            "\(row.timeToLive.millisecondsRoundedUp)",
+        ]
+        let reply = try await self.call(
+            "value_write_v1($1, $2, $3, \(numbers.map { $0 + "::bigint" }.joined(separator: ", ")))",
+            binding: [Self.hex(namespace), Self.hex(row.key), Hex.text(of: row.entry.payload ?? [])]
+        )
+        return reply == ["true"]
+    }
+
+    func removeValues(in namespace: String, after cursor: [UInt8]?) async throws -> [UInt8]? {
+        let next = try await self.call(
+            "value_clear_v1($1, $2)",
+            binding: [Self.hex(namespace), Hex.text(of: cursor ?? [])]
+        )
+        return next.first.flatMap { Hex.bytes(of: $0) }
+    }
+
+    /// Deletes the expired rows that writes have left, until the task is cancelled.
+    func sweep() async {
+        var hasMore = false
+        while (try? await Task.sleep(for: hasMore ? .milliseconds(10) : Self.interval)) != nil {
+            guard self.pool.lastInstallation(of: Self.script) != nil else { continue }
+            // What fails here also fails the writes, whose callers get the error.
+            hasMore = (try? await self.call("value_sweep_v1(500)", binding: [])) == ["true"]
+        }
+    }
+
+    private func call(_ function: String, binding parameters: [String]) async throws -> [String] {
+        try await self.pool.reporting {
+            try await self.pool.call(of: Self.script, priority: .cache) { _ in
+                PostgresStatement(function, binding: parameters)
+            }
+        }
+    }
+
+    private static func hex(_ text: String) -> String { Hex.text(of: Array(text.utf8)) }
+}

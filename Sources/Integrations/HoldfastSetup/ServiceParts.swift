@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+package import HoldfastCache
+package import HoldfastCore
+
+/// The store, the tier and the bus that a URL stands for.
+package struct ServiceParts {
+    /// The store of the user's locks.
+    let store: any LockStore
+    /// The store of the locks of loads, if it is another one.
+    ///
+    /// A Redis that evicts keys is refused for the user's locks. It is good enough for those of loads, because a lost
+    /// lock only costs another load.
+    let loadStore: (any LockStore)?
+    let tier: (any CacheTier)?
+    let bus: (any CacheBus)?
+    var clock: any LeaseClock = ContinuousClock()
+
+    package init(store: any LockStore, loadStore: (any LockStore)? = nil, tier: (any CacheTier)?, bus: (any CacheBus)?)
+    {
+        self.store = store
+        self.loadStore = loadStore
+        self.tier = tier
+        self.bus = bus
+    }
+
+    /// Creates the parts of `memory:`.
+    package init(inMemoryOn clock: any LeaseClock) {
+        self.init(store: MemoryStore(clock: clock), tier: MemoryTier(clock: clock), bus: nil)
+        self.clock = clock
+    }
+}
+
+extension HoldfastService {
+    package convenience init(
+        _ parts: ServiceParts,
+        logger: ServiceLogger?,
+        metrics: ServiceMetrics?,
+        configuration: HoldfastConfiguration
+    ) throws {
+        var configuration = configuration
+        configuration.observe(logger: logger, metrics: metrics, store: parts.store.capabilities.name)
+        let locks = try LockService(
+            store: parts.store,
+            configuration: configuration.locks,
+            observer: configuration.lockObserver,
+            clock: parts.clock
+        )
+        let loadLocks =
+            try parts.loadStore.map { try LockService(store: $0, configuration: configuration.locks) } ?? locks
+        let caches = try CacheService(
+            configuration: configuration.caches,
+            tier: parts.tier,
+            bus: parts.bus,
+            locks: loadLocks,
+            observer: configuration.cacheObserver,
+            clock: parts.clock
+        )
+        self.init(locks: locks, caches: caches, loadLocks: loadLocks, logsFailures: configuration.logsFailures)
+    }
+}

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#if Hummingbird
+import Foundation
+import HoldfastFileCache
+import HoldfastHummingbird
+import HoldfastKit
+import HoldfastPostgresCache
+import HoldfastTestSupport
+import HoldfastTesting
+import Hummingbird
+import HummingbirdTesting
+import PostgresTestSupport
+import Testing
+import WebTestSupport
+
+@Suite("Sessions are as durable as their store", .timeLimit(.minutes(15)))
+struct DurabilityTests {
+    /// Checks a tier of which a closure loses all entries.
+    private func check(_ tier: any CacheTier, losing lose: () async throws -> Void) async throws {
+        let driver = try HoldfastPersistDriver(tier)
+        func values(_ keys: String...) async throws -> [Int?] {
+            var values: [Int?] = []
+            for key in keys { values.append(try await driver.get(key: key, as: Int.self)) }
+            return values
+        }
+        let earlier = EarlierDriver(tier: tier)
+        try await earlier.set("earlier", json: "1")
+        for key in ["", "code", "hbs.ended", "left"] {
+            try await driver.create(key: key, value: 2, expires: .seconds(90 * 86_400))
+        }
+        try await driver.remove(key: "hbs.ended")
+        try await earlier.remove("left")
+        #expect(try await values("earlier", "left") == [1, nil])
+
+        try await lose()
+        #expect(try await values("earlier", "", "hbs.ended", "left") == [1, 2, nil, nil])
+        #expect(try await driver.getWithTTL(key: "", as: Int.self)?.ttl ?? .zero > .seconds(89 * 86_400))
+        await #expect(throws: PersistError.duplicate) { try await driver.create(key: "code", value: 3) }
+        await #expect(throws: CacheError.self) {
+            try await driver.set(key: "hbs.ended", value: 3, expires: .seconds(60))
+        }
+        #expect(try await race(8) { _ -> Int? in try await driver.take(key: "code") } == [2])
+        let winners = try await race(8) { number -> Int? in
+            (try? await driver.create(key: "new", value: number)).map { number }
+        }
+
+        try await lose()
+        #expect(try await values("code", "new") == [nil] + winners)
+        try await driver.removeAll()
+        try await driver.create(key: "new", value: 9)
+        try await lose()
+        #expect(try await values("earlier", "", "new") == [nil, nil, 9])
+    }
+
+    @Test func `values outlive the unlogged tables of PostgreSQL`() async throws {
+        let schema = SharedServers.uniqueName()
+        let server = try await SharedServers.postgres.value
+        try await self.check(PostgresCacheTier(PostgresPool(url: PostgresRoute.direct.url(schema: schema)))) {
+            try await server.execute("TRUNCATE \(schema).cache_entries, \(schema).cache_tags")
+        }
+        #expect(
+            try await server.execute(
+                "SELECT relpersistence FROM pg_class WHERE oid = '\(schema).value_records'::regclass"
+            ) == ["p"]
+        )
+    }
+
+    @Test func `values outlive the cache of a directory`() async throws {
+        let directory = FileManager.default.temporaryDirectory.appending(path: "holdfast-\(UUID())")
+        defer { try? FileManager.default.removeItem(at: directory) }
+        try await self.check(FileCacheTier(directory: directory.path)) {
+            try FileManager.default.removeItem(at: directory.appending(path: "cache.db"))
+        }
+    }
+
+    @Test func `a role that may not create the table goes on with the tier, and is warned`() async throws {
+        let schema = SharedServers.uniqueName()
+        try await SharedServers.postgres.value.execute(
+            PostgresCacheTier.installationSQL(schema: schema),
+            as: PostgresServer.role
+        )
+        let tier = try await PostgresCacheTier(
+            PostgresPool(url: PostgresRoute.direct.url(schema: schema) + "&install=no")
+        )
+        let warnings = Collector<String>()
+        tier.onWarning { warnings.append($0) }
+        try await HoldfastPersistDriver(tier).create(key: "a", value: 1)
+        #expect(try await HoldfastPersistDriver(tier).get(key: "a", as: Int.self) == 1)
+        #expect(warnings.values.map { $0.contains("holdfast sql") } == [true])
+    }
+
+    @Test func `values outlive an idle month on Redis`() async throws {
+        let server = try await RedisServer(hasOwnClock: true)
+        let url = server.url + "?timeout=60s"
+        try await HoldfastService(url: url).persistDriver().create(key: "a", value: 1)
+        try server.setClock(ahead: .seconds(40 * 86_400))
+        #expect(try await HoldfastService(url: url).persistDriver().get(key: "a", as: Int.self) == 1)
+    }
+
+    @Test func `the refusal of an ended session deletes its cookie`() async throws {
+        let driver = try HoldfastService(url: "memory:").persistDriver()
+        try await driver.remove(key: "hbs.aWQ=")
+        let router = Router()
+        router.post("login") { _, _ in
+            try await driver.set(key: "hbs.aWQ=", value: 1, expires: .seconds(60))
+            return "welcome"
+        }
+        try await Application(router: router).test(.router) { client in
+            let response = try await client.execute(
+                uri: "/login",
+                method: .post,
+                headers: [.cookie: "a=b; __Host-id=aWQ="]
+            )
+            #expect(response.headers[values: .setCookie] == ["__Host-id=; Max-Age=0; Path=/; Secure"])
+        }
+    }
+}
+#endif
