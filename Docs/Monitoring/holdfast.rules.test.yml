@@ -391,3 +391,31 @@ tests:
         exp_samples:
           - labels: 'ALERTS{alertname="HoldfastCacheTierFull",alertstate="firing",job="serve",instance="a",tier="redis",severity="warning"}'
             value: 1
+  # HoldfastHealthCritical.
+  - interval: 1m
+    input_series:
+      - series: 'holdfast_health{job="holdfast",status="critical"}'
+        values: '0x5 1x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HoldfastHealthCritical",alertstate="firing"})
+        eval_time: 2m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HoldfastHealthCritical",alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - labels: '{}'
+            value: 1
+  # HoldfastHealthProblem.
+  - interval: 1m
+    input_series:
+      - series: 'holdfast_health_problems{job="holdfast",kind="jobFailed"}'
+        values: '0x5 1x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HoldfastHealthProblem",alertstate="firing"})
+        eval_time: 2m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HoldfastHealthProblem",alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - labels: '{}'
+            value: 1

@@ -100,7 +100,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }}: A holder has had its lock for a long time, and others wait for it."
-          description: "It renews its lease, but its work may hang. holdfast revoke NAME asks it to release the lock. Next step: holdfast top --list blockers"
+          description: "It renews its lease, but its work may hang. holdfast revoke NAME stops a command; restart a service. Next step: holdfast top --list blockers"
       - alert: HoldfastJobNotRun
         expr: |-
           max by (job, schedule) (max_over_time(holdfast_job_due_timestamp_seconds[2d])) < time() - 3600
@@ -173,13 +173,13 @@ groups:
       - alert: HoldfastCacheTierFull
         expr: |-
           holdfast_cache_tier_bytes / holdfast_cache_tier_capacity_bytes > 0.9
-          and on (job, tier, instance) holdfast_cache_tier_capacity_bytes > 0
+          and on (job, tier, instance) holdfast_cache_tier_capacity_bytes{evicts!="true"} > 0
         for: 15m
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }}: The memory of the shared tier {{ $labels.tier }} is nearly full."
-          description: "At its limit it evicts entries, or refuses new values and locks. Give it more memory, shorten times to live, or compress values. Next step: holdfast profile"
+          description: "At its limit it refuses new values and locks. Give it more memory, shorten times to live, or compress values. Next step: holdfast profile"
       - alert: HoldfastCacheBusSilent
         expr: |-
           holdfast_cache_bus_listening < 1
@@ -216,3 +216,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: The cache {{ $labels.cache }} could not write changes to its source."
           description: "They are kept until the program writes them again (retryDeadLetters) or gives them up (discardDeadLetters). Next step: look for the errors in the log of the program"
+      - alert: HoldfastHealthCritical
+        expr: |-
+          holdfast_health{status="critical"} > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }}: The verdict on health is critical."
+          description: "The admin page names each problem and its next step. Next step: holdfast doctor --health"
+      - alert: HoldfastHealthProblem
+        expr: |-
+          holdfast_health_problems{kind!~"checking|storeDown"} > 0
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }}: The verdict on health has a problem ({{ $labels.kind }})."
+          description: "The admin page names the lock, job or cache, and the next step. Next step: holdfast doctor --health"

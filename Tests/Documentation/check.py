@@ -83,7 +83,7 @@ def vapor_product(folder: pathlib.Path) -> list[str]:
     """The arguments that add the sources of HoldfastVapor, which use declarations of the package."""
     for file in (ROOT / "Sources" / "Integrations" / "HoldfastVapor").glob("*.swift"):
         lines = re.sub(r"\bpublic ", "", file.read_text(encoding="utf-8")).split("\n")
-        (folder / f"Product{file.name}").write_text("\n".join(STAND_INS.sub("", line) for line in lines), encoding="utf-8")
+        (folder / f"Product{file.name}").write_text("\n".join(STAND_INS.sub("import NIOCore", line) for line in lines), encoding="utf-8")
     return ["-DVapor", "-Xfrontend", "-disable-access-control", *map(str, folder.glob("Product*"))]
 
 

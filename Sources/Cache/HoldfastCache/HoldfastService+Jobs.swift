@@ -39,7 +39,7 @@ extension HoldfastService {
         atMost: Duration? = nil,
         _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
     ) throws(LockError) {
-        try self.schedule(name, schedule, options: ScheduleOptions(missed: missed, atMost: atMost), work)
+        try self.schedule(name, every: schedule, options: ScheduleOptions(missed: missed, atMost: atMost), work)
     }
 
     /// Runs a job at the times of a schedule, with retries, a grace period or other settings.
@@ -54,7 +54,7 @@ extension HoldfastService {
     /// - Throws: `LockError` when a setting is invalid, the service has a job of this name, or it has stopped.
     public func schedule(
         _ name: Resource,
-        _ schedule: Schedule,
+        every schedule: Schedule,
         options: ScheduleOptions,
         _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
     ) throws(LockError) {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import HoldfastCore
 import HoldfastSupport
 
@@ -244,7 +245,9 @@ extension SharedCache {
         if consistency == .memory, let value = self.memory.cachedAtAnyLevel(key) { return value }
         let boxed = self.memory.box(key)
         if consistency == .confirmed { self.memory.observe(key, hash: boxed.hash) }
-        let content = try await self.content(of: boxed, consistency: consistency)
+        let content = try await self.memory.counting(.read) {
+            try await self.content(of: boxed, consistency: consistency)
+        }
         return try? content?.get(as: Value.self)
     }
 

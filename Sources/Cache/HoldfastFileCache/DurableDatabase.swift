@@ -77,18 +77,26 @@ final class DurableDatabase: DurableTable {
         }
     }
 
-    func removeValues(in namespace: String, after cursor: [UInt8]?) async throws -> [UInt8]? {
+    func keys(in namespace: String, from start: String) async throws -> [String] {
+        try await self.perform { database, _ in
+            try database.rows(
+                "SELECT key FROM records WHERE namespace = ? AND key >= ? AND payload IS NOT NULL ORDER BY key LIMIT ?",
+                binding: [Array(namespace.utf8), Array(start.utf8), CacheLimits.maximumBatch]
+            ) { String(decoding: $0.optionalBytes(0) ?? [], as: UTF8.self) }
+        }
+    }
+
+    func clear(_ keys: [String], in namespace: String) async throws {
         try await self.perform { database, now in
-            let keys = try database.rows(
-                """
-                UPDATE records SET version = 1, payload = NULL, ends = min(ends, ?) WHERE rowid IN (
-                    SELECT rowid FROM records WHERE namespace = ? AND key >= ? AND payload IS NOT NULL
-                    ORDER BY key LIMIT 1000
-                ) RETURNING key
-                """,
-                binding: [now + CacheLimits.longestLife.nanoseconds / 1000, Array(namespace.utf8), cursor ?? []]
-            ) { $0.optionalBytes(0) ?? [] }
-            return keys.max { $0.lexicographicallyPrecedes($1) }
+            let end = now + CacheLimits.longestLife.nanoseconds / 1000
+            try database.transaction {
+                for key in keys {
+                    try database.run(
+                        "UPDATE records SET version = 1, payload = NULL, ends = min(ends, ?) WHERE namespace = ? AND key = ?",
+                        binding: [end, Array(namespace.utf8), Array(key.utf8)]
+                    )
+                }
+            }
         }
     }
 

@@ -410,5 +410,5 @@ extension FileCacheTier: TagTrimmingTier {
 }
 
 extension FileCacheTier: VolatileTier {
-    package func durableTable() -> (any DurableTable)? { self.durable }
+    package func durableTable(insisting: Bool) -> (any DurableTable)? { self.durable }
 }

@@ -202,8 +202,8 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
 }
 
 extension PostgresCacheTier: VolatileTier {
-    package func durableTable() async throws -> (any DurableTable)? {
-        try await self.values.install() ? self.values : nil
+    package func durableTable(insisting: Bool) async throws -> (any DurableTable)? {
+        try await self.values.install(insisting: insisting) ? self.values : nil
     }
 }
 

@@ -34,11 +34,12 @@ final class ValueTable: DurableTable {
     func onWarning(_ handler: @escaping WarningSource.Handler) { self.state.withLock { $0.warn = handler } }
 
     /// Creates the table if it is missing, and returns whether it is there.
-    func install() async throws -> Bool {
-        if let next = self.state.withLock({ $0.nextLook }), .now < next { return false }
+    func install(insisting: Bool) async throws -> Bool {
+        if !insisting, let next = self.state.withLock({ $0.nextLook }), .now < next { return false }
         return try await self.pool.reporting {
             do throws(PostgresFailure) {
                 _ = try await self.pool.installation(of: Self.script)
+                self.state.withLock { $0.nextLook = nil }
                 return true
             } catch {
                 guard Self.obstacles.contains(error.state) else { throw error }
@@ -88,12 +89,19 @@ final class ValueTable: DurableTable {
         return reply == ["true"]
     }
 
-    func removeValues(in namespace: String, after cursor: [UInt8]?) async throws -> [UInt8]? {
-        let next = try await self.call(
-            "value_clear_v1($1, $2)",
-            binding: [Self.hex(namespace), Hex.text(of: cursor ?? [])]
+    func keys(in namespace: String, from start: String) async throws -> [String] {
+        try await self.call(
+            "value_keys_v1($1, $2, \(CacheLimits.maximumBatch))",
+            binding: [Self.hex(namespace), Self.hex(start)]
         )
-        return next.first.flatMap { Hex.bytes(of: $0) }
+        .map { String(decoding: Hex.bytes(of: $0) ?? [], as: UTF8.self) }
+    }
+
+    func clear(_ keys: [String], in namespace: String) async throws {
+        _ = try await self.call(
+            "value_clear_v1($1, $2)",
+            binding: [Self.hex(namespace), keys.map(Self.hex).joined(separator: ",")]
+        )
     }
 
     /// Deletes the expired rows that writes have left, until the task is cancelled.

@@ -7,7 +7,7 @@ extension RedisCacheTier: MeasuredTier {
     package func memory() async throws -> [TierMemory] {
         try await self.figures().compactMap { server in
             let maximum = server.numbers["maxmemory"].flatMap { $0 > 0 ? $0 : nil }
-            return server.numbers["used_memory"].map { TierMemory(used: $0, maximum: maximum) }
+            return server.numbers["used_memory"].map { TierMemory(used: $0, maximum: maximum, evicts: server.evicts) }
         }
     }
 

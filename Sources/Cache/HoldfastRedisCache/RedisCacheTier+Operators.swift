@@ -210,6 +210,8 @@ extension RedisCacheTier: CountingTier {
         package var address: String
         /// The values of ``RedisCacheTier/serverFields`` that the server reports.
         package var numbers: [String: Int64]
+        /// Whether it evicts keys at its limit.
+        var evicts = false
     }
 
     /// The fields of `INFO` that describe the use of a server as a cache.
@@ -237,8 +239,11 @@ extension RedisCacheTier: CountingTier {
                     guard parts.count == 2, Self.serverFields.contains(String(parts[0])) else { continue }
                     numbers[String(parts[0])] = Int64(parts[1])
                 }
+                let policy = Handshake.field("maxmemory_policy", of: info) ?? "noeviction"
                 // Behind Sentinel, the address is known only after the command.
-                figures.append(ServerFigures(address: master.displayAddress, numbers: numbers))
+                figures.append(
+                    ServerFigures(address: master.displayAddress, numbers: numbers, evicts: policy != "noeviction")
+                )
             }
             return figures
         }

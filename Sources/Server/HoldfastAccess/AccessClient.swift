@@ -30,7 +30,7 @@ public struct AccessClient: Sendable, Hashable {
 
     /// Returns whether the client may do something with a lock.
     ///
-    /// The locks `cache/NAME/KEY` and `cache-write/NAME/KEY` can be seen and revoked only with that right to the cache.
+    /// The locks `cache/NAME/KEY` and `cache-write/NAME/KEY` can be seen, taken and revoked only with that right to the cache.
     ///
     /// - Parameters:
     ///   - permission: What it wants to do.
@@ -39,7 +39,7 @@ public struct AccessClient: Sendable, Hashable {
     public func allows(_ permission: AccessPermission, lock: Resource) -> Bool {
         let rules = self.rules(for: permission)
         guard rules.contains(where: { $0.applies(to: lock.name, patterns: $0.locks) }) else { return false }
-        guard permission != .lock, let path = lock.cachePath else { return true }
+        guard let path = lock.cachePath else { return true }
         return rules.contains { $0.applies(toCacheAt: path) }
     }
 

@@ -27,7 +27,7 @@ struct Exposition: Sendable {
     }
 
     func response(to request: Request) async -> Response {
-        await self.monitor.record(isScrape: true)
+        await self.monitor.record()
         return self.metrics.response(to: request)
     }
 }

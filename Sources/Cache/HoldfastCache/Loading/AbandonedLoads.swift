@@ -17,6 +17,7 @@ extension ErasedCache {
             guard let self, self.abandon(load, when: { true }) else { return }
             let error = CacheError(.deadline, "a loader of \(self.name) did not end within \(limit.brief)")
             self.noteLingering(load)
+            self.countFailure(of: .load, with: error)
             self.end(abandoned: load, with: .overdue(error))
         }
     }
@@ -25,10 +26,15 @@ extension ErasedCache {
     ///
     /// The last caller cancels the load if the options say so.
     func leave(_ load: InFlightLoad, abandonment: CacheOptions.Abandonment) {
+        // Callers whose own timeouts are shorter than that of the load would otherwise hide a source that hangs.
+        let isLate = self.now >= load.startedAt.after(.seconds(1))
+        let impatience = CacheError(.deadline, "the caller has given up")
+        if isLate, Task.isCancelled { self.countFailure(of: .read, with: impatience) }
         guard abandonment == .cancel else { return load.detach() }
         // Joining takes the same lock.
         let isOver = self.abandon(load) { load.callers == 0 && !load.isDetached }
         guard isOver else { return }
+        if isLate { self.countFailure(of: .load, with: impatience) }
         self.end(abandoned: load, with: .failure(CancellationError()))
         let late = self.now.after(LoaderLimit.cancellationGrace)
         _ = self.service.timers.schedule(at: late) { [weak self] in self?.noteLingering(load) }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
+
 /// One caller's read of several keys, whose missing ones are loaded together, also when they have to be read again.
 struct BatchRead {
     private typealias Wait = (read: KeyRead, step: KeyRead.Step)
@@ -27,6 +29,13 @@ struct BatchRead {
     /// - Returns: The content of each key.
     /// - Throws: The first error of a key.
     mutating func contents(of keys: [BoxedKey], tags: (BoxedKey) -> Set<String>) async throws -> [BoxedKey:
+        BoxedContent]
+    {
+        let cache = self.cache
+        return try await cache.counting(.read) { try await self.read(keys, tags: tags) }
+    }
+
+    private mutating func read(_ keys: [BoxedKey], tags: (BoxedKey) -> Set<String>) async throws -> [BoxedKey:
         BoxedContent]
     {
         defer { for case (let read, .wait(let load, let caller, _, _)) in self.waits { read.leave(load, as: caller) } }

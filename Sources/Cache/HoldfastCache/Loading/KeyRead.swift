@@ -96,6 +96,10 @@ struct KeyRead: Sendable {
 
     /// Returns the content of the key, at the level of the options.
     func content() async throws -> BoxedContent {
+        try await self.cache.counting(.read) { try await self.readAtLevel() }
+    }
+
+    private func readAtLevel() async throws -> BoxedContent {
         guard self.options.consistency != .memory else { return try await self.readOrLoad() }
         var read = self
         read.requirement = self.cache.requirement(self.options.consistency)

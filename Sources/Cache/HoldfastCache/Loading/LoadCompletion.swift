@@ -50,6 +50,7 @@ struct LoadCompletion {
             counts.ended(self.load, wasAbandoned: wasAbandoned)
             guard isLoaded else { return }
             counts.loads &+= 1
+            if !wasAbandoned { counts.outcomes.loads.succeeded += 1 }
             if self.result.settings.isAdjusted { counts.adjusted &+= 1 }
             counts.loadTimes.record(duration)
         }
@@ -116,7 +117,7 @@ struct LoadCompletion {
                 generation: load.generation,
                 storedAt: now,
                 lifetime: cache.tierClient == nil
-                    ? lifetime : lifetime.inMemory(for: settings.options.memoryTimeToLive, from: now),
+                    ? lifetime : cache.lifetimeInMemory(of: lifetime, options: settings.options, at: now),
                 tags: tags,
                 entityTag: settings.entityTag,
                 origin: self.result.source == .tier ? .tier : .loader
@@ -156,8 +157,9 @@ struct LoadCompletion {
         let isLoaded = self.result.source == .loader
         self.cache.counts.withLock { counts in
             counts.ended(self.load, wasAbandoned: wasAbandoned)
-            if isLoaded { counts.loadFailed(with: ErrorLabel.of(error), at: self.now) }
+            if isLoaded { counts.loadFailures &+= 1 }
         }
+        if isLoaded || self.result.source == .refused, !wasAbandoned { self.cache.countFailure(of: .load, with: error) }
         if isLoaded { self.cache.groups?.count(self.key) { $0.loadFailures &+= 1 } }
         self.load.complete(.failure(error))
         guard isLoaded else { return }

@@ -699,12 +699,11 @@ final class LoadOperation: Sendable {
         if result.settings.isRenewal, case .found(let present) = lookup { renewed = present }
         if areShareable, tierClient.mayReplace(lookup),
             var write = try? tierClient.write(
-                content,
+                encoded: tierClient.encode(content, renewing: renewed),
                 for: item.name,
                 metadata: metadata,
                 generation: keyState.generation,
-                if: .version(keyState.version),
-                renewing: renewed
+                if: .version(keyState.version)
             )
         {
             write.token = item.grant?.token.rawValue ?? 0

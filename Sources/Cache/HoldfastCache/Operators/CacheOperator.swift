@@ -19,6 +19,8 @@ public final class CacheOperator: Sendable {
         var watch: Range<Int64>?
         var census = RollingCensus()
         var roster = ProcessRoster()
+        /// Where the report of this process is.
+        var slot: ReportExchange.Slot?
         /// The last overview.
         var overview: CacheOverview?
     }
@@ -110,6 +112,13 @@ public final class CacheOperator: Sendable {
         }
     }
 
+    /// Tells other operators of the failures of a server's clients, if there are any and the tier is set up.
+    package func share(_ report: ProcessReport) async throws {
+        guard report.hasLockFailures, try await self.status().exists else { return }
+        let slot = try await self.exchange?.store(report, over: self.state.withLock { $0.slot })
+        self.state.withLock { $0.slot = slot }
+    }
+
     private func readStatus() async throws -> TierStatus {
         var status = TierStatus()
         status.exists = try await self.tier.traits.servers.first?.counter?.exists() ?? true
@@ -152,6 +161,7 @@ public final class CacheOperator: Sendable {
             let reports = try await self.exchange?.reports() ?? []
             let now = self.clock.now
             status.processes = self.state.withLock { $0.roster.add(reports, at: now) }
+            status.lockServers = reports.filter { $0.ended == true && $0.hasLockFailures }
             status.silent = self.state.withLock { $0.roster.silent(at: now) }
             status.isCollecting = self.state.withLock { $0.roster.isCollecting(at: now) }
         } catch let error as CacheError where !error.isTierOutage {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import HoldfastCore
 
 /// The processes that an operator has heard from: which have fallen silent, and how their figures change.
@@ -11,7 +12,7 @@ struct ProcessRoster: Sendable {
         var heardAt: Int64
         /// The figures that become ``ProcessReport/earlier`` next, and their time.
         var baseline: (figures: [String: CacheFigures], time: Int64)
-        var failures: [String: LoadFailures] = [:]
+        var failures: [String: OutcomeCounter] = [:]
         /// When another process of its program has appeared in its place.
         var replacedAt = Int64.min
 
@@ -70,11 +71,12 @@ struct ProcessRoster: Sendable {
             (member.report.earlier, member.baseline) = (member.baseline.figures, (report.figures, now))
         }
         for (index, cache) in report.caches.enumerated() where cache.recent == nil {
-            let counters = cache.figures.loadCounters
-            if let before = before[cache.name]?.loadCounters, counters.failed > before.failed {
-                member.failures[cache.name, default: LoadFailures()].note(from: before, to: counters, at: now)
-            }
-            member.report.caches[index].recent = member.failures[cache.name].map { .init($0.recent(counters, at: now)) }
+            var loads = member.failures[cache.name] ?? .ofLoads
+            let failed = before[cache.name].map { cache.figures[.loadFailures] - $0[.loadFailures] } ?? 0
+            if failed > 0 { loads.fail(failed, with: nil, at: now) }
+            loads.succeeded = cache.figures[.loads]
+            member.failures[cache.name] = loads
+            member.report.caches[index].recent = loads.failed > 0 ? loads.recent(at: now) : nil
         }
         self.members[report.id] = member
     }
@@ -93,8 +95,4 @@ extension ProcessReport {
     fileprivate var program: Substring { self.name.prefix { $0 != "[" } }
 
     fileprivate var figures: [String: CacheFigures] { Dictionary(self.caches.map { ($0.name, $0.figures) }) { $1 } }
-}
-
-extension CacheFigures {
-    fileprivate var loadCounters: LoadFailures.Counters { .init(succeeded: self[.loads], failed: self[.loadFailures]) }
 }

@@ -48,19 +48,15 @@ package struct TierPurge: Sendable {
         }
     }
 
-    /// Searches the next page for a few entries, and learns from them how the services use the cache.
+    /// Searches the next page for a few entries, which can only make the purge keep more.
     private mutating func prepare() async throws {
         let (sample, next) = try await self.inspector.samplePage(after: self.cursor)
         (self.cursor, self.problem) = (sample.isEmpty ? next : nil, nil)
         guard self.cursor == nil else { return }
-        let (envelopes, generation) = (sample.compactMap(\.envelope), self.entries.generation)
+        let envelopes = sample.compactMap(\.envelope)
         self.isPrepared = true
         if !envelopes.isEmpty, envelopes.allSatisfy(\.writer.isEmpty) {
             (self.servers, self.problem) = ([], "they are no loaded values, and keep their memory until they expire")
-        }
-        // Services with a `FallbackTier` double all generations.
-        if envelopes.contains(where: { $0.generation > generation &+ generation / 2 }) {
-            self.entries.generation = TierSide.primary.outward(generation)
         }
         // By this entry, `holdfast cache set` still knows not to store values in clear or in another format.
         self.entries.spared =

@@ -8,6 +8,8 @@ package struct TierStatus: Sendable {
     package var processes: [ProcessReport]
     /// The last reports of the processes that have stopped answering.
     package var silent: [ProcessReport] = []
+    /// The reports of servers, and of processes that have just ended, whose locks have had failures lately.
+    package var lockServers: [ProcessReport] = []
     /// Whether processes without a working bus may not have answered yet.
     package var isCollecting = false
     /// Why a server takes no writes, or does not answer.

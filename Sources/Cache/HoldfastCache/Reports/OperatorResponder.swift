@@ -121,7 +121,10 @@ final class OperatorResponder: Sendable {
     /// Tells an operator who watches that the process shuts down, so that its silence is no problem.
     func signOff(_ service: CacheService) async {
         guard self.clock.now < self.watchedUntil.load(ordering: .relaxed), self.error == nil else { return }
-        let last = ProcessReport(id: self.id, name: service.name, listening: true, failing: [], caches: [], ended: true)
+        var last = service.reportForOperators(id: self.id)
+        last.caches = []
+        last.failing = []
+        last.ended = true
         // In another slot, because a report may still be on its way. After a failure, the operator reports the silence.
         _ = try? await self.exchange.store(last, over: nil)
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Holdfast
+package import Holdfast
 import HoldfastCore
 import HoldfastSupport
 import Synchronization
@@ -21,27 +21,14 @@ package struct ProcessReport: Codable, Sendable {
         /// Whether only the number of its entries is limited.
         package var unbounded: Bool?
         /// The loads around the latest failures; ``ProcessRoster`` adds them for earlier versions.
-        package var recent: RecentLoads?
+        package var recent: RecentCalls?
+        /// Its other kinds of calls that have failed lately.
+        package var calls: [String: RecentCalls]?
         /// The number of reads among which the hot keys were counted.
         var sampled: UInt32 = 0
         var hot: [HotKey] = []
         /// The most recent dead letters.
         var letters: [Letter] = []
-    }
-
-    /// The numbers of recent loads, which are zero unless one has failed.
-    package struct RecentLoads: Codable, Sendable {
-        /// Those that have succeeded.
-        package let succeeded: UInt32
-        /// Those that have failed.
-        package let failed: UInt32
-        /// The type of the last error; its message may contain a value.
-        package let error: String?
-
-        init(_ counters: LoadFailures.Counters, error: String? = nil) {
-            (self.succeeded, self.failed) = (UInt32(clamping: counters.succeeded), UInt32(clamping: counters.failed))
-            self.error = counters.failed > 0 ? error : nil
-        }
     }
 
     struct HotKey: Codable, Sendable {
@@ -56,7 +43,7 @@ package struct ProcessReport: Codable, Sendable {
     }
 
     private enum CodingKeys: CodingKey {
-        case id, name, listening, failing, caches, omitted, incidents, ended
+        case id, name, listening, failing, caches, omitted, incidents, calls, ended
     }
 
     /// The most hot keys of a cache.
@@ -71,19 +58,24 @@ package struct ProcessReport: Codable, Sendable {
     /// Whether the process receives messages of a bus.
     let listening: Bool
     /// The parts of the service that do not work.
-    package let failing: [String]
+    package var failing: [String]
     /// Its caches.
     package var caches: [CacheState]
     /// The number of caches that did not fit into the report.
     package var omitted: UInt32 = 0
     /// The name of a lock for each recent `LockIncident`.
     package var incidents: [String: String]?
-    /// Whether this is the last report of a process that shuts down.
+    /// The kinds of calls of its locks that have failed lately.
+    package var calls: [String: RecentCalls]?
+    /// Whether no further report is to be expected: the process shuts down, or reports only while it has failures.
     var ended: Bool?
     /// The figures of each cache five to ten minutes ago, if the operator has watched for so long.
     package var earlier: [String: CacheFigures] = [:]
     /// How long ago the report was stored, by the clock of the tier.
     package var age = Duration.zero
+
+    /// Whether something has gone wrong with its locks lately.
+    package var hasLockFailures: Bool { self.incidents?.isEmpty == false || self.calls?.isEmpty == false }
 
     /// Leaves out the keys, or else a quarter of the caches.
     ///
@@ -170,13 +162,32 @@ extension CacheService {
     ///
     /// With keys, it also samples some of the next reads of shared caches, for their hot keys.
     package func reportForOperators(id: String = "", withKeys: Bool = false) -> ProcessReport {
-        ProcessReport(
+        let locks = self.state.withLock { $0.otherLocks } ?? self.writeLocks?.locks
+        return ProcessReport(
             id: id,
             name: self.name,
             listening: self.isListening,
             failing: self.failures.keys.map(\.description).sorted(),
             caches: self.caches.map { $0.stateForOperators(withKeys: withKeys) }.sorted { $0.name < $1.name },
-            incidents: (self.state.withLock { $0.otherLocks } ?? self.writeLocks?.locks)?.incidents
+            incidents: locks?.incidents,
+            calls: locks?.recentCalls
+        )
+    }
+}
+
+extension ProcessReport {
+    /// Creates the report of a server, which has only the locks of its clients.
+    package init(of locks: LockService) {
+        let name = locks.processName
+        self.init(
+            id: name,
+            name: name,
+            listening: true,
+            failing: [],
+            caches: [],
+            incidents: locks.incidents,
+            calls: locks.recentCalls,
+            ended: true
         )
     }
 }
@@ -187,9 +198,10 @@ extension Cache {
         let figures = CacheFigures(statistics)
         var state = ProcessReport.CacheState(name: self.name, shared: self.tierClient != nil, figures: figures)
         (state.broadcast, state.unbounded) = (self.isBroadcast, statistics.unit == .entries)
-        state.recent = self.counts.withLock {
-            ProcessReport.RecentLoads($0.failures.recent($0.loadCounters, at: now), error: $0.lastError)
-        }
+        let outcomes = self.counts.withLock { $0.outcomes }
+        state.recent = outcomes.loads.recent(at: now)
+        state.calls = outcomes.recent(at: now)
+        state.figures[.loadFailures] = outcomes.loads.failed
         guard withKeys, self.isShared, let keyName = self.keyName else { return state }
         let sample = self.access.continueHotKeys()
         state.sampled = UInt32(clamping: sample.reads)

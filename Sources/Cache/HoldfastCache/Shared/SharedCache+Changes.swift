@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import HoldfastCore
 
 // Changing entries without the source. `TierChange` has what follows each change.
@@ -153,7 +154,7 @@ extension SharedCache {
         let metadata = EntryMetadata(lifetime, now: now, tags: options.tags)
         guard
             let write = try self.tierClient.write(
-                content,
+                encoded: self.tierClient.encode(content),
                 for: key.name,
                 metadata: metadata,
                 generation: generation,
@@ -176,7 +177,7 @@ extension SharedCache {
     private func withRecovery(_ change: () async throws -> Void) async throws {
         try await self.memory.service.awaitBus()
         do {
-            try await change()
+            try await self.memory.counting(.change, call: change)
         } catch var error as CacheError where [.tierUnavailable, .tierRefused, .conflict].contains(error.code) {
             error.followsEffect = true
             guard RecordedWork.isRunning else { throw error }

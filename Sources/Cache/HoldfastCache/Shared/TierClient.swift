@@ -243,36 +243,33 @@ final class TierClient: Sendable {
         return Decoded(content: try self.codec.decode(bytes), bytes: bytes)
     }
 
-    /// The write of an entry; `nil` when the value is too large to be shared.
+    /// Encodes a value; `nil` if there is none.
     ///
     /// The renewal of an unchanged value keeps its bytes.
     ///
-    /// - Throws: When the value is not valid, or cannot be encoded or encrypted.
-    func write(
-        _ content: BoxedContent,
-        for name: String,
-        metadata: EntryMetadata,
-        generation: UInt64,
-        if condition: TierWrite.Condition,
-        renewing present: TierValue? = nil
-    ) throws -> TierWrite? {
-        let span = self.begin(.codec, of: [name])
-        defer { span?.end() }
-        var encoded = content.hasValue ? try self.codec.encode(content)[...] : nil
-        if let present, present.content.hasValue, try self.codec.encode(present.content)[...] == encoded {
-            encoded = present.encoded
+    /// - Throws: When the value is not valid, or cannot be encoded.
+    func encode(_ content: BoxedContent, renewing present: TierValue? = nil) throws -> ArraySlice<UInt8>? {
+        guard content.hasValue else { return nil }
+        let encoded = try self.codec.encode(content)
+        guard let present, present.content.hasValue, try self.codec.encode(present.content) == encoded else {
+            return encoded[...]
         }
-        return try self.write(encoded: encoded, for: name, metadata: metadata, generation: generation, if: condition)
+        return present.encoded
     }
 
-    /// Returns the write of a value that is encoded already, or of its absence; `nil` if it is too large.
+    /// Returns the write of a value, or of its absence; `nil` if it is too large to be shared.
+    ///
+    /// - Throws: When the value cannot be encoded or encrypted.
     func write(
-        encoded: ArraySlice<UInt8>?,
+        encoded encode: @autoclosure () throws -> ArraySlice<UInt8>?,
         for name: String,
         metadata: EntryMetadata,
         generation: UInt64,
         if condition: TierWrite.Condition
     ) throws -> TierWrite? {
+        let span = self.begin(.codec, of: [name])
+        defer { span?.end() }
+        let encoded = try encode()
         var envelope = metadata.envelope(codec: self.codec.id, generation: generation)
         envelope.writer = self.writer
         envelope.payload = encoded ?? []

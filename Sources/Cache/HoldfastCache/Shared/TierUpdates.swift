@@ -17,10 +17,8 @@ struct TierUpdate: Sendable {
 }
 
 extension ErasedCache {
-    /// The update for an entry that was read from the tier after an invalidation generation of this process.
-    func update(from found: TierValue, options: CacheOptions, since generation: UInt64) -> TierUpdate {
-        let now = self.now
-        let lifetime = Lifetime(found.metadata, age: found.age, options: options, now: now)
+    /// Returns how long memory keeps an entry of the tier.
+    func lifetimeInMemory(of lifetime: Lifetime, options: CacheOptions, at now: Int64) -> Lifetime {
         var limit = options.memoryTimeToLive
         // Another program sends no message when it replaces its value, which can have a longer TTL.
         if limit == nil, let ttl = options.timeToLive, lifetime.freshUntil > now.after(ttl),
@@ -28,10 +26,17 @@ extension ErasedCache {
         {
             limit = ttl
         }
+        return lifetime.inMemory(for: limit, from: now)
+    }
+
+    /// The update for an entry that was read from the tier after an invalidation generation of this process.
+    func update(from found: TierValue, options: CacheOptions, since generation: UInt64) -> TierUpdate {
+        let now = self.now
+        let lifetime = Lifetime(found.metadata, age: found.age, options: options, now: now)
         return TierUpdate(
             content: found.content,
             version: found.keyState.version,
-            lifetime: lifetime.inMemory(for: limit, from: now),
+            lifetime: self.lifetimeInMemory(of: lifetime, options: options, at: now),
             tags: Set(found.metadata.tags),
             entityTag: found.metadata.entityTag,
             generation: generation,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import HoldfastCore
 import Synchronization
 
@@ -24,22 +25,10 @@ final class CacheCounts: Sendable {
         var writeFailures: UInt64 = 0
         var loadTimes = LatencyHistogram()
         var loaderTimes = LatencyHistogram()
-        private(set) var failures = LoadFailures()
-        /// The type of the error of the last load that failed.
-        private(set) var lastError: String?
+        /// How calls and loads have ended, apart from hits of the fast path.
+        var outcomes = CacheOutcomes()
         /// Abandoned loads whose loaders still run, with the number of their keys.
         var lingering: [LoadID: Int] = [:]
-
-        var loadCounters: LoadFailures.Counters {
-            .init(succeeded: Int64(clamping: self.loads), failed: Int64(clamping: self.loadFailures))
-        }
-
-        mutating func loadFailed(with error: String, at now: Int64) {
-            let before = self.loadCounters
-            self.loadFailures &+= 1
-            self.failures.note(from: before, to: self.loadCounters, at: now)
-            self.lastError = error
-        }
 
         /// Removes the load of a key that has ended from the abandoned ones.
         mutating func ended(_ load: InFlightLoad, wasAbandoned: Bool) {

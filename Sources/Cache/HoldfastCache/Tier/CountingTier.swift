@@ -48,14 +48,17 @@ package struct InvalidEntries: Sendable {
     /// The name of the cache.
     package let namespace: String
     /// The generation of the invalidation.
-    package var generation: UInt64
+    package let generation: UInt64
     /// A key whose entry stays.
     package var spared: String?
 
     /// Returns whether an entry is one of them, from the first bytes of its envelope.
     package func contains(_ key: String?, envelope: some Sequence<UInt8>) -> Bool {
-        (key == nil || key != self.spared)
-            && Envelope.generation(of: Array(envelope.prefix(16))) ?? .max < self.generation
+        guard key == nil || key != self.spared, let own = Envelope.generation(of: Array(envelope.prefix(16))) else {
+            return false
+        }
+        // Generations follow the clock, so one that is decades ahead was doubled by a `FallbackTier`.
+        return (own > self.generation &+ self.generation / 2 ? TierSide.primary.inward(own) : own) < self.generation
     }
 }
 

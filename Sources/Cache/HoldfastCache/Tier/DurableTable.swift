@@ -3,7 +3,9 @@
 /// A tier that evicts entries or loses them in a crash, although its server can keep data.
 package protocol VolatileTier: CacheTier {
     /// Returns the table for values that cannot be loaded again; `nil` if it cannot be created.
-    func durableTable() async throws -> (any DurableTable)?
+    ///
+    /// Unless the caller insists, that answer can be some seconds old.
+    func durableTable(insisting: Bool) async throws -> (any DurableTable)?
 }
 
 /// Values that cannot be loaded again, such as sessions.
@@ -18,10 +20,11 @@ package protocol DurableTable: Sendable {
     /// - Returns: Whether the row was written.
     func write(_ row: DurableRow, in namespace: String) async throws -> Bool
 
-    /// Replaces the values of the next keys by tombstones with the version 1, which stay for at most 30 days.
-    ///
-    /// - Returns: The cursor for the next call; `nil` at the end.
-    func removeValues(in namespace: String, after cursor: [UInt8]?) async throws -> [UInt8]?
+    /// Returns up to ``CacheLimits/maximumBatch`` keys with a value, in the order of their bytes from a key on.
+    func keys(in namespace: String, from start: String) async throws -> [String]
+
+    /// Replaces values by tombstones with the version 1, which stay for at most 30 days.
+    func clear(_ keys: [String], in namespace: String) async throws
 }
 
 /// A value or a tombstone for a ``DurableTable``.

@@ -14,13 +14,20 @@ package struct TierMemory: Sendable, Hashable {
     package var used: Int64
     /// The limit in bytes; `nil` if a server has none.
     package var maximum: Int64?
+    /// Whether the server makes room by itself, so that it is meant to be full.
+    package let evicts: Bool
 
     /// Creates the figures.
-    package init(used: Int64, maximum: Int64?) { (self.used, self.maximum) = (used, maximum) }
+    package init(used: Int64, maximum: Int64?, evicts: Bool = false) {
+        self.used = used
+        self.maximum = maximum
+        self.evicts = evicts
+    }
 
     /// Adds up the figures of servers; `nil` if there are none.
     package init?(sumOf servers: [TierMemory]) {
         guard !servers.isEmpty else { return nil }
+        self.evicts = servers.allSatisfy(\.evicts)
         let limits = servers.compactMap(\.maximum)
         self.used = servers.reduce(0) { $0 &+ $1.used }
         self.maximum = limits.count == servers.count ? limits.reduce(0, &+) : nil

@@ -32,15 +32,17 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable> {
                 "this key is not equal to itself (it may contain a NaN), so its changes cannot be ordered"
             )
         }
-        try await source.locks.withLock(for: [self.key]) {
-            guard let behind = source.behind else {
-                return try await self.writeThrough(to: source, lock: lock, apply: apply)
+        try await self.cache.counting(.write) {
+            try await source.locks.withLock(for: [self.key]) {
+                guard let behind = source.behind else {
+                    return try await self.writeThrough(to: source, lock: lock, apply: apply)
+                }
+                // The queue first: a reader finds the change there if the cache evicts it.
+                try await behind.enqueue(self.action, for: self.key)
+                // The change is accepted, so no error reaches the caller from here on.
+                let isApplied = (try? await apply()) != nil
+                if !isApplied || behind.hasOutlived(self.action, for: self.key) { await self.forgetKey() }
             }
-            // The queue first: a reader finds the change there if the cache evicts it.
-            try await behind.enqueue(self.action, for: self.key)
-            // The change is accepted, so no error reaches the caller from here on.
-            let isApplied = (try? await apply()) != nil
-            if !isApplied || behind.hasOutlived(self.action, for: self.key) { await self.forgetKey() }
         }
     }
 

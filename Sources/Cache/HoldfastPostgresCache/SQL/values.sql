@@ -51,17 +51,20 @@ BEGIN
     RETURN 'true';
 END $$;
 
--- Replaces up to 1,000 values from a key on by tombstones, and returns the key that follows them, if there is one.
-CREATE OR REPLACE FUNCTION holdfast.value_clear_v1(space text, start text) RETURNS SETOF text
+CREATE OR REPLACE FUNCTION holdfast.value_keys_v1(space text, start text, most integer) RETURNS SETOF text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_sort = off AS $$
+SELECT encode(key, 'hex') FROM holdfast.value_records
+WHERE namespace = decode(space, 'hex') AND key >= decode(start, 'hex') AND payload IS NOT NULL ORDER BY key LIMIT most
+$$;
+
+CREATE OR REPLACE FUNCTION holdfast.value_clear_v1(space text, keys text) RETURNS SETOF text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' SET enable_seqscan = off AS $$
 DECLARE
-    keys bytea[] := ARRAY(
-        SELECT key FROM holdfast.value_records WHERE namespace = decode(space, 'hex') AND key >= decode(start, 'hex')
-        ORDER BY key LIMIT 1001
-    );
+    wanted text;
 BEGIN
-    UPDATE holdfast.value_records SET version = 1, payload = NULL, expires = least(expires, now() + interval '30 days')
-    WHERE namespace = decode(space, 'hex') AND key = ANY (keys[:1000]) AND payload IS NOT NULL;
+    FOREACH wanted IN ARRAY regexp_split_to_array(keys, ',') LOOP
+        UPDATE holdfast.value_records SET version = 1, payload = NULL, expires = least(expires, now() + interval '30 days')
+        WHERE namespace = decode(space, 'hex') AND key = decode(wanted, 'hex');
+    END LOOP;
     PERFORM holdfast.value_durable_v1();
-    IF keys[1001] IS NOT NULL THEN RETURN NEXT encode(keys[1001], 'hex'); END IF;
 END $$;

@@ -10,4 +10,7 @@ if type(head) == 'table' then return head end
 local generation = string.match(head, '^HFC2[VG][ %x]+\nHFE...(........)')
 if not generation then return 0 end
 local high, low = struct.unpack('>I4I4', generation)
-return high * 2 ^ 32 + low < tonumber(ARGV[1]) and redis.call('DEL', KEYS[1]) or 0
+local own, limit = high * 2 ^ 32 + low, tonumber(ARGV[1])
+-- As in InvalidEntries: a FallbackTier has doubled it.
+if own > limit * 1.5 then own = own / 2 end
+return own < limit and redis.call('DEL', KEYS[1]) or 0

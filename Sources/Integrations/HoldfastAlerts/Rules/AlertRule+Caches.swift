@@ -117,9 +117,12 @@ extension AlertRule {
         is: .above(0.9, until: 0.85),
         for: .seconds(900),
         per: ["tier"]
-    ).provided(.value(of: "holdfast_cache_tier_capacity_bytes"), is: .above(0)).says(
+    ).provided(
+        .value(of: MetricSelector("holdfast_cache_tier_capacity_bytes").where("evicts", isNot: "true")),
+        is: .above(0)
+    ).says(
         "The memory of the shared tier {tier} is nearly full.",
-        advice: "At its limit it evicts entries, or refuses new values and locks. Give it more memory, shorten times "
+        advice: "At its limit it refuses new values and locks. Give it more memory, shorten times "
             + "to live, or compress values.",
         nextStep: "holdfast profile"
     )

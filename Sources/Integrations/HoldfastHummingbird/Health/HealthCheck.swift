@@ -5,7 +5,6 @@ public import Holdfast
 public import HoldfastCache
 public import HoldfastCore
 public import Hummingbird
-import Synchronization
 
 /// Routes by which load balancers and orchestrators check the locks and caches of this process.
 ///
@@ -27,24 +26,10 @@ public final class HealthCheck: Sendable {
     /// The time limit of a check of the lock store.
     private static let timeout: Duration = .seconds(2)
 
-    private struct State {
-        var last: HealthReport?
-        var nextCheck: ContinuousClock.Instant?
-        var isChecking = false
-    }
-
-    /// The next step for a request: return a report, or run a new check.
-    private enum Step {
-        case answer(HealthReport)
-        case check
-    }
-
     private let locks: LockService?
     private let caches: CacheService?
     private let lockOutage: HealthReport.Status
-    private let interval: Duration
-    private let clock: any LeaseClock
-    private let state = Mutex(State())
+    private let reports: SharedRead<HealthReport>
 
     /// Creates a health check.
     ///
@@ -65,8 +50,7 @@ public final class HealthCheck: Sendable {
         self.locks = locks
         self.caches = caches
         self.lockOutage = lockOutage
-        self.interval = interval
-        self.clock = clock
+        self.reports = SharedRead(on: clock) { _, _ in interval }
     }
 
     /// Creates a health check of the locks, caches and jobs of a service.
@@ -95,27 +79,11 @@ public final class HealthCheck: Sendable {
     ///
     /// - Returns: The report.
     public func report() async -> HealthReport {
-        let step = self.state.withLock { state -> Step in
-            if let last = state.last, state.isChecking || state.nextCheck.map({ self.clock.now < $0 }) ?? false {
-                return .answer(last)
-            }
-            if state.isChecking {
-                return .answer(HealthReport(["start": .init(status: .fail, output: "the first check has not ended")]))
-            }
-            state.isChecking = true
-            return .check
-        }
-        if case .answer(let report) = step { return report }
-        let report = HealthReport(await self.checks())
-        self.state.withLock { state in
-            state.isChecking = false
-            // A check fails if its request is cancelled, which says nothing about the store. The next request runs a
-            // new one.
-            guard !Task.isCancelled else { return }
-            state.last = report
-            state.nextCheck = self.clock.now.advanced(by: self.interval)
-        }
-        return report
+        let report = try? await self.reports.value(
+            meanwhile: { _ in true },
+            read: { HealthReport(await self.checks()) }
+        )
+        return report ?? HealthReport(["start": .init(status: .fail, output: "the first check has not ended")])
     }
 
     private func checks() async -> [String: HealthReport.Check] {

@@ -214,7 +214,7 @@ public struct HoldfastPersistDriver: PersistDriver {
 
     /// Removes all values for all processes, for example to end all sessions after a leak.
     ///
-    /// The call takes one round trip for any number of values, and with a table one more for each 1,000.
+    /// The call takes one round trip for any number of values, and with a table four more for each 512.
     ///
     /// The command `holdfast cache invalidate` is no replacement: it does not reach a table, and its effect can end after
     /// 31 days.

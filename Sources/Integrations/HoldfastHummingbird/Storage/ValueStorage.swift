@@ -43,7 +43,7 @@ struct ValueStorage: Sendable {
                 slots[index].entry = row
                 slots[index].isInvalidated = false
             } else if slot.entry.payload != nil || row.payload != nil {
-                guard try await self.copy(slot, to: table, replacing: row.version) else { return nil }
+                guard try await self.copy(slot, to: table, replacing: row) else { return nil }
                 slots[index].versionInTable = slot.entry.version
             }
         }
@@ -67,7 +67,22 @@ struct ValueStorage: Sendable {
             timeToLive: keptFor,
             replacing: slot.versionInTable
         )
-        return try await self.table()?.write(row, in: self.namespace) ?? true
+        if let table = try await self.table(), try await !table.write(row, in: self.namespace) {
+            try await self.settle(row, over: slot, in: table)
+        }
+        return true
+    }
+
+    /// Ends a write that has taken effect in the tier, although the row has changed; it must not be made again.
+    private func settle(_ row: DurableRow, over slot: Slot, in table: any DurableTable) async throws {
+        let found = try await table.read([slot.name], in: self.namespace)[0].version
+        // A later change has followed it.
+        if found >= row.entry.version { return }
+        guard found <= 1 || found == slot.versionInTier else {
+            throw CacheError(.tierUnavailable, "the tier has lost another change of the key during this one")
+        }
+        // A removal has reached the table late, and the tier knows which of the two came last.
+        _ = try await self.read([slot.name])
     }
 
     /// Replaces whatever some names have by tombstones.
@@ -87,13 +102,18 @@ struct ValueStorage: Sendable {
 
     func removeAll() async throws {
         _ = try await self.tier.invalidate(.all, in: self.namespace, keepFor: TierReadPurpose.longestStorage)
-        guard let table = try await self.table() else { return }
-        var cursor: [UInt8]?
-        repeat { cursor = try await table.removeValues(in: self.namespace, after: cursor) } while cursor != nil
+        guard let table = try await self.table(insisting: true) else { return }
+        var start = ""
+        while case let names = try await table.keys(in: self.namespace, from: start), let last = names.last {
+            // The tombstones refuse the writes of those who have just read these rows.
+            _ = try await self.tier.remove(names, in: self.namespace, keepFor: Self.tombstoneTTL)
+            try await table.clear(names, in: self.namespace)
+            start = last + "\0"
+        }
     }
 
-    private func table() async throws -> (any DurableTable)? {
-        try await (self.tier as? any VolatileTier)?.durableTable()
+    private func table(insisting: Bool = false) async throws -> (any DurableTable)? {
+        try await (self.tier as? any VolatileTier)?.durableTable(insisting: insisting)
     }
 
     private func readTier(_ names: [String]) async throws -> [Slot] {
@@ -112,17 +132,24 @@ struct ValueStorage: Sendable {
     }
 
     /// Completes a change that only the tier has, and returns whether the slot is still current.
-    private func copy(_ slot: Slot, to table: any DurableTable, replacing version: UInt64) async throws -> Bool {
-        var ttl = Self.tombstoneTTL
-        if let envelope = self.envelope(of: slot.entry, named: slot.name), !envelope.isNotFound {
-            ttl = max(.zero, min(.nanoseconds(envelope.freshFor), TierReadPurpose.longestStorage) - slot.entry.age)
-        }
-        let row = DurableRow(slot.entry, for: slot.name, timeToLive: ttl, replacing: version)
+    private func copy(_ slot: Slot, to table: any DurableTable, replacing old: TierEntry) async throws -> Bool {
+        let removalTTL = min(
+            max(self.remainingTime(of: old, named: slot.name) ?? .zero, Self.tombstoneTTL),
+            CacheLimits.longestLife
+        )
+        let ttl = self.remainingTime(of: slot.entry, named: slot.name) ?? removalTTL
+        let row = DurableRow(slot.entry, for: slot.name, timeToLive: ttl, replacing: old.version)
         guard try await table.write(row, in: self.namespace) else { return false }
         // `removeAll` may have passed the table just before this row arrived.
         guard try await self.readTier([slot.name])[0].isInvalidated else { return true }
         try await self.remove([slot.name], keptFor: Self.tombstoneTTL)
         return false
+    }
+
+    /// Returns the remaining TTL of an entry's value; `nil` if it has none.
+    private func remainingTime(of entry: TierEntry, named name: String) -> Duration? {
+        guard let envelope = self.envelope(of: entry, named: name), !envelope.isNotFound else { return nil }
+        return max(.zero, min(.nanoseconds(envelope.freshFor), TierReadPurpose.longestStorage) - entry.age)
     }
 
     /// Decodes an entry; bytes in another format count as no value.

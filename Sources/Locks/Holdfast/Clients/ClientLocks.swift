@@ -59,6 +59,10 @@ package struct ClientLocks: Sendable {
             reply = try await wait.finalReply(after: first)
         } catch let error as LockError where error.code == .deadlock {
             self.observeFailure(of: request, outcome: .deadlock, since: started)
+            self.engine.note(.deadlock, with: request.resource)
+            throw error
+        } catch {
+            self.engine.acquisitions.fail(on: request.resource, with: error, in: self.engine)
             throw error
         }
         switch reply.content {
@@ -66,6 +70,7 @@ package struct ClientLocks: Sendable {
             let grant = try await self.accept(token, for: request, sentAt: reply.sentAt)
             let waited = request.owner.isStandby ? .zero : started.duration(to: self.engine.now)
             self.engine.observe(.acquired(.init(grant: grant, path: wait.path, waited: waited)))
+            self.engine.acquisitions.succeed(on: request.resource)
             return .held(grant)
         case .waiting(let waiting): return .waiting(waiting)
         case .busy(let blockers):
@@ -127,6 +132,12 @@ package struct ClientLocks: Sendable {
     /// Withdraws a request whose client has gone and does not know its id, whether it waits or holds the lock.
     package func abandon(_ request: LockRequest) async { await self.engine.giveUp(request) }
 
+    /// Counts that a client has waited in vain, unless it only stands by.
+    package func countTimeout(of request: LockRequest) {
+        guard !request.owner.isStandby else { return }
+        self.engine.acquisitions.fail(on: request.resource, with: LockError(.timeout, "not free"), in: self.engine)
+    }
+
     /// Renews locks with one round trip.
     ///
     /// - Parameters:
@@ -170,7 +181,12 @@ package struct ClientLocks: Sendable {
     }
 
     /// Tells the observer what happened to the lock of a client.
-    package func observe(_ event: LockEvent) { self.engine.observe(event) }
+    package func observe(_ event: LockEvent) {
+        if case .lost(let grant, let reason, _) = event, reason != .stopped {
+            self.engine.note(.lost, with: grant.resource)
+        }
+        self.engine.observe(event)
+    }
 
     /// Releases a lock.
     ///

@@ -140,6 +140,7 @@ package final class BackgroundWork: Sendable {
 
     /// Notes that the store has answered.
     func noteSuccess() {
+        self.engine.backgroundCalls.succeed(on: self.resource)
         let hadFailed = self.state.withLock { state in
             state.hasStarted = true
             return state.failure.take() != nil
@@ -150,6 +151,7 @@ package final class BackgroundWork: Sendable {
     }
 
     private func note(_ error: LockError) {
+        self.engine.backgroundCalls.fail(on: self.resource, with: error, in: self.engine)
         let isNews = self.state.withLock { state in
             defer { state.failure = error.code }
             return state.failure != error.code

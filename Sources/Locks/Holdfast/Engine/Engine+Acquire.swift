@@ -13,6 +13,7 @@ extension Engine {
             let result = try await self.acquire(call, from: started)
             if self.isObserved { self.report(result, of: call, since: started) }
             guard let core = result.lease else { return nil }
+            if !call.options.isExpendable { self.acquisitions.succeed(on: call.resource) }
             let lease = Lease(core: core, engine: self, awaitsRelease: call.options.awaitsRelease)
             if let limit = call.options.atMost, call.startsLimit { self.limit(lease, to: limit) }
             return lease
@@ -126,7 +127,12 @@ extension Engine {
             case _: .failed
             }
         if call.options.isStandby, outcome == .timeout { return }
-        if outcome == .deadlock { self.note(.deadlock, with: call.resource) }
+        if outcome == .deadlock {
+            self.note(.deadlock, with: call.resource)
+        } else if outcome != .timeout || call.options.waitLimit != .zero {
+            // A request that does not wait expects a busy lock.
+            self.acquisitions.fail(on: call.resource, with: error, in: self)
+        }
         if let code = (error as? LockError)?.code, code == .storeUnavailable || code == .storeRefused {
             self.note(.requestFailed, with: call.resource)
         }

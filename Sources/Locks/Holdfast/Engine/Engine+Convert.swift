@@ -18,6 +18,7 @@ extension Engine {
             try await self.becomeExclusive(core, until: deadline)
         } catch {
             await self.endUpgrade(core)
+            if limit != .zero { self.acquisitions.fail(on: core.key.resource, with: error, in: self) }
             throw error
         }
         self.observe(.converted(core.grant, waited: started.duration(to: self.now)))

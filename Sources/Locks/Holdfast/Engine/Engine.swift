@@ -69,7 +69,7 @@ final class Engine: Sendable {
         var failureLogging = FailureLogging.off
         /// The errors that background work is waiting out.
         var backgroundFailures: [ObjectIdentifier: (resource: Resource, error: LockError)] = [:]
-        var incidents: [LockIncident: (resource: Resource, end: Instant)] = [:]
+        var incidents: [LockIncident: [Resource: Instant]] = [:]
         var localQueue = LocalWaitQueue()
         var waiting: [RequestID: Waiting] = [:]
         /// For each request of a client, the keys in ``waiting`` of the calls that wait for it.
@@ -113,6 +113,13 @@ final class Engine: Sendable {
     let jobLooks = TaskLimiter(capacity: 8)
     /// The store, if transactions of users can check its locks.
     let transactions: (any TransactionalStore)?
+    /// The store, if it is a server that can check its own setup.
+    let diagnosable: (any DiagnosableStore)?
+    /// The outcomes of each ``CallKind``.
+    let acquisitions = LockOutcomes()
+    let backgroundCalls = LockOutcomes()
+    let terms = LockOutcomes()
+    let rateLimits = LockOutcomes()
     /// The log of the observer, if it has one.
     let logSink: (any LogSink)?
     /// The store, if it has warnings for the log.
@@ -157,6 +164,7 @@ final class Engine: Sendable {
         self.records = store as? any RecordStore
         self.jobs = store as? any JobStore
         self.transactions = store as? any TransactionalStore
+        self.diagnosable = store.capabilities.scope == .network ? store as? any DiagnosableStore : nil
         self.warnings = store as? any WarningSource
         self.logSink = observer?.logSink
         self.storeIdentity = ObjectIdentifier(store as AnyObject)

@@ -5,6 +5,7 @@ package import HoldfastCore
 extension LockService {
     /// The resource that ``probe(within:)`` locks.
     package static let probeResource: Resource = "holdfast/health"
+    private static let furtherProbes = (1...1024).map { Resource(escaping: "holdfast/health/\($0)") }
 
     /// Checks that the store grants locks, by acquiring a lock and releasing it.
     ///
@@ -13,13 +14,35 @@ extension LockService {
     ///
     /// - Parameter limit: How long the store may take. If another client holds the lock, the store works too.
     /// - Throws: ``LockError`` with the reason why the store does not grant locks, or `CancellationError`.
-    package func probe(within limit: Duration) async throws {
+    package func probe(within limit: Duration) async throws { try await self.probe(Self.probeResource, within: limit) }
+
+    /// Checks the same for each server of a store that spreads its locks, with one name for each.
+    package func probeAllServers(within limit: Duration) async throws {
+        try await self.probe(within: limit)
+        var servers: Set = [self.engine.store.server(of: Self.probeResource)]
+        guard servers != [0] else { return }
+        for name in Self.furtherProbes where servers.insert(self.engine.store.server(of: name)).inserted {
+            try await self.probe(name, within: limit)
+        }
+    }
+
+    /// Returns whether a lock is that of a check.
+    package static func isProbe(_ resource: Resource) -> Bool {
+        resource == Self.probeResource || resource.name.hasPrefix("holdfast/health/")
+    }
+
+    /// Returns the problems that `holdfast doctor` finds in the setup of the store's servers.
+    package func setupProblems() async -> [Finding] {
+        await self.engine.diagnosable?.diagnose().filter { $0.severity == .problem } ?? []
+    }
+
+    private func probe(_ resource: Resource, within limit: Duration) async throws {
         let engine = self.engine
         let (id, serial) = engine.identifiers.requestID(withSerial: true)
         let lease = min(max(.seconds(5), engine.capabilities.minimumLease), engine.capabilities.maximumLease)
         let request = LockRequest(
             id: id,
-            resource: Self.probeResource,
+            resource: resource,
             owner: OwnerID(process: engine.identity, serial: serial, label: "health check"),
             lease: engine.effectiveLease(lease),
             contention: .fail
@@ -38,6 +61,7 @@ extension LockService {
             }
         } late: { _ in
         }
+        if result == nil { try engine.checkNotStopped() }
         guard let result else { throw LockError(.storeUnavailable, "no answer for \(limit.brief)") }
         try result.get()
     }

@@ -8,6 +8,8 @@ import Synchronization
 package enum LockIncident: String, Sendable, CaseIterable {
     case lost, outlived, deadlock, renewalUnanswered, requestFailed
 
+    fileprivate static let maximumLocks = 4
+
     /// How long operators are told of it; those that recur while their cause lasts end soon after it.
     fileprivate var lifetime: Duration {
         self == .renewalUnanswered || self == .requestFailed ? .seconds(15) : .seconds(60)
@@ -15,19 +17,31 @@ package enum LockIncident: String, Sendable, CaseIterable {
 }
 
 extension Engine {
-    /// Remembers the last incident of each kind, except with the locks of caches, whose names contain keys.
+    /// Remembers the last incidents of each kind, except with the locks of caches, whose names contain keys.
     func note(_ incident: LockIncident, with resource: Resource) {
         guard resource.cachePath == nil else { return }
         let end = self.now.advanced(by: incident.lifetime)
-        self.state.withLock { $0.incidents[incident] = (resource, end) }
+        self.state.withLock { state in
+            var ends = state.incidents[incident] ?? [:]
+            ends[resource] = end
+            if ends.count > LockIncident.maximumLocks, let oldest = ends.min(by: { $0.value < $1.value }) {
+                ends[oldest.key] = nil
+            }
+            state.incidents[incident] = ends
+        }
     }
 }
 
 extension LockService {
-    /// The name of the lock of each recent incident, by its kind.
+    /// The name of the lock of each recent incident, by its kind; a space and a number follow that for earlier ones.
     package var incidents: [String: String] {
         let now = self.engine.now
-        let recent = self.engine.state.withLock { $0.incidents }.filter { now < $0.value.end }
-        return Dictionary(uniqueKeysWithValues: recent.map { ($0.key.rawValue, $0.value.resource.name) })
+        var names: [String: String] = [:]
+        for (incident, ends) in self.engine.state.withLock({ $0.incidents }) {
+            for (index, lock) in ends.filter({ now < $0.value }).sorted(by: { $0.value > $1.value }).enumerated() {
+                names[index == 0 ? incident.rawValue : "\(incident.rawValue) \(index)"] = lock.key.name
+            }
+        }
+        return names
     }
 }

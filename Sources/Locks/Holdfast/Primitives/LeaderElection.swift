@@ -127,7 +127,14 @@ public final class LeaderElection: Sendable {
         while let term = try await terms.next() {
             var failure: (any Error)?
             do { try await self.locks.holding([term.lease]) { try await work(term) } } catch { failure = error }
-            if !Task.isCancelled, term.lease.core.loss == nil { try await afterWork(failure) }
+            guard !Task.isCancelled, term.lease.core.loss == nil else { continue }
+            let engine = self.locks.engine
+            if let failure {
+                engine.terms.fail(on: self.resource, with: failure, in: engine)
+            } else {
+                engine.terms.succeed(on: self.resource)
+            }
+            try await afterWork(failure)
         }
     }
 

@@ -268,8 +268,11 @@ public final class RateLimiter: Sendable {
                 decision = try await self.ask(for: permits, of: name, until: end)
             }
             self.state.withLock { ($0.nextQuestion, $0.answered) = (nil, now) }
+            self.engine.rateLimits.succeed(on: self.resource)
             return decision
-        } catch let error as LockError where error.isPassing {
+        } catch {
+            self.engine.rateLimits.fail(on: self.resource, with: error, in: self.engine)
+            guard (error as? LockError)?.isPassing == true else { throw error }
             let end = self.engine.now
             self.state.withLock { $0.answered = nil }
             guard let decision = self.decideAlone(on: permits, of: name, at: end) else { throw error }

@@ -2,7 +2,9 @@
 
 package import HoldfastCore
 
-/// What an operator can do with a job. All of it goes through the store, without a connection to any process.
+/// What an operator can do with a job.
+///
+/// All of it goes through the store, without a connection to any process.
 package struct JobControl: Sendable {
     /// Why nothing was done, or why it is not known what was.
     package struct Refusal: Error, CustomStringConvertible {
@@ -142,7 +144,7 @@ package struct JobControl: Sendable {
 
     // MARK: - Pauses
 
-    /// Pauses or resumes the job. A run in progress goes on.
+    /// Pauses or resumes the job; a run in progress goes on.
     ///
     /// - Returns: Whether that has changed anything.
     @discardableResult

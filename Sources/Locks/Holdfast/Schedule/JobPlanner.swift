@@ -28,7 +28,9 @@ struct JobPlanner: Sendable {
 
     // MARK: - The record
 
-    /// Brings a record in line with this process's schedule and with the time. It removes nothing that has happened.
+    /// Brings a record in line with this process's schedule and with the time.
+    ///
+    /// It removes nothing that has happened.
     func reconcile(_ state: inout JobState, at time: JobClock.Reading) {
         if time.agrees { state.record.trustsStoreClock = true }
         let now = time.now(for: state.record)

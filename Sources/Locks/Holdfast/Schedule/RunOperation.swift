@@ -120,9 +120,10 @@ final class RunOperation: Sendable {
     /// Repeats a write for a short while: one whose reply was lost would otherwise count as an attempt.
     private func writeWhileHeld(_ state: JobState) async throws -> JobState {
         let deadline = self.engine.now.advanced(by: self.engine.configuration.outageTimeout)
-        let written = try await self.background.retrying(while: { self.engine.now < deadline }) {
-            try await self.recorder.write(state, under: self.lease)
-        }
+        let written = try await self.background.retrying(
+            while: { self.engine.now < deadline },
+            { try await self.recorder.write(state, under: self.lease) }
+        )
         guard let written else { throw LockError(.lost, "the lock on \(self.job.name) was lost before the run") }
         return written
     }

@@ -22,7 +22,9 @@ public struct ScheduleOptions: Sendable, Hashable {
     /// Any process makes the retry, also after a deployment. An attempt whose process has died counts too. Later times
     /// wait for the retries as they do for a run in progress.
     public var retries = 0
-    /// The pause before the first retry, at most 24 hours. It doubles with each further one, up to an hour.
+    /// The pause before the first retry, at most 24 hours.
+    ///
+    /// It doubles with each further one, up to an hour.
     public var retryDelay: Duration = .seconds(30)
     /// How long a run may go on at a shutdown before it is cancelled, at most 24 hours.
     ///

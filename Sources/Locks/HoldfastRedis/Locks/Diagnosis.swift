@@ -8,8 +8,11 @@ import HoldfastRedisClient
 /// The type has no side effects.
 package enum Diagnosis {
     /// Returns the findings for a reply to `INFO`.
-    package static func findings(info: String) -> [Finding] {
-        [Self.version(info), Self.role(info), Self.memory(info), Self.persistence(info)]
+    package static func findings(info: String, allowsEviction: Bool = true) -> [Finding] {
+        [
+            Self.version(info), Self.role(info), Self.memory(info, allowsEviction: allowsEviction),
+            Self.persistence(info),
+        ]
     }
 
     /// Returns a duration in milliseconds with two decimals.
@@ -42,14 +45,15 @@ package enum Diagnosis {
         return Finding(name: "role", value: "replica", severity: .problem, advice: "connect to the master")
     }
 
-    private static func memory(_ info: String) -> Finding {
+    private static func memory(_ info: String, allowsEviction: Bool) -> Finding {
         let policy = Handshake.field("maxmemory_policy", of: info) ?? "unknown"
         let limit = Handshake.field("maxmemory_human", of: info) ?? "unknown"
         let isSafe = policy == "noeviction"
         return Finding(
             name: "eviction",
             value: "\(policy), maxmemory \(limit)",
-            severity: isSafe ? .ok : .warning,
+            // New connections refuse such a server.
+            severity: isSafe ? .ok : allowsEviction || policy == "unknown" ? .warning : .problem,
             advice: isSafe
                 ? nil
                 : "the server may drop locks when memory is short; set maxmemory-policy noeviction (with a hoster in the "

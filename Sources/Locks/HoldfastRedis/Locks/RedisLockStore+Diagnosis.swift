@@ -50,7 +50,7 @@ extension RedisLockStore: DiagnosableStore {
         findings.append(await self.clockOffset(roundTrip: latency))
         do {
             let reply = try await self.client.run(["INFO"])
-            findings += Diagnosis.findings(info: reply.text ?? "")
+            findings += Diagnosis.findings(info: reply.text ?? "", allowsEviction: self.configuration.allowsEviction)
         } catch {
             findings.append(Self.unseen("settings", error: error, permission: "+info"))
         }

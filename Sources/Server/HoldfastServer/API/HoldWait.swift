@@ -63,7 +63,8 @@ struct HoldWait: Sendable {
     }
 
     private func timeout(behind blockers: [Holder]) -> Problem {
-        Problem(
+        if self.limit > .zero { self.clients.countTimeout(of: self.request) }
+        return Problem(
             409,
             code: "timeout",
             detail: "'\(self.request.resource.name)' did not become free within \(self.limit.brief)",

@@ -226,6 +226,7 @@ public final class LockAPI: Sendable {
                 "name": .string(lock.name), "free": .bool(chain.isEmpty),
                 "why": .array(state.why(lock).map(JSONValue.string)),
                 "deadlocks": .array(deadlocks.map { .string($0.description) }),
+                "coverage": state.coverage.json,
             ])
         )
     }

@@ -50,13 +50,23 @@ package struct TierMonitor: Sendable {
                 isFailing = true
             }
             self.record(memory?.used, as: CacheNames.tierBytes)
-            self.record(memory?.maximum, as: CacheNames.tierCapacityBytes)
+            // The alert leaves out a tier that is meant to be full.
+            self.record(memory?.evicts == false ? memory?.maximum : nil, as: CacheNames.tierCapacityBytes)
+            self.record(
+                memory?.evicts == true ? memory?.maximum : nil,
+                as: CacheNames.tierCapacityBytes,
+                with: [("evicts", "true")]
+            )
         } while (try? await Task.sleep(for: Self.interval, clock: .continuous)) != nil
     }
 
     /// Records a figure, or removes one that is not known, so that nobody takes the last one for the present one.
-    private func record(_ bytes: Int64?, as name: String) {
-        let gauge = Gauge(label: name, dimensions: [(CacheNames.tier, self.caches.tier.name)], factory: self.factory)
+    private func record(_ bytes: Int64?, as name: String, with dimensions: [(String, String)] = []) {
+        let gauge = Gauge(
+            label: name,
+            dimensions: [(CacheNames.tier, self.caches.tier.name)] + dimensions,
+            factory: self.factory
+        )
         if let bytes { gauge.record(Double(bytes)) } else { gauge.destroy() }
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
+import HoldfastHTTP
 import Hummingbird
 import HummingbirdCore
 public import NIOCore
@@ -81,7 +82,10 @@ public final class ConnectionHandler: ChannelInboundHandler, RemovableChannelHan
     /// Notes the progress of a request.
     public func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         switch self.unwrapInboundIn(data) {
-        case .head:
+        case .head(let request):
+            if request.headerFields[.expect]?.lowercased() == "100-continue" {
+                context.writeAndFlush(NIOAny(HTTPResponsePart.head(HTTPResponse(status: .continue))), promise: nil)
+            }
             if self.phase == .head, self.deadline < .distantFuture {
                 self.connection?.certificate = self.certificate(context.pipeline.syncOperations)
             }

@@ -5,7 +5,6 @@ import Holdfast
 import HoldfastAlerts
 import HoldfastCache
 import HoldfastCore
-import HoldfastSystem
 import HoldfastViews
 import Synchronization
 
@@ -16,28 +15,39 @@ final class HealthFeed: Sendable {
     /// How long a request waits for new reads.
     static let patience: Duration = .seconds(2)
 
-    /// Requests for reads of one part, and how many were answered.
-    private final class Reader: Sendable {
-        let requests = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
-        let reads = Atomic(0)
+    /// Reads one part on request, and then wakes the request.
+    private struct Reader: Sendable {
+        let requests = AsyncStream.makeStream(of: Wakeup.self, bufferingPolicy: .bufferingNewest(1024))
         let read: @Sendable () async -> Void
-
-        init(_ read: @escaping @Sendable () async -> Void) { self.read = read }
     }
 
+    /// Woken when ``StoreMonitor`` has checked the store.
+    let firstCheck = Wakeup()
     private let feed: SurveyFeed
-    private let probe: ObservationFeed<Void>
-    private let caches: ObservationFeed<TierStatus>?
+    private let probe: WatchedPart<Void>
+    private let setup: WatchedPart<[Finding]>
+    private let caches: WatchedPart<TierStatus>?
+    private let reportsItself: Bool
     private let alerts: CurrentAlerts?
     private let readers: [Reader]
     private let isRunning = Atomic(false)
-    /// Until when processes are asked to report.
-    private let watchEnd = Atomic<Int64>(0)
 
-    init(of feed: SurveyFeed, alerts: CurrentAlerts?, caches: (@Sendable () async throws -> TierStatus)?) {
-        (self.feed, self.alerts) = (feed, alerts)
-        self.probe = ObservationFeed(every: .seconds(1)) { try await feed.locks.probe(within: Observations.timeout) }
-        self.caches = caches.map { ObservationFeed(every: .seconds(1), read: $0) }
+    /// Creates the feed of a service with its own caches, or of a server that looks at those of all processes.
+    init(of feed: SurveyFeed, alerts: CurrentAlerts?, own: CacheService?, shared: CacheOperator?) {
+        self.feed = feed
+        self.alerts = alerts
+        self.reportsItself = own == nil
+        self.setup = Observations.setup(of: feed.locks)
+        self.probe = WatchedPart(
+            every: { _ in .seconds(1) },
+            read: { try await feed.locks.probeAllServers(within: Observations.timeout) }
+        )
+        let status: @Sendable () async throws -> TierStatus = {
+            // The status says why this fails.
+            try? await shared?.share(ProcessReport(of: feed.locks))
+            return try await shared?.status() ?? TierStatus(processes: own.map { [$0.reportForOperators()] } ?? [])
+        }
+        self.caches = own == nil && shared == nil ? nil : WatchedPart(every: { _ in .seconds(1) }, read: status)
         self.readers = [Reader { _ = try? await feed.latest() }, Reader { _ = try? await feed.jobs.latest() }]
     }
 
@@ -53,50 +63,51 @@ final class HealthFeed: Sendable {
         seen.locks =
             locks.problem.map(Observed.failed) ?? (locks.isComplete ? .seen(locks.overview, locks.coverage) : .pending)
         seen.jobs = self.feed.locks.keepsJobs ? self.feed.jobs.last : nil
-        (seen.caches, seen.alerts) = (self.caches?.last, self.alerts?.firing ?? [])
+        seen.caches = self.caches?.last
+        seen.findings = self.setup.last.value ?? []
+        if self.reportsItself { seen.own = ProcessReport(of: self.feed.locks) }
+        // The alerts of a server come from what it observes, and another server would not have them.
+        if !self.isRunning.load(ordering: .relaxed) { seen.alerts = self.alerts?.firing ?? [] }
         return seen
     }
 
-    /// Makes the reads that are asked for, until the task is cancelled.
+    /// Makes the reads that are asked for, and keeps watching the processes, until the task is cancelled.
     func run() async {
         self.isRunning.store(true, ordering: .relaxed)
         await withDiscardingTaskGroup { group in
+            group.addTask { await Self.repeating { _ = try? await self.caches?.latest() } }
+            _ = await self.firstCheck.wait()
             for reader in self.readers {
                 group.addTask {
-                    for await _ in reader.requests.stream {
+                    for await request in reader.requests.stream {
                         await reader.read()
-                        reader.reads.add(1, ordering: .relaxed)
+                        request.wake(.finished)
                     }
                 }
             }
-            while let caches, (try? await Task.sleep(for: .milliseconds(500), clock: .continuous)) != nil {
-                if BootTime.now < self.watchEnd.load(ordering: .relaxed) { _ = try? await caches.latest() }
+            await Self.repeating {
+                if case .success? = self.feed.trends.withLock({ $0.check }) { _ = try? await self.setup.latest() }
             }
         }
     }
 
     /// Brings the observations up to date.
-    ///
-    /// - Parameter time: How long to go on asking processes, so that one is noticed that falls silent before the next call.
-    func refresh(watchingFor time: Duration) async {
-        if time > .zero { self.watchEnd.max(BootTime.now + time.nanoseconds, ordering: .relaxed) }
+    func refresh() async {
         guard self.isRunning.load(ordering: .relaxed) else {
             return await withDiscardingTaskGroup { group in
                 for reader in self.readers { group.addTask { await reader.read() } }
-                group.addTask { try? await self.probe.latest() }
-                if time > .zero { _ = try? await self.caches?.latest() }
+                group.addTask { if (try? await self.probe.latest()) != nil { _ = try? await self.setup.latest() } }
+                _ = try? await self.caches?.latest()
             }
         }
-        let (reads, end) = (
-            self.readers.map { $0.reads.load(ordering: .relaxed) }, BootTime.now + Self.patience.nanoseconds
-        )
-        for reader in self.readers { reader.requests.continuation.yield() }
-        var isWaiting: Bool {
-            zip(self.readers, reads).contains { $0.reads.load(ordering: .relaxed) == $1 }
-                || self.feed.trends.withLock { $0.check == nil }
-        }
-        while isWaiting, BootTime.now < end, (try? await Task.sleep(for: .milliseconds(10), clock: .continuous)) != nil
-        {}
+        let end = ContinuousClock.now + Self.patience
+        let requests = self.readers.map { _ in Wakeup() }
+        for (reader, request) in zip(self.readers, requests) { reader.requests.continuation.yield(request) }
+        for request in requests { _ = await request.wait(until: end, on: ContinuousClock()) }
+    }
+
+    private static func repeating(_ read: () async -> Void) async {
+        while (try? await Task.sleep(for: .seconds(1), clock: .continuous)) != nil { await read() }
     }
 }
 #endif

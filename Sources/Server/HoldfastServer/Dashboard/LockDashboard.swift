@@ -124,10 +124,7 @@ public final class LockDashboard: Sendable {
         self.alerts = alerts
         self.feed = SurveyFeed(locks: locks, interval: interval)
         self.caches = caches
-        var status: (@Sendable () async throws -> TierStatus)?
-        if let caches { status = { TierStatus(processes: [caches.reportForOperators()]) } }
-        if let shared = server.caches { status = { try await shared.status() } }
-        self.health = HealthFeed(of: self.feed, alerts: alerts, caches: status)
+        self.health = HealthFeed(of: self.feed, alerts: alerts, own: caches, shared: server.caches)
     }
 
     /// Returns the routes of the page and its data.
@@ -167,8 +164,7 @@ public final class LockDashboard: Sendable {
 
     /// The verdict on what the caller may see, and the jobs whose names contain the filter.
     private func health(for query: DashboardQuery) async -> JSONValue {
-        // A hidden tab asks once a minute.
-        await self.health.refresh(watchingFor: .seconds(75))
+        await self.health.refresh()
         let seen = self.feed.last.visible(to: .current).visible(self.health.observations)
         var members = HealthVerdict(seen).members + ["jobs": .null]
         if case .seen(let all, let coverage)? = seen.jobs {

@@ -28,8 +28,6 @@ package final class StoreMonitor: Sendable {
     /// The time between two checks.
     private static let interval: Duration = .seconds(3)
 
-    /// How long processes report after a scrape, which is longer than the usual time between two.
-    private static let watchTime: Duration = .seconds(150)
     /// How long the trends repeat the last read; without viewers, only the alerts read the store, every 15 s.
     private static let readValidity: Duration = .seconds(20)
 
@@ -62,11 +60,11 @@ package final class StoreMonitor: Sendable {
         }
     }
 
-    /// Brings the gauges up to date; the verdict on health only for a scrape, because processes have to report for it.
-    package func record(isScrape: Bool = false) async {
+    /// Brings the gauges up to date.
+    package func record() async {
         let (successes, read) = (self.state.withLock { $0.successes }, self.feed.last.number)
-        await self.health.refresh(watchingFor: isScrape ? Self.watchTime : .zero)
-        if isScrape { self.gauges.record(HealthVerdict(self.health.observations)) }
+        await self.health.refresh()
+        self.gauges.record(HealthVerdict(self.health.observations))
         self.state.withLock { [last = self.feed.last] state in
             // A read that fails just after an outage belongs to it.
             if min(successes, state.successes) > (last.number == read ? 5 : 1) {
@@ -83,7 +81,7 @@ package final class StoreMonitor: Sendable {
     private func check(log: @escaping @Sendable (String) -> Void) async {
         let start = BootTime.now
         var problem: LockError?
-        do { try await self.feed.locks.probe(within: Observations.timeout) } catch {
+        do { try await self.feed.locks.probeAllServers(within: Observations.timeout) } catch {
             problem = error as? LockError ?? LockError(.storeUnavailable, "\(error)")
         }
         guard !Task.isCancelled else { return }
@@ -94,6 +92,7 @@ package final class StoreMonitor: Sendable {
             trends.add(check: problem.map { .failure($0) } ?? .success(.nanoseconds(now - start)), at: now)
             if isCurrent { trends.add(last, at: now) }
         }
+        self.health.firstCheck.wake(.finished)
     }
 
     /// Notes the result of a check that began at `start`, and returns a line for the log if the result is news.

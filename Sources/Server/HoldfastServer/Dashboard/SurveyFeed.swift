@@ -34,7 +34,11 @@ final class SurveyFeed: Sendable {
         var readAt = BootTime.now
         /// How long it can take until the next read has ended, if the store stays as fast as it is.
         var period = Duration.zero
+        /// How long the store took, unless the read has failed or is a part; and the time until the next one.
+        fileprivate var duration = Duration.zero
+        fileprivate var pause = Duration.zero
 
+        fileprivate var isPart: Bool { !self.isComplete && self.problem == nil }
         /// The time since ``readAt``.
         var age: Duration { .nanoseconds(BootTime.now - self.readAt) }
         /// Whether the totals, blockers and deadlocks are those of all locks.
@@ -43,23 +47,9 @@ final class SurveyFeed: Sendable {
         }
     }
 
-    private struct State {
-        var snapshot: Snapshot?
-        var nextRead: Int64 = 0
-        /// How long the last read took, in nanoseconds; 0 unless it was complete.
-        var duration: Int64 = 0
-        var isReading = false
-    }
-
-    private enum Step {
-        case answer(Snapshot)
-        case read
-        case wait
-    }
-
     let locks: LockService
     /// The schedules of the same store.
-    let jobs: ObservationFeed<[JobStatus]>
+    let jobs: WatchedPart<[JobStatus]>
     /// The number of locks that are kept, each of which takes about 2 kB.
     private let limit: Int
     private let reader: SurveyReader
@@ -69,17 +59,17 @@ final class SurveyFeed: Sendable {
     let interval: Duration
     /// What the reads and the checks of the store have shown in the last hour.
     let trends = Mutex(StoreTrends())
-    private let state = Mutex(State())
+    private let shared = SharedRead<Snapshot> { reading, _ in reading.value?.pause ?? .zero }
 
     init(locks: LockService, interval: Duration, limit: Int = 100_000) {
         (self.locks, self.limit) = (locks, limit)
-        self.jobs = ObservationFeed(every: interval) { try await locks.jobs() }
+        self.jobs = WatchedPart(every: { _ in interval }, read: { try await locks.jobs() })
         self.reader = SurveyReader(locks.survey(), limit: limit)
         self.interval = interval
     }
 
     /// The last read, however old it is.
-    var last: Snapshot { self.state.withLock { $0.snapshot } ?? self.empty }
+    var last: Snapshot { self.shared.last?.value ?? self.empty }
 
     /// The locks, at most one interval old unless the store is slow.
     ///
@@ -88,23 +78,11 @@ final class SurveyFeed: Sendable {
     /// - Throws: `CancellationError` if the viewer left.
     func latest(acceptingPart acceptsPart: Bool = false) async throws -> Snapshot {
         while true {
-            let step = self.state.withLock { state -> Step in
-                if let snapshot = state.snapshot, state.isReading || BootTime.now < state.nextRead,
-                    snapshot.isComplete || snapshot.problem != nil || acceptsPart
-                {
-                    return .answer(snapshot)
-                }
-                guard !state.isReading else { return .wait }
-                state.isReading = true
-                return .read
-            }
-            switch step {
-            case .answer(let snapshot): return snapshot
-            case .wait: try await Task.sleep(for: .milliseconds(10), clock: .continuous)
-            case .read:
-                let snapshot = try await self.read()
-                if snapshot.isComplete || snapshot.problem != nil || acceptsPart { return snapshot }
-            }
+            let snapshot = try await self.shared.value(
+                meanwhile: { acceptsPart || $0.value?.isPart == false },
+                read: self.read
+            )
+            if acceptsPart || !snapshot.isPart { return snapshot }
         }
     }
 
@@ -121,12 +99,14 @@ final class SurveyFeed: Sendable {
         return snapshot
     }
 
-    /// The same; above the limit, a new read of one lock if that was left out.
+    /// A new read of one lock, with the locks that its holders waited for at the last read.
     func latest(including lock: Resource) async throws -> Snapshot {
         var snapshot = try await self.latest()
-        guard snapshot.omitted.locks > 0, snapshot.overview.statuses[lock] == nil else { return snapshot }
-        snapshot.overview = LockOverview([try await self.locks.status(of: lock)])
-        (snapshot.omitted, snapshot.readAt) = (SurveyReader.Omitted(), BootTime.now)
+        let status = try await self.locks.status(of: lock)
+        let others = status.isFree ? [] : snapshot.overview.chain(from: lock).filter { $0.resource != lock }
+        snapshot.overview = LockOverview([status] + others)
+        snapshot.omitted = SurveyReader.Omitted()
+        if others.isEmpty { snapshot.readAt = BootTime.now }
         return snapshot
     }
 
@@ -152,20 +132,15 @@ final class SurveyFeed: Sendable {
                 }
             }
             (duration, total) = (reading.duration, BootTime.now - start)
-        } catch let error as LockError {
-            snapshot.problem = error.message
         } catch {
-            // The viewer has left, which says nothing about the store.
-            self.state.withLock { $0.isReading = false }
-            throw CancellationError()
+            try Task.checkCancellation()
+            snapshot.problem = (error as? LockError)?.message ?? "\(error)"
         }
-        let isPart = !snapshot.isComplete && snapshot.problem == nil
         // A store that is slow is read for a fifth of the time at most. One slow read may have waited for an outage.
-        let usual = snapshot.omitted.locks > 0 ? duration : min(duration, self.state.withLock { $0.duration })
-        let pause = isPart ? 0 : max(self.interval.nanoseconds, 4 * usual)
-        snapshot.period = .nanoseconds(max(self.interval.nanoseconds, pause) + 2 * total)
-        let next = State(snapshot: snapshot, nextRead: BootTime.now + pause, duration: isPart ? 0 : duration)
-        self.state.withLock { $0 = next }
+        let usual = snapshot.omitted.locks > 0 ? .nanoseconds(duration) : min(.nanoseconds(duration), snapshot.duration)
+        snapshot.pause = snapshot.isPart ? .zero : max(self.interval, usual * 4)
+        snapshot.duration = snapshot.isPart ? .zero : .nanoseconds(duration)
+        snapshot.period = max(self.interval, snapshot.pause) + .nanoseconds(2 * total)
         self.trends.withLock { $0.add(snapshot, at: BootTime.now) }
         return snapshot
     }

@@ -58,7 +58,7 @@ actor SurveyReader {
         while !reading.isComplete, BootTime.now < end {
             if let status = try await rest.locks.next() {
                 // The checks of the store would show as events and as holders.
-                if status.resource != LockService.probeResource { reading.add(status, limit: self.limit) }
+                if !LockService.isProbe(status.resource) { reading.add(status, limit: self.limit) }
             } else {
                 reading.isComplete = true
             }

@@ -114,7 +114,7 @@ struct VisibleState: Sendable {
     }
 
     /// The alerts that fire now; none unless the client may see all, because they are about all locks and caches.
-    func firing(of alerts: CurrentAlerts) -> [Alert] { self.seesAll ? alerts.firing : [] }
+    func firing(of alerts: CurrentAlerts) -> [Alert] { self.seesAll ? alerts.firing.filter { !$0.followsVerdict } : [] }
 
     // MARK: - Health
 
@@ -127,7 +127,14 @@ struct VisibleState: Sendable {
             seen.locks = Self.narrowed(all.locks) { $0 = self.overview }
             seen.jobs = Self.narrowed(all.jobs) { $0.removeAll { !self.shows($0.name) } }
         }
-        guard self.seesSome(\.caches) else { return seen }
+        seen.findings = all.findings.prefix(1).map { _ in Finding(name: "setup", value: Self.hidden) }
+        seen.own = all.own.flatMap(self.narrowed)
+        guard self.seesSome(\.caches) else {
+            // The tier is not this client's concern, but what processes report of its locks is.
+            let reports = all.caches?.value.map { $0.processes + $0.lockServers.filter { $0.id != seen.own?.id } }
+            seen.caches = reports.map { .seen(TierStatus(processes: $0.compactMap(self.narrowed))) }
+            return seen
+        }
         seen.caches = Self.narrowed(all.caches) { tier in
             (tier.processes, tier.silent) = (
                 tier.processes.compactMap(self.narrowed), tier.silent.compactMap(self.narrowed)
@@ -135,6 +142,7 @@ struct VisibleState: Sendable {
             (tier.failure, tier.busFailure) = (
                 tier.failure.map { _ in Self.hidden }, tier.busFailure.map { _ in Self.hidden }
             )
+            tier.lockServers = tier.lockServers.compactMap(self.narrowed)
             tier.refusals = tier.refusals.prefix(1).map { _ in Self.hidden }
         }
         return seen
@@ -157,8 +165,18 @@ struct VisibleState: Sendable {
     private func narrowed(_ process: ProcessReport) -> ProcessReport? {
         var process = process
         process.caches.removeAll { !self.client.allows(.seeNames, cache: $0.name) }
-        process.incidents = process.incidents?.filter { (try? Resource($0.value)).map(self.shows) ?? false }
-        return process.caches.isEmpty ? nil : process
+        func shows(_ name: String) -> Bool { (try? Resource(name)).map(self.shows) ?? false }
+        process.incidents = process.incidents?.filter { shows($0.value) }
+        process.calls = process.calls?.compactMapValues { all in
+            let locks = (all.locks ?? [:]).filter { shows($0.key) }
+            var calls = locks.values.max { $0.failed < $1.failed }
+            calls?.locks = locks
+            return all.isFailing ? calls : nil
+        }
+        guard process.caches.isEmpty else { return process }
+        process.failing = []
+        process.omitted = 0
+        return process.hasLockFailures ? process : nil
     }
 }
 

@@ -39,7 +39,8 @@ function chart(title, values, { format, step, end, failed = [], top }) {
   const made = card(title, box('body', [
     box('axis', [element('span', peak), element('span', pointedAt != null && timeOf(shown))]), plot,
     box('axis', [0, length - 1].map(i => element('span', timeOf(i).slice(0, step * length < 300 ? 8 : 5))))]),
-  element('b', values[shown] != null ? format(values[shown]) : failed[shown] ? 'outage' : 'no data'));
+  // The figure of a step would contradict the present one above the chart, so it needs its time.
+  element('b', values[shown] != null ? pointedAt != null && format(values[shown]) : failed[shown] ? 'outage' : 'no data'));
   made.classList.add('chart');
   return made;
 }

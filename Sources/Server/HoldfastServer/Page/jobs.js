@@ -39,6 +39,7 @@ const jobActions = ['Actions', job => job.operable && box('controls', [jobButton
 
 function nextRun(job) {
   if (job.paused) return [badge('paused', 'warn'), element('small', `by ${job.paused.by}: ${job.paused.reason}`)];
+  if (Date.parse(job.next) < health.readAt - 2000) return isRunning(job) ? 'after this run' : ['was due ', moment(job.next)];
   return [job.last_run?.retry_at && 'retry ', moment(job.next)];
 }
 const jobColumns = [
@@ -54,7 +55,7 @@ const jobColumns = [
 function jobFigure() {
   const jobs = !health.isOld && health.data?.jobs;
   return views.jobs.isOffered() && figure('Jobs', jobs ? link(count(jobs.count), { view: 'jobs' }) : '–',
-    jobs ? [`${count(jobs.failed)} failed, ${count(jobs.overdue)} overdue`, jobs.paused > 0 && `, ${count(jobs.paused)} paused`, remark(jobs.coverage)] : 'not known', jobs?.failed || jobs?.overdue ? 'bad' : '');
+    jobs ? [`${count(jobs.failed)} failed, ${count(jobs.overdue)} overdue`, jobs.paused > 0 && `, ${count(jobs.paused)} paused`, remark(jobs.coverage)] : 'not known');
 }
 
 views.jobs = {

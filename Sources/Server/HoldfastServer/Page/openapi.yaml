@@ -219,6 +219,7 @@ paths:
                   free: { type: boolean }
                   why: { type: array, items: { type: string } }
                   deadlocks: { type: array, items: { type: string }, description: Requests that wait for each other. }
+                  coverage: { $ref: "#/components/schemas/Coverage" }
         default: { $ref: "#/components/responses/Problem" }
   /locks/leader:
     get:

@@ -7,9 +7,10 @@ package import HoldfastSupport
 package struct HealthProblem: Sendable, Hashable {
     /// What is wrong; causes come before their effects.
     package enum Kind: String, Sendable, CaseIterable {
-        case tierFull, storeDown, tierDown, busSilent, loadsFail, deadLetters, partFailing, deadlock, holderBlocks
+        case tierFull, storeDown, storeUnsafe, tierDown, busSilent, loadsFail, deadLetters, partFailing, deadlock,
+            holderBlocks
         case jobOverdue, jobFailed, processSilent, workOutlivedLease, lockLost, renewalsUnanswered, requestsFail
-        case loadsSlow, hitRatioFell, memoryFull, memoryLarge
+        case callsFail, loadsSlow, hitRatioFell, memoryFull, memoryLarge
         /// An alert of the user's own fires.
         case alert
         /// A part could not be checked.
@@ -40,12 +41,13 @@ package struct HealthProblem: Sendable, Hashable {
             case .memoryFull: [.cacheMemoryFull]
             case .memoryLarge: [.cacheMemoryLarge]
             case .unchecked: [.surveyStale]
-            case .processSilent, .alert, .checking: []
+            case .storeUnsafe, .callsFail, .processSilent, .alert, .checking: []
             }
         }
 
         fileprivate var status: HealthVerdict.Status {
             if self == .unchecked || self == .checking { return .unknown }
+            if self == .storeUnsafe { return .critical }
             return self.alerts.contains { $0.severity == .critical } ? .critical : .warning
         }
     }
@@ -92,4 +94,9 @@ package struct HealthProblem: Sendable, Hashable {
             "next_step": .string(self.nextStep), "subject": .object(["type": .string(type), "name": .optional(name)]),
         ])
     }
+}
+
+extension Alert {
+    /// Whether the alert only repeats the verdict on health.
+    package var followsVerdict: Bool { AlertRule.health.contains { $0.name == self.name } }
 }

@@ -6,7 +6,7 @@ import HoldfastSupport
 
 /// The part of the verdict that comes from the tier, and from what processes report through it.
 extension HealthVerdict {
-    private typealias User = (process: ProcessReport, cache: ProcessReport.CacheState)
+    typealias User = (process: ProcessReport, cache: ProcessReport.CacheState)
 
     mutating func addTierOutage(_ reason: String) {
         let next = "check the server of the caches; meanwhile each process loads for itself"
@@ -16,7 +16,7 @@ extension HealthVerdict {
     mutating func judge(_ tier: TierStatus) {
         let part = tier.servers.count > 1 ? "a server of the shared tier" : "the shared tier"
         for memory in tier.servers {
-            guard let maximum = memory.maximum, memory.used > maximum / 10 * 9 else { continue }
+            guard !memory.evicts, let maximum = memory.maximum, memory.used > maximum / 10 * 9 else { continue }
             self.add(
                 .tierFull,
                 of: .tier,
@@ -58,12 +58,13 @@ extension HealthVerdict {
         for process in tier.processes { self.judge(process) }
         let users: [User] = tier.processes.flatMap { process in process.caches.map { (process, $0) } }
         for (name, users) in Dictionary(grouping: users, by: \.cache.name).sorted(by: { $0.key < $1.key }) {
-            self.judgeFailures(of: name, in: users)
+            self.judgeCalls(of: name, in: users)
+            self.judgeDeadLetters(of: name, in: users)
             self.judgeTrends(of: name, in: users)
         }
     }
 
-    private mutating func judge(_ process: ProcessReport) {
+    mutating func judge(_ process: ProcessReport) {
         let (name, next) = (process.name, "read the log of \(process.name)")
         for part in process.failing {
             let (kind, text): (HealthProblem.Kind, String) =
@@ -78,8 +79,12 @@ extension HealthVerdict {
                 }
             self.add(kind, of: .process(name), saying: "\(name) \(text)", next: next)
         }
-        for incident in LockIncident.allCases {
-            guard let lock = process.incidents?[incident.rawValue] else { continue }
+        self.judgeCalls(of: process)
+        let requestsFail = process.calls?[CallKind.acquisition.rawValue]?.isFailing == true
+        for (key, lock) in (process.incidents ?? [:]).sorted(by: { $0.key < $1.key }) {
+            guard let incident = LockIncident(rawValue: String(key.prefix { $0 != " " })),
+                incident != .requestFailed || !requestsFail
+            else { continue }
             let (kind, text): (HealthProblem.Kind, String) =
                 switch incident {
                 case .lost: (.lockLost, "has lost")
@@ -96,24 +101,7 @@ extension HealthVerdict {
         }
     }
 
-    private mutating func judgeFailures(of name: String, in users: [User]) {
-        // By process, so that healthy ones do not hide one that is cut off from the source.
-        let failing = users.filter { $0.cache.recent.map { Int($0.failed) * 9 > Int($0.succeeded) } ?? false }
-        if let first = failing.first {
-            let recent = failing.compactMap(\.cache.recent)
-            let (failed, succeeded) = (
-                recent.reduce(0) { $0 + Int($1.failed) }, recent.reduce(0) { $0 + Int($1.succeeded) }
-            )
-            let who = failing.count == 1 ? first.process.name : "\(failing.count) processes"
-            let error = first.cache.recent?.error.map { " with \($0)" } ?? ""
-            self.add(
-                .loadsFail,
-                of: .cache(name),
-                saying:
-                    "Loads of the cache '\(name)' fail\(error): \(failed) of the last \(failed + succeeded) in \(who)",
-                next: "check the source behind the cache; with a logger, \(first.process.name) logs the errors"
-            )
-        }
+    private mutating func judgeDeadLetters(of name: String, in users: [User]) {
         let letters = users.reduce(0) { $0 + $1.cache.figures[.deadLetters] }
         guard letters > 0 else { return }
         self.add(

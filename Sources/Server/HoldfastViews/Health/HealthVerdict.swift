@@ -2,6 +2,7 @@
 
 import Holdfast
 import HoldfastAlerts
+import HoldfastCache
 import HoldfastCore
 package import HoldfastSupport
 
@@ -23,7 +24,7 @@ package struct HealthVerdict: Sendable {
     /// The most problems of one kind that are shown.
     private static let mostShown = 5
 
-    /// The problems, causes first.
+    /// The problems: the worst first, and among equals the causes.
     package private(set) var problems: [HealthProblem] = []
 
     /// The status of the worst problem.
@@ -31,7 +32,11 @@ package struct HealthVerdict: Sendable {
 
     /// The first few problems of each kind.
     package var shown: [HealthProblem] {
-        HealthProblem.Kind.allCases.flatMap { kind in self.problems.filter { $0.kind == kind }.prefix(Self.mostShown) }
+        var counts: [HealthProblem.Kind: Int] = [:]
+        return self.problems.filter { problem in
+            counts[problem.kind, default: 0] += 1
+            return counts[problem.kind, default: 0] <= Self.mostShown
+        }
     }
 
     /// The verdict for scripts and the page.
@@ -52,6 +57,11 @@ package struct HealthVerdict: Sendable {
             self.require(seen.locks, named: "The locks", of: .store, within: Self.listValidity)
             self.require(seen.jobs, named: "The jobs", of: .store, within: Self.listValidity)
         }
+        // Without a lock, the findings only repeat why.
+        for finding in seen.findings where seen.store?.value != nil {
+            let summary = "The store has a problem (\(finding.name): \(finding.value))"
+            self.add(.storeUnsafe, of: .store, saying: summary, next: finding.advice ?? "holdfast doctor")
+        }
         if seen.awaitsInstallation {
             let summary = "No lock was tried, because that would install or migrate the tables"
             self.add(.checking, of: .store, saying: summary, next: "run the output of `holdfast sql`")
@@ -61,11 +71,15 @@ package struct HealthVerdict: Sendable {
         } else {
             self.require(seen.caches, named: "The caches", of: .tier, within: Self.checkValidity)
         }
-        if let locks = seen.locks?.value { self.judge(locks) }
+        if let locks = seen.locks?.value { self.judge(locks, jobs: Set((seen.jobs?.value ?? []).map(\.name))) }
         for job in seen.jobs?.value ?? [] { self.judge(job) }
         if let caches = seen.caches?.value { self.judge(caches) }
+        var servers = seen.caches?.value?.lockServers ?? []
+        if let own = seen.own, own.hasLockFailures { servers = servers.filter { $0.id != own.id } + [own] }
+        for server in servers.sorted(by: { $0.name < $1.name }) { self.judge(server) }
         self.add(seen.alerts)
         self.problems = HealthProblem.Kind.allCases.flatMap { kind in self.problems.filter { $0.kind == kind } }
+            .sorted { $0.status > $1.status }
     }
 
     mutating func add(
@@ -97,9 +111,13 @@ package struct HealthVerdict: Sendable {
         self.add(.unchecked, of: subject, saying: "\(name) \(text)", next: Self.adviceOnUnchecked)
     }
 
+    private static let adviceOnRun =
+        "find out whether its run hangs; if so, restart its process, and give the job an atMost"
+    static let adviceOnHolder =
+        "find out with `holdfast why` whether the holder hangs; if so, stop or restart its process"
     static let adviceOnUnchecked = "check the load of the server, and the rights of the user in its URL"
 
-    private mutating func judge(_ locks: LockOverview) {
+    private mutating func judge(_ locks: LockOverview, jobs: Set<Resource>) {
         for deadlock in locks.deadlocks {
             let subject = deadlock.cycle.first.map { HealthProblem.Subject.lock($0.from.resource.name) } ?? .store
             self.add(.deadlock, of: subject, saying: "A deadlock: \(deadlock)", next: "holdfast graph")
@@ -116,7 +134,7 @@ package struct HealthVerdict: Sendable {
                 .holderBlocks,
                 of: .lock(name),
                 saying: "\(holder) holds '\(name)', and \(waiters) waited for up to \(DurationText.short(wait))",
-                next: "find out with `holdfast why` whether it hangs; `holdfast revoke` asks it to release the lock"
+                next: jobs.contains(blocker.resource) ? Self.adviceOnRun : Self.adviceOnHolder
             )
         }
     }
@@ -134,7 +152,7 @@ package struct HealthVerdict: Sendable {
         guard job.isOverdue else { return }
         let next =
             if job.isRunning {
-                "find out whether its run hangs; if so, restart its process, and give the job an atMost"
+                Self.adviceOnRun
             } else if job.hasFailed {
                 "mend the cause of its error, and run it again with `holdfast jobs --retry`"
             } else { "start a process that has the job and use `holdfast jobs --run`, or retire it with `--forget`" }
@@ -145,7 +163,8 @@ package struct HealthVerdict: Sendable {
     /// Adds the alerts whose cause was not observed otherwise.
     private mutating func add(_ alerts: [Alert]) {
         let observed = Set(self.problems.map(\.kind))
-        for alert in alerts {
+        // Those that follow the verdict would keep it from ending.
+        for alert in alerts where !alert.followsVerdict {
             let kind = HealthProblem.Kind.allCases.first { $0.alerts.contains { $0.name == alert.name } } ?? .alert
             guard !observed.contains(kind) else { continue }
             let subject =

@@ -3,7 +3,7 @@
 package import Holdfast
 package import HoldfastAlerts
 package import HoldfastCache
-import HoldfastCore
+package import HoldfastCore
 package import HoldfastSupport
 
 /// The result of a look at one part.
@@ -50,6 +50,10 @@ package struct Observations: Sendable {
     package var jobs: Observed<[JobStatus]>?
     /// The tier, the bus, and the processes that use them.
     package var caches: Observed<TierStatus>?
+    /// The problems that `holdfast doctor` finds in the setup of the store.
+    package var findings: [Finding] = []
+    /// What the callers of this process got, unless ``caches`` has its report.
+    package var own: ProcessReport?
     /// The alerts that fire.
     package var alerts: [Alert] = []
 
@@ -59,13 +63,23 @@ package struct Observations: Sendable {
     /// Creates the observations of no parts.
     package init() {}
 
+    /// Returns the source of ``findings``, which is read more often while there are any.
+    package static func setup(of locks: LockService) -> WatchedPart<[Finding]> {
+        WatchedPart(every: { .seconds($0?.isEmpty == true ? 30 : 3) }, read: { await locks.setupProblems() })
+    }
+
     /// Looks at all parts once, for a command, which must not install or migrate anything.
-    package static func gather(locks: LockService?, caches: CacheOperator?) async -> Observations {
+    package static func gather(locks: LockService?, caches: CacheOperator?, setup: WatchedPart<[Finding]>? = nil) async
+        -> Observations
+    {
         async let status = Self.status(of: caches)
         var all = Observations()
         if let locks {
             all.awaitsInstallation = await locks.probeWouldInstall()
-            if !all.awaitsInstallation { all.store = await .result { try await locks.probe(within: Self.timeout) } }
+            if !all.awaitsInstallation {
+                all.store = await .result { try await locks.probeAllServers(within: Self.timeout) }
+            }
+            if case .seen? = all.store { all.findings = (try? await setup?.latest()) ?? [] }
             all.locks = await Self.contendedLocks(of: locks)
             if locks.keepsJobs { all.jobs = await .result { try await locks.jobs() } }
         }

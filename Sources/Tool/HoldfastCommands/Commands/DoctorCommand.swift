@@ -23,11 +23,14 @@ package struct DoctorCommand: AsyncParsableCommand {
 
             Exit codes:
               0   the store works; warnings, as of a failed job, are possible
+              1, 2, 3  with --health: the verdict is warning, critical or unknown
               69  a problem of the store
               78  the URL of the store is wrong
             """
     )
 
+    @Flag(name: .long, help: "Wait up to 15 s for all processes, and exit with 0 only if the verdict is well.")
+    var health = false
     @OptionGroup var storage: StoreOptions
     @OptionGroup var output: FormatOptions
 
@@ -39,15 +42,16 @@ package struct DoctorCommand: AsyncParsableCommand {
         let url = try self.storage.url()
         var findings = [Finding(name: "store", value: StoreFactory.name(of: url))]
         let missingFile = StoreFactory.missingFile(of: url)
-        findings += try await WaitNotice(store: try self.storage.name()).awaitingStore {
+        let found = try await WaitNotice(store: try self.storage.name()).awaitingStore { () -> Examination in
             var own: [Finding] = []
             if url.scheme == "file" || !url.keepsLocks { own.append(try await Self.checkTier(at: url)) }
             let caches = own.contains { $0.severity == .problem } ? nil : try self.storage.cacheOperator(bus: nil)
             if url.keepsLocks, url.scheme != "file" || missingFile == nil {
-                return own + (try await Self.checkLocks(at: url, caches: caches, after: own))
+                return try await self.checkLocks(at: url, caches: caches, after: own)
             }
-            return own + (await Self.health(locks: nil, caches: caches, after: own))
+            return await self.judge(locks: nil, caches: caches, after: own)
         }
+        findings += found.findings
         if let missingFile, StoreFactory.missingFile(of: url) == nil {
             let (value, advice) = ("\(missingFile) was made just now", "check the path if locks should be in it")
             findings.insert(Finding(name: "file", value: value, severity: .warning, advice: advice), at: 1)
@@ -57,10 +61,23 @@ package struct DoctorCommand: AsyncParsableCommand {
         findings += StoreFactory.libraries.map { Finding(name: $0.name, value: $0.version) }
         try self.write(findings)
         if findings.contains(where: { $0.severity == .problem }) { throw CommandFailure(ExitStatus.unavailable) }
+        guard self.health else { return }
+        // The codes of monitoring plugins.
+        switch found.status {
+        case .well: return
+        case .warning: throw CommandFailure(1)
+        case .critical: throw CommandFailure(2)
+        case .unknown: throw CommandFailure(3)
+        }
     }
 
-    private static func checkLocks(at url: StoreURL, caches: CacheOperator?, after others: [Finding]) async throws
-        -> [Finding]
+    private struct Examination {
+        let findings: [Finding]
+        var status = HealthVerdict.Status.critical
+    }
+
+    private func checkLocks(at url: StoreURL, caches: CacheOperator?, after others: [Finding]) async throws
+        -> Examination
     {
         let store = try StoreFactory.make(url)
         do {
@@ -69,18 +86,20 @@ package struct DoctorCommand: AsyncParsableCommand {
                 let latency = await Self.latency(of: service)
                 // A store that has reported a problem needs no second message about its latency.
                 let isKnown = latency.severity == .problem && own.contains { $0.severity == .problem }
-                let findings = own + (isKnown ? [] : [latency])
-                guard latency.severity != .problem else { return findings }
-                return findings + (await Self.health(locks: service, caches: caches, after: others + own))
+                let findings = others + own + (isKnown ? [] : [latency])
+                guard latency.severity != .problem else { return Examination(findings: findings) }
+                return await self.judge(locks: service, caches: caches, after: findings)
             }
         } catch let error as LockError {
             // PostgreSQL can refuse locks and still tell why.
             if error.code == .storeRefused, store is PostgresLockStore {
                 let own = await Self.diagnose(store)
                 let refusal = Finding(name: "usable", value: "no", severity: .problem, advice: error.message)
-                return own.contains { $0.severity == .problem } ? own : own + [refusal]
+                return Examination(findings: others + own + (own.contains { $0.severity == .problem } ? [] : [refusal]))
             }
-            return [Finding(name: "reachable", value: "no", severity: .problem, advice: error.message)]
+            return Examination(
+                findings: others + [Finding(name: "reachable", value: "no", severity: .problem, advice: error.message)]
+            )
         }
     }
 
@@ -90,10 +109,19 @@ package struct DoctorCommand: AsyncParsableCommand {
         return own + (await PostgresCacheTier(postgres.pool).diagnose())
     }
 
-    /// The verdict on health, of which only a store that does not work changes the exit code.
-    private static func health(locks: LockService?, caches: CacheOperator?, after others: [Finding]) async -> [Finding]
-    {
-        let verdict = HealthVerdict(await .gather(locks: locks, caches: caches))
+    private func judge(locks: LockService?, caches: CacheOperator?, after others: [Finding]) async -> Examination {
+        let end = ContinuousClock.now + .seconds(self.health ? 15 : 0)
+        while true {
+            let verdict = HealthVerdict(await .gather(locks: locks, caches: caches))
+            let isCollecting =
+                verdict.status != .critical && verdict.problems.contains { $0.kind == .checking && $0.subject == .tier }
+            if isCollecting, .now < end, (try? await Task.sleep(for: .seconds(2))) != nil { continue }
+            return Examination(findings: others + Self.findings(of: verdict, after: others), status: verdict.status)
+        }
+    }
+
+    /// The lines of the verdict, of which only a store that does not work is a `problem`.
+    private static func findings(of verdict: HealthVerdict, after others: [Finding]) -> [Finding] {
         let problems = verdict.shown.filter { $0.kind != .checking }
         guard !problems.isEmpty || others.contains(where: { $0.severity == .problem }) else {
             let pending = verdict.problems.first.map {

@@ -93,10 +93,13 @@ package struct TopCommand: AsyncParsableCommand {
                     var loop = loop
                     loop.locks = {
                         try await service.survey(pattern).reduce(into: []) {
-                            if $1.resource != LockService.probeResource { $0.append($1) }
+                            if !LockService.isProbe($1.resource) { $0.append($1) }
                         }
                     }
-                    loop.observe = { await .gather(locks: service, caches: try? opened.caches(of: storage, bus: bus)) }
+                    let setup = Observations.setup(of: service)
+                    loop.observe = {
+                        await .gather(locks: service, caches: try? opened.caches(of: storage, bus: bus), setup: setup)
+                    }
                     try await loop.run()
                 }
             }

@@ -64,6 +64,18 @@ package enum GrafanaDashboard {
 
     static let store = [
         Panel(
+            title: "Health",
+            description: "1 for the verdict of holdfast serve.",
+            unit: "short",
+            lines: [Self.ofStore(LockNames.health, as: "{{status}}")]
+        ),
+        Panel(
+            title: "Problems",
+            description: "The problems behind that verdict, by kind. The admin page names them.",
+            unit: "short",
+            lines: [Self.ofStore(LockNames.healthProblems, as: "{{kind}}")]
+        ),
+        Panel(
             title: "Store is up",
             description: "1 while the store grants locks to holdfast serve, otherwise 0.",
             unit: "short",

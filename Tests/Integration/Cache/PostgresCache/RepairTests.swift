@@ -195,7 +195,7 @@ struct RepairTests {
     @Test func `a comparison that fails is reported`() async throws {
         let pool = try PostgresPool(url: self.server.url(in: "absent"))
         let findings = await PostgresCacheTier(pool).diagnose()
-        #expect(findings.map(\.value) == ["not checked"])
+        #expect(findings.map(\.value) == ["not checked", "not checked"])
         #expect(findings.first?.severity == .warning && findings.first?.advice?.contains("does not exist") == true)
     }
 

@@ -86,7 +86,11 @@ struct ServiceJobTests {
     func gracePeriod(seconds: Int, fails: Bool) throws {
         try Simulation(seed: 1).run(for: .seconds(3600)) { world in
             let holdfast = try HoldfastService(url: "memory:", clock: world.clock)
-            try holdfast.schedule("job", .interval(.seconds(5)), options: ScheduleOptions(gracePeriod: .seconds(20))) {
+            try holdfast.schedule(
+                "job",
+                every: .interval(.seconds(5)),
+                options: ScheduleOptions(gracePeriod: .seconds(20))
+            ) {
                 _ in
                 self.steps.add("began")
                 try await world.clock.sleep(for: .seconds(seconds))

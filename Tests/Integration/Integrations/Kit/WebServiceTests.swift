@@ -39,7 +39,10 @@ struct WebServiceTests {
     @Test func `an older release renews and expires an entry without changing its value`() async throws {
         let tier = MemoryCacheTier()
         try await withCacheService(CacheService(tier: tier)) { caches in
-            let options = CacheOptions(timeToLive: .seconds(600), staleIfError: .seconds(600))
+            let options = CacheOptions().with {
+                $0.timeToLive = .seconds(600)
+                $0.staleIfError = .seconds(600)
+            }
             func newRelease() throws -> SharedCache<Int, New> { try CacheService(tier: tier).sharedCache("products") }
             try await newRelease().set(New(name: "anvil", price: 9), for: 1, options: options)
             let old = try caches.sharedCache("products", of: Old.self, keyedBy: Int.self) { $0.options = options }

@@ -28,7 +28,10 @@ struct JobsCommandTests {
             holdfast jobs 'n*' --format json | grep -q '"outcome":"failed"' || exit 2
             [ "$(holdfast ls --format json)" = '[]' ] || exit 3
             holdfast why message/done | grep -q 'record.*is done' || exit 5
+            holdfast doctor > /dev/null || exit 9
+            holdfast doctor --health > /dev/null; case $? in 1 | 2) ;; *) exit 10 ;; esac
             holdfast jobs --forget nightly > /dev/null || exit 6
+            holdfast doctor --health > /dev/null || exit 11
             [ "$(holdfast jobs --format json)" = '[]' ] || exit 7
             holdfast jobs --forget nightly; [ $? = 1 ] || exit 8
             """#

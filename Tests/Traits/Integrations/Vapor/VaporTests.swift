@@ -92,7 +92,11 @@ struct VaporTests {
     @Test func `a job that throws after its commit is not retried`() async throws {
         let times = Collector<Date>()
         try await self.withService { app in
-            try app.holdfast.schedule("report", .interval(.seconds(1)), options: .init(retries: 3, retryDelay: .zero)) {
+            try app.holdfast.schedule(
+                "report",
+                every: .interval(.seconds(1)),
+                options: .init(retries: 3, retryDelay: .zero)
+            ) {
                 run in
                 try await app.db.transaction(fencedBy: run, self.pay)
                 times.append(run.time)

@@ -97,22 +97,26 @@ struct DrillBrowserTests {
                 try await self.browser.wait(for: "NoPaper", in: "jobs-view")
                 try await self.browser.checkOnPhone("jobs")
                 try await self.browser.show(width: 1200, height: 800)
-                for (action, notice) in [("Pause", "is paused"), ("Run now", "has begun"), ("Resume", "is resumed")] {
-                    try await self.browser.wait(for: action, in: "jobs-view")
-                    try await self.browser.click("\(action)…")
-                    try await self.browser.type("no paper")
-                    try await self.browser.press("Enter")
-                    try await self.browser.wait(for: notice, in: "notice")
-                }
             }
         )
-        try await self.during({ try await schedule(fails: false) }, test: self.awaitWell)
+        try await self.during({ try await schedule(fails: false) }, test: self.controlJob)
         while try await !holdfast.locks.jobs().contains(where: \.isOverdue) {
             try await Task.sleep(for: .milliseconds(200))
         }
         try await self.expect("The job 'invoices' is overdue")
         try await self.during({ try await schedule(fails: false) }, test: self.awaitWell)
         try await JobControl(of: "invoices", on: holdfast.locks).forget()
+    }
+
+    private func controlJob() async throws {
+        for (action, notice) in [("Pause", "is paused"), ("Run now", "has begun"), ("Resume", "is resumed")] {
+            try await self.browser.wait(for: action, in: "jobs-view")
+            try await self.browser.click("\(action)…")
+            try await self.browser.type("no paper")
+            try await self.browser.press("Enter")
+            try await self.browser.wait(for: notice, in: "notice")
+        }
+        try await self.awaitWell()
     }
 
     private func holderHangs(in directory: TestDirectory) async throws {

@@ -4,6 +4,7 @@
 import Holdfast
 import HoldfastAccess
 import HoldfastCache
+import HoldfastCache
 import HoldfastCore
 import HoldfastSupport
 import HoldfastViews
@@ -56,6 +57,25 @@ struct VisibleStateTests {
         let head = HTTPRequest(method: .get, scheme: "http", authority: "localhost", path: "/state?\(query)")
         let query = try DashboardQuery(Request(head: head, body: RequestBody(buffer: ByteBuffer())))
         return DashboardView(state: snapshot.visible(to: caller), query: query, interval: .seconds(1)).json.text
+    }
+
+    @Test func `why reads its lock anew, and a team learns only of its own failures`() async throws {
+        try await withLockService(store: MemoryStore()) { locks in
+            let feed = SurveyFeed(locks: locks, interval: .seconds(600))
+            let snapshot = try await feed.latest()
+            let lease = try await locks.acquire("shop/stock")
+            #expect(try await feed.latest(including: lease.resource).overview.holders == 1)
+            try? await locks.withLock(lease.resource, waitingAtMost: .milliseconds(1)) { _ in }
+            var seen = Observations()
+            seen.caches = .seen(TierStatus(processes: [ProcessReport(of: locks)]))
+            let subjects = (["shop/*", "other/*"] as [ResourcePattern]).map { pattern in
+                let client = AccessClient(name: "team", rules: [AccessRule(.viewer, locks: [pattern])])
+                let state = snapshot.visible(to: Caller(client: client, address: "", program: "test"))
+                return HealthVerdict(state.visible(seen)).problems.map(\.subject)
+            }
+            #expect(subjects == [[.lock("shop/stock")], []])
+            await lease.release()
+        }
     }
 
     @Test("Above the limit, totals are whole, lists say that they are not, and no held lock is called free")

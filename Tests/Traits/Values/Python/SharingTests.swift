@@ -293,11 +293,6 @@ struct SharingTests {
             try PythonCacheTier(RedisCacheConnection(url: cluster), partner: .dogpile)
         }
     }
-}
-
-/// How often a loader was called.
-private final class LoadCount: Sendable {
-    let number = Mutex(0)
 
     @Test func `without a prefix, an invalidation deletes only keys that the cache has used`() async throws {
         let bench = try await Bench(.dogpile, server: RedisServer())
@@ -317,7 +312,7 @@ private final class LoadCount: Sendable {
         try await pages[0].set(
             String(repeating: "x", count: length),
             for: 1,
-            options: CacheOptions(timeToLive: .seconds(600), tags: ["shop"])
+            options: CacheOptions().with { $0.tags = ["shop"] }
         )
         let key = PythonPartner.django().keys.start(of: bench.name) + "1"
         _ = try bench.server.execute("EXPIRE", key, "3600")
@@ -325,4 +320,9 @@ private final class LoadCount: Sendable {
         try await pages[0].invalidate(tag: "shop")
         #expect(try bench.server.execute("EXISTS", key) == "0")
     }
+}
+
+/// How often a loader was called.
+private final class LoadCount: Sendable {
+    let number = Mutex(0)
 }

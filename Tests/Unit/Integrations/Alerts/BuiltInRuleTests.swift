@@ -90,6 +90,16 @@ struct RuleCase: Sendable, CustomTestStringConvertible {
         } bad: {
             $0.set("holdfast_job_late_seconds", ["store": "redis", "schedule": "nightly"], to: 4000)
         },
+        RuleCase(.healthCritical, within: .seconds(75)) {
+            $0.set("holdfast_health", ["status": "critical"], to: 0)
+        } bad: {
+            $0.set("holdfast_health", ["status": "critical"], to: 1)
+        },
+        RuleCase(.healthProblem, within: .seconds(75)) {
+            $0.set("holdfast_health_problems", ["kind": "jobFailed"], to: 0)
+        } bad: {
+            $0.set("holdfast_health_problems", ["kind": "jobFailed"], to: 1)
+        },
         RuleCase(.storeDown, within: .seconds(45)) {
             $0.set("holdfast_store_up", Self.redis, to: 1)
             $0.set("holdfast_lock_survey_age_seconds", Self.redis, to: 0)

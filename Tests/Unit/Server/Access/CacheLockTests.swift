@@ -18,6 +18,6 @@ struct CacheLockTests {
         let client = AccessClient(name: "ci", rules: [AccessRule(.operator, locks: ["*"], caches: caches.map { [$0] })])
         #expect(client.allows(.seeNames, lock: try Resource(name)) == isVisible)
         #expect(client.allows(.operate, lock: try Resource(name)) == isVisible)
-        #expect(client.allows(.lock, lock: try Resource(name)))
+        #expect(client.allows(.lock, lock: try Resource(name)) == isVisible)
     }
 }

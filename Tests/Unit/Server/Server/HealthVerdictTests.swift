@@ -100,7 +100,7 @@ struct HealthVerdictTests {
         return HealthVerdict(seen)
     }
 
-    @Test(arguments: AlertRule.builtIn.map(\.name))
+    @Test(arguments: (AlertRule.locks + AlertRule.caches).map(\.name))
     func `each shipped alert has its counterpart, without firing`(_ name: String) throws {
         let cause = try #require(Self.causes[String(name.trimmingPrefix("Holdfast"))])
         let problems = try Self.verdict(cause).problems
@@ -123,6 +123,7 @@ struct HealthVerdictTests {
 
     @Test func `ordinary waits, runs and rare errors are well`() throws {
         let changes: [Change] = [
+            { $0.tier { $0.servers = [TierMemory(used: 100, maximum: 100, evicts: true)] } },
             { _ in }, { $0.lock(held: 60, waited: 2) }, { $0.job(nil, now: 600) },
             { try $0.process(cache: #""recent":{"succeeded":99,"failed":1},"#, figures: #""load_failures":500"#) },
         ]
@@ -152,12 +153,12 @@ struct HealthVerdictTests {
         #expect(try Self.verdict { $0.store = Observed(error) }.status == status)
     }
 
-    @Test func `a full Redis comes before the locks that it refuses, and a user's alert counts`() throws {
+    @Test func `critical problems come first, and a user's alert counts`() throws {
         let verdict = try Self.verdict {
             ($0.store, $0.alerts) = (.failed("OOM"), [.test(at: .now)])
             $0.tier { $0.servers = [TierMemory(used: 101, maximum: 100)] }
         }
-        #expect(verdict.problems.map(\.kind) == [.tierFull, .storeDown, .alert] && verdict.status == .critical)
+        #expect(verdict.problems.map(\.kind) == [.storeDown, .tierFull, .alert] && verdict.status == .critical)
     }
 
     @Test func `a process remembers a lost lock for a minute, unless its name has a key of a cache`() throws {
@@ -176,5 +177,68 @@ struct HealthVerdictTests {
             service.cancel()
             _ = await service.result
         }
+    }
+
+    @Test func `a problem of the setup is critical, and a kind of call of a later version counts`() throws {
+        let verdict = try Self.verdict {
+            $0.findings = [Finding(name: "eviction", value: "allkeys-lru", severity: .problem)]
+            try $0.process(#""calls":{"new":{"succeeded":0,"failed":4}},"#)
+        }
+        #expect(verdict.problems.map(\.kind) == [.storeUnsafe, .callsFail] && verdict.status == .critical)
+    }
+
+    @Test func `timeouts of one lock among many are a problem for a while, and tries are none`() throws {
+        try simulate { clock in
+            let locks = try LockService(store: MemoryStore(clock: clock), clock: clock)
+            let service = Task.simulated { try await locks.run() }
+            func subjects() throws -> [HealthProblem.Subject] {
+                try Self.verdict { $0.own = ProcessReport(of: locks) }.problems.map(\.subject)
+            }
+            let holder = try await locks.acquire("stock")
+            for wait in [Duration.zero, .seconds(1)] {
+                for _ in 0..<3 {
+                    try? await locks.withLock("stock", waitingAtMost: wait) { _ in }
+                    for _ in 0..<100 { try await locks.withLock("other") { _ in } }
+                }
+                #expect(try subjects() == (wait == .zero ? [] : [.lock("stock")]))
+            }
+            await holder.release()
+            try await clock.sleep(for: .seconds(11))
+            #expect(try subjects().isEmpty)
+            service.cancel()
+            _ = await service.result
+        }
+    }
+
+    @Test(arguments: [100, 2000, 9000])
+    func `a source that hangs is a problem, and a caller that leaves at once is none`(milliseconds: Int) throws {
+        try simulate { clock in
+            let caches = try CacheService(clock: clock)
+            let service = Task.simulated { try await caches.run() }
+            let cache = try caches.cache("products", of: Int.self, keyedBy: Int.self) {
+                $0.options.hardTimeout = .seconds(3)
+            }
+            let query = Task.simulated {
+                try await clock.sleep(for: .seconds(20))
+                return 1
+            }
+            let read = Task.simulated { try await cache.value(for: 1) { try await query.value } }
+            try await clock.sleep(for: .milliseconds(milliseconds))
+            read.cancel()
+            _ = await read.result
+            let verdict = try Self.verdict { $0.caches = .seen(TierStatus(processes: [caches.reportForOperators()])) }
+            #expect(verdict.problems.map(\.kind) == (milliseconds < 1000 ? [] : [.loadsFail]))
+            service.cancel()
+            _ = await service.result
+        }
+    }
+
+    @Test func `one failure in a busy process is no problem`() {
+        var calls = OutcomeCounter()
+        calls.succeeded = 500
+        calls.fail(with: nil, at: 100_000_000_000)
+        #expect(calls.recent(at: 101_000_000_000).isFailing)
+        calls.succeeded += 5
+        #expect(!calls.recent(at: 101_000_000_000).isFailing)
     }
 }

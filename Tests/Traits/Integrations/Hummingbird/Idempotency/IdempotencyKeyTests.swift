@@ -244,7 +244,7 @@ struct IdempotencyKeyTests {
                 let second = try await PaymentClient(client: other).pay("10 EUR", key: "a")
                 #expect(String(buffer: second.body) == "payment 2")
                 gate.open()
-                #expect(try await first.status == .serviceUnavailable)
+                #expect(try await String(buffer: first.body) == "payment 2")
                 let third = try await PaymentClient(client: one).pay("10 EUR", key: "a")
                 #expect(String(buffer: third.body) == "payment 2")
             }

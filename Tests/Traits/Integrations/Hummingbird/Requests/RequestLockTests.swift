@@ -148,7 +148,10 @@ struct RequestLockTests {
         } test: { client, _ async throws in
             for (code, status) in cases {
                 let response = try await client.get("/\(code)")
-                #expect(response.status.code == status && response.headers.contains(.retryAfter) == (status != 500))
+                #expect(
+                    response.status.code == status
+                        && response.headers.contains(.retryAfter) == (status != 500 && code != .lost)
+                )
                 #expect(response.text.contains(code.description) && !response.text.contains("orders"))
             }
         }

@@ -51,17 +51,35 @@ struct DurabilityTests {
         try await driver.create(key: "new", value: 9)
         try await lose()
         #expect(try await values("earlier", "", "new") == [nil, nil, 9])
+        try await self.checkRaces(of: driver)
+    }
+
+    private func checkRaces(of driver: HoldfastPersistDriver) async throws {
+        for round in 0..<10 {
+            let session = "hbs.\(round)"
+            try await driver.create(key: session, value: 1)
+            _ = try await race(2) { number -> Int? in
+                if number == 0 { try await driver.removeAll() } else { try? await driver.set(key: session, value: 2) }
+                return nil
+            }
+            #expect(try await driver.get(key: session, as: Int.self) == nil)
+
+            async let creation: Void = driver.create(key: "code", value: round)
+            while try await driver.take(key: "code", as: Int.self) == nil { try Task.checkCancellation() }
+            try await creation
+            #expect(try await driver.get(key: "code", as: Int.self) == nil)
+        }
     }
 
     @Test func `values outlive the unlogged tables of PostgreSQL`() async throws {
         let schema = SharedServers.uniqueName()
         let server = try await SharedServers.postgres.value
         try await self.check(PostgresCacheTier(PostgresPool(url: PostgresRoute.direct.url(schema: schema)))) {
-            try await server.execute("TRUNCATE \(schema).cache_entries, \(schema).cache_tags")
+            try await server.execute(#"TRUNCATE "\#(schema)".cache_entries, "\#(schema)".cache_tags"#)
         }
         #expect(
             try await server.execute(
-                "SELECT relpersistence FROM pg_class WHERE oid = '\(schema).value_records'::regclass"
+                "SELECT relpersistence FROM pg_class WHERE oid = '\"\(schema)\".value_records'::regclass"
             ) == ["p"]
         )
     }
