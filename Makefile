@@ -27,15 +27,17 @@ INDEX := -Xswiftc -index-ignore-system-modules -Xswiftc -index-ignore-clang-modu
 # The compiler's checks of its own intermediate code do not change the program; `Packaging/build` leaves them out too.
 UNCHECKED := $(foreach option,-sil-verify-none -disable-sil-ownership-verifier -disable-ast-verifier -disable-llvm-verify \
 	-disable-round-trip-debug-types,-Xswiftc -Xfrontend -Xswiftc $(option))
+# DEBUG_INFO=none compiles the tests sooner, and leaves backtraces without lines.
+DEBUG := $(if $(DEBUG_INFO),-debug-info-format $(DEBUG_INFO))
 # What tests are compiled with. RedisTLS brings BoringSSL, a quarter of the whole build: `make faults ONLY=tls`.
-TRAITS := $(INDEX) $(UNCHECKED) --traits Logging,Metrics,Tracing,ServiceLifecycle,Postgres
+TRAITS := $(INDEX) $(UNCHECKED) $(DEBUG) --traits Logging,Metrics,Tracing,ServiceLifecycle,Postgres
 
 TESTS := $(TRAITS) --scratch-path "$(BUILD)"
 
 # Further kinds of tests that `make traits` compiles, such as fault.
 ALSO ?=
 # What `make traits` tests: all traits, most of them with packages that nothing else needs.
-EXTRAS := --scratch-path "$(TRAITS_BUILD)" $(INDEX) $(UNCHECKED) \
+EXTRAS := --scratch-path "$(TRAITS_BUILD)" $(INDEX) $(UNCHECKED) $(DEBUG) \
 	--traits Logging,Metrics,Tracing,ServiceLifecycle,Postgres,Configuration,Macros,Hummingbird,HTTPClient,LZ4,Snappy,Zstd,Encryption,Protobuf,YAML,RedisTLS,ServerTLS
 
 # What `make sanitize` and `make fuzz` compile with: whole modules without optimisation, which compiles fastest.
@@ -54,7 +56,7 @@ COMPRESSIONS := liblz4-dev libsnappy-dev libzstd-dev
 SERVERS := less tmux xz-utils redis-server postgresql pgbouncer memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples test traits vapor optimised conformance server-faults faults chaos soak mutants fuzz sanitize lint api release portability docs check-docs check-manifests format bench instructions command program install install-server package clean
+.PHONY: help demo examples check-examples test traits vapor optimised conformance server-faults faults chaos soak check-soak check mutants fuzz sanitize lint api release portability docs check-docs check-manifests format bench instructions command program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -136,16 +138,20 @@ chaos: ## Check processes under random faults for 15 minutes (ONLY=redis,…, SE
 	@exec "$(BUILD)/debug/HoldfastChaos" "ONLY=$(ONLY)" "WORK=$(WORK)" "SEED=$(SEED)" "DURATION=$(DURATION)" PAGE=$(CHAOS_PAGE)
 
 # Only the service is optimised; its clients, its judge and `holdfast serve` share the build of `make traits`.
-soak: ## Judge a service that uses all parts together, for 14 minutes (ONLY=postgres or redis, SEED=, DURATION=, WRITE=yes)
+soak: ## Judge a service that uses all parts together, for 14 minutes (ONLY=postgres or redis, SEED=, DURATION=, FROM=commit, WRITE=yes)
 	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) redis-server postgresql
 	@.ci/say .build-soak "compiling the service and its judge" "25 minutes"
-	@HOLDFAST_TESTS=fault,soak $(COMPILE) .ci/quietly $(SWIFT) build --scratch-path .build-soak -c release -debug-info-format none \
-		$(UNCHECKED) --traits Logging,Postgres,Hummingbird --product SoakShop
+	@$(COMPILE) Tests/Chaos/Soak/compile "$(FROM)" .ci/quietly $(SWIFT) build -c release -debug-info-format none \
+		$(UNCHECKED) --traits Logging,Postgres,Hummingbird
 	@for program in holdfast holdfast-serve HoldfastChaos; do \
 		HOLDFAST_TESTS=fault,soak $(COMPILE) .ci/quietly $(SWIFT) build $(EXTRAS) --product $$program || exit; \
 	done
 	@exec "$(TRAITS_BUILD)/debug/HoldfastChaos" soak .build-soak/release/SoakShop "$(TRAITS_BUILD)/debug/holdfast" \
-		"ONLY=$(ONLY)" "SEED=$(SEED)" "DURATION=$(DURATION)" PAGE=$(if $(filter yes,$(WRITE)),Docs/Reference/Performance.md)
+		"ONLY=$(ONLY)" "SEED=$(SEED)" "DURATION=$(DURATION)" "FROM=$(FROM)" PAGE=$(if $(filter yes,$(WRITE)),Docs/Reference/Performance.md)
+
+check-soak: ## Run that service on PostgreSQL with the checks that hold at any speed, after `make traits ALSO=fault,soak` (1 minute)
+	@exec "$(TRAITS_BUILD)/debug/HoldfastChaos" soak "$(TRAITS_BUILD)/debug/SoakShop" "$(TRAITS_BUILD)/debug/holdfast" \
+		ONLY=postgres SHORT=yes SEED=1
 
 mutants: ## Plant bugs in a copy of the sources, which `make chaos` must find (ONLY=release,…; WRITE=yes; 20 minutes)
 	@.ci/bootstrap python3 $(LIBRARIES) $(CHAOS_SERVERS)
@@ -167,6 +173,9 @@ sanitize: ## Run the unit tests with the thread and address sanitizers (ONLY=cac
 			--sanitize $$name --product holdfastPackageTests && \
 			Tests/Sanitizers/run .build-$$name $$name || status=1; \
 	done; exit $${status:-0}
+
+check: ## Run the checks beyond .ci/run that your changes need (BASE=main; LIST=yes only names them)
+	@.ci/further.py "$(or $(BASE),main)" $(if $(filter yes,$(LIST)),--list)
 
 lint: ## Check format, documentation and house rules
 	@.ci/bootstrap shellcheck python3-pip

@@ -10,12 +10,30 @@ permissions:
   contents: read
 
 jobs:
+  gate:
+    name: .ci/run ${{ matrix.part }}
+    runs-on: ubuntu-24.04
+    container:
+      image: swift:6.3-bookworm
+      # Tests kill processes, whose orphans process 1 must reap. Some mount small disks, or make namespaces.
+      options: --init --privileged
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [lint, test, traits, optimised]
+    steps:
+      - uses: actions/checkout@v5
+      - run: apt-get update -q && apt-get install -y -q make
+      # The runner owns the checkout, which the tests also clone.
+      - run: git config --system --add safe.directory '*'
+      - run: .ci/run ${{ matrix.part }}
+
   ubuntu:
     name: Ubuntu 24.04, Swift ${{ matrix.swift }}
     runs-on: ubuntu-24.04
     container:
       image: swift:${{ matrix.swift }}-noble
-      # Tests kill processes, whose orphans process 1 must reap.
       options: --init
     timeout-minutes: 60
     strategy:
@@ -59,5 +77,5 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: brew install hiredis libpq zookeeper redis postgresql@18 pgbouncer memcached nats-server
-      - run: swift build --build-tests $HOMEBREW_PATHS
-      - run: ulimit -n 8192 && swift test --skip-build --disable-xctest --experimental-maximum-parallelization-width 4 $HOMEBREW_PATHS
+      - run: swift build --build-tests ${{ env.HOMEBREW_PATHS }}
+      - run: ulimit -n 8192 && swift test --skip-build --disable-xctest --experimental-maximum-parallelization-width 4 ${{ env.HOMEBREW_PATHS }}

@@ -397,9 +397,10 @@ private final class ProxyLoop: Sendable {
     }
 
     private static func receive(_ descriptor: Int32) -> [UInt8]? {
-        var bytes = [UInt8](repeating: 0, count: 65_536)
-        let count = recv(descriptor, &bytes, bytes.count, 0)
-        return count > 0 ? Array(bytes[..<count]) : nil
+        withUnsafeTemporaryAllocation(byteCount: 65_536, alignment: 1) { buffer in
+            let count = recv(descriptor, buffer.baseAddress, buffer.count, 0)
+            return count > 0 ? Array(UnsafeRawBufferPointer(rebasing: buffer[..<count])) : nil
+        }
     }
 
     private static func end(_ pair: Pair) {

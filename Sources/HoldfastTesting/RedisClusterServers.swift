@@ -6,6 +6,7 @@ import HoldfastCore
 ///
 /// A node is regarded as failed after ``nodeTimeout`` without a reply. After half of that time, the other nodes close
 /// their connections to it, and messages published meanwhile are lost.
+@_documentation(visibility: internal)
 public final class RedisClusterServers: Sendable {
     /// The time without a reply after which a node is regarded as failed.
     public let nodeTimeout: Duration

@@ -5,6 +5,7 @@ import HoldfastCore
 /// A Redis master with two replicas and three Sentinels for tests, as real processes on the loopback interface.
 ///
 /// The Sentinels regard a master as failed after half a second, and two of them must agree on that.
+@_documentation(visibility: internal)
 public final class RedisSentinelServers: Sendable {
     /// The name of the master in the Sentinels.
     public static let name = "main"

@@ -6,6 +6,7 @@ import HoldfastSystem
 /// Certificates for tests: an authority with a server and a client certificate, and a second authority without any.
 ///
 /// The `openssl` program creates them in a private directory, which is removed with the object.
+@_documentation(visibility: internal)
 public final class TestCertificates: Sendable {
     /// The directory of the certificates.
     public let directory: String

@@ -3,6 +3,7 @@
 import HoldfastCore
 
 /// An ensemble of three or more real ZooKeeper servers for fault tests; see ``ZooKeeperServer``.
+@_documentation(visibility: internal)
 public final class ZooKeeperEnsemble: Sendable {
     /// The servers.
     public let servers: [ZooKeeperServer]

@@ -8,7 +8,7 @@
 
 MODULES is the folder of compiled modules, such as .build/debug/Modules. A sample is a block that begins with ```swift; one
 that begins with ```swift manifest is left to manifests.py. The samples of a page share their imports.
-Statements become the body of an asynchronous function; a sample with @main or an extension stands by itself.
+Statements become the body of an asynchronous function; a sample with @main, @Test or an extension stands by itself.
 Context/Common.swift, and Context/PAGE.swift for one page, declare what samples use without saying where it comes from.
 The pages of Docs/Reference.docc share Context/Reference.swift.
 The page on Vapor is checked together with the sources of HoldfastVapor, against the stand-ins of its context.
@@ -35,7 +35,7 @@ TRAIT_MODULES = {
 }
 IMPORT = re.compile(r"^(?:public )?import (?:struct |class |enum |protocol )?(\w+)", re.MULTILINE)
 SAMPLE = re.compile(r"^```swift *\n(.*?)^```", re.MULTILINE | re.DOTALL)
-STANDS_ALONE = re.compile(r"^(@main|(public |package |private )?(extension|protocol|actor) )", re.MULTILINE)
+STANDS_ALONE = re.compile(r"^(@main|@Test |(public |package |private )?(extension|protocol|actor) )", re.MULTILINE)
 STAND_INS = re.compile(r"^import (Vapor|Fluent|FluentPostgresDriver|SQLKit|HoldfastVapor)$")  # Context/Vapor.swift declares what samples use of these
 
 

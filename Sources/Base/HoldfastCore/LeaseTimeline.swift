@@ -7,6 +7,7 @@
 /// unknown outcome changes nothing. Only a reply or the deadline ends the lease.
 public struct LeaseTimeline: Sendable, Hashable {
     /// A point in time.
+    @_documentation(visibility: internal)
     public typealias Instant = ContinuousClock.Instant
 
     /// The parts of a lease at which renewals are sent and work is stopped.
@@ -55,6 +56,7 @@ public struct LeaseTimeline: Sendable, Hashable {
     }
 
     /// What the holder has to do now.
+    @_documentation(visibility: internal)
     public enum Action: Sendable, Hashable {
         /// Nothing until the given instant.
         case wait(until: Instant)
@@ -67,21 +69,28 @@ public struct LeaseTimeline: Sendable, Hashable {
     }
 
     /// The lease, which each renewal restarts.
+    @_documentation(visibility: internal)
     public var lease: Duration { self.spans.lease }
     /// The deadline until which the holder can rely on the lock.
+    @_documentation(visibility: internal)
     public var validUntil: Instant { self.end.clockInstant }
     /// The time at which the holder must stop its work unless a renewal is confirmed before.
+    @_documentation(visibility: internal)
     public var stopAt: Instant { self.stop.clockInstant }
     /// The time of the next renewal.
+    @_documentation(visibility: internal)
     public var renewAt: Instant { self.renewal.clockInstant }
     /// Why the lease ended, or `nil` while it is valid.
+    @_documentation(visibility: internal)
     public private(set) var loss: LossReason?
     /// The number of renewals with an unknown outcome since the last confirmed one.
+    @_documentation(visibility: internal)
     public private(set) var doubts = 0
 
     /// How much earlier than ``renewAt`` a renewal can be sent, an eighth of the time between renewals.
     ///
     /// This allows many leases to be renewed together.
+    @_documentation(visibility: internal)
     public var renewalWindow: Duration { self.cadence / 8 }
 
     /// ``validUntil`` in the engine's form.
@@ -99,6 +108,7 @@ public struct LeaseTimeline: Sendable, Hashable {
     ///   - lease: The requested lease.
     ///   - requestedAt: The time at which the successful request was sent.
     ///   - policy: The fractions for renewals and the safety margin.
+    @_documentation(visibility: internal)
     public init(lease: Duration, requestedAt: Instant, policy: Policy = Policy()) {
         self.init(Spans(lease: lease, policy: policy), requestedAt: LeaseInstant(requestedAt))
     }
@@ -118,11 +128,13 @@ public struct LeaseTimeline: Sendable, Hashable {
     ///
     /// The allowance covers clocks that run at different speeds and the resolution of timers. It is the one in the
     /// description of Redlock (redis.io, "Distributed Locks with Redis").
+    @_documentation(visibility: internal)
     public static func validity(of lease: Duration) -> Duration {
         lease - lease / 100 - .milliseconds(2)
     }
 
     /// Returns whether the holder can rely on the lock at an instant.
+    @_documentation(visibility: internal)
     public func isValid(at now: Instant) -> Bool { self.isValid(at: LeaseInstant(now)) }
 
     /// Returns whether the holder can rely on the lock at an instant.
@@ -144,6 +156,7 @@ public struct LeaseTimeline: Sendable, Hashable {
     ///
     /// - Parameter now: The current time.
     /// - Returns: What to do.
+    @_documentation(visibility: internal)
     public mutating func action(at now: Instant) -> Action {
         guard self.loss == nil else { return .wait(until: now.advanced(by: self.lease)) }
         if now >= self.stopAt {
@@ -165,6 +178,7 @@ public struct LeaseTimeline: Sendable, Hashable {
     ///   - reply: The reply.
     ///   - sentAt: The time at which the renewal was sent.
     ///   - now: The current time.
+    @_documentation(visibility: internal)
     public mutating func renewalEnded(_ reply: RenewReply, sentAt: Instant, at now: Instant) {
         guard self.loss == nil else { return }
         self.isRenewing = false
@@ -193,6 +207,7 @@ public struct LeaseTimeline: Sendable, Hashable {
     /// Ends the lease after a notification from the store.
     ///
     /// - Parameter reason: The reason.
+    @_documentation(visibility: internal)
     public mutating func end(_ reason: LossReason) {
         if self.loss == nil { self.loss = reason }
     }

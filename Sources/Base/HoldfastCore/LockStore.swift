@@ -6,7 +6,7 @@
 /// ``survey(_:after:)``, ``subscribe(_:)`` and ``run()``. The other functions have default implementations for stores
 /// without the feature.
 ///
-/// ``LockTable`` defines the semantics: for the same commands at the same times, a store gives the same replies. The
+/// `LockTable` defines the semantics: for the same commands at the same times, a store gives the same replies. The
 /// contract suite in `HoldfastTesting` checks this.
 ///
 /// Every call ends within the store's own command timeout and is **not** interrupted when the caller is cancelled,

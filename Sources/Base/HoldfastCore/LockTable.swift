@@ -26,6 +26,7 @@
 /// - Each grant gets a fencing token that is higher than all previous tokens of the table.
 /// - A request that has ended (released, withdrawn or taken away by force) is remembered for a while. A late copy of
 ///   it gets the reply ``AcquireReply/finished``.
+@_documentation(visibility: internal)
 public struct LockTable: Sendable {
     private struct Entry {
         var holders = LockHolders()

@@ -5,6 +5,7 @@
 /// Each pause is a random duration between the base and three times the previous pause, so that many clients that
 /// failed at the same time do not retry at the same time (Marc Brooker, "Exponential Backoff and Jitter", AWS
 /// Architecture Blog, 2015).
+@_documentation(visibility: internal)
 public struct RetrySchedule: Sendable, Hashable {
     /// The shortest pause.
     public let base: Duration

@@ -4,6 +4,7 @@
 ///
 /// Leases expire by the store's clock, never by the wall clock of a client. Timestamps of different stores, or of a
 /// store before and after it lost its data, cannot be compared. Replies therefore contain durations.
+@_documentation(visibility: internal)
 public struct Timestamp: Sendable, Hashable, Comparable, Codable {
     /// Nanoseconds since the store's origin.
     public let nanoseconds: Int64

@@ -95,6 +95,7 @@ public final class CacheService: Sendable {
     let clock: CacheClock
     let timers: CacheTimers
     let loaders: LoaderLimit
+    let storageCalls = Mutex(OutcomeCounter())
     let observer: (any CacheObserver)?
     /// Whether failures go to standard error.
     let logsFailures = Atomic(false)

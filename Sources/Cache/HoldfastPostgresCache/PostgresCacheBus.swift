@@ -8,7 +8,7 @@ import Synchronization
 /// A bus for caches in a table of PostgreSQL, which subscribers read when they are notified.
 ///
 /// Where notifications do not arrive, as behind a pooler, it polls every 25 ms. It works with any tier.
-public final class PostgresCacheBus: CacheBus {
+public final class PostgresCacheBus: CacheBus, BatchingBus {
     private static let topic = "bus"
 
     /// The connections.
@@ -73,9 +73,11 @@ public final class PostgresCacheBus: CacheBus {
     ///
     /// - Parameter message: The message, at most `CacheLimits.maximumMessage` bytes.
     /// - Throws: `CacheError`; it is unknown then whether the message was delivered.
-    public func publish(_ message: [UInt8]) async throws {
-        try CacheLimits.check(message: message)
-        _ = try await self.pool.reporting { try await self.messages.send(["x" + Hex.text(of: message)]) }
+    public func publish(_ message: [UInt8]) async throws { try await self.publish(all: [message]) }
+
+    package func publish(all messages: [[UInt8]]) async throws {
+        for message in messages { try CacheLimits.check(message: message) }
+        _ = try await self.pool.reporting { try await self.messages.send(messages.map { "x" + Hex.text(of: $0) }) }
     }
 
     /// Subscribes to messages; see `CacheBus.subscribe(_:)`.

@@ -46,6 +46,8 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
             server.trimmer = self
         }
         traits.readsVersions = true
+        // They become one write.
+        traits.concurrentInvalidations = CacheLimits.maximumBatch
         return traits
     }
     package var claims: (any ClaimStore)? { self.pool.hasCacheVersion3 ? self.entryClaims : nil }

@@ -20,7 +20,7 @@ public final class MemcachedClient: Sendable {
         public let value: [UInt8]
         /// The number that was stored with the value.
         public let clientFlags: UInt32
-        /// Identifies this state of the item, for ``MetaSet/Condition/unchanged(_:)``.
+        /// Identifies this state of the item, for the condition `.unchanged` of a write.
         public let cas: UInt64
     }
 

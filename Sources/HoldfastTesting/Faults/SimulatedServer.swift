@@ -6,6 +6,7 @@ internal import Synchronization
 /// A lock server in virtual time: a `LockTable` that clients reach over simulated networks.
 ///
 /// Like the servers of the real stores, it has no background work: expired leases end when the next command arrives.
+@_documentation(visibility: internal)
 public final class SimulatedServer: Sendable {
     typealias Command = @Sendable (inout LockTable, Timestamp, inout [StoreSignal]) -> Void
 

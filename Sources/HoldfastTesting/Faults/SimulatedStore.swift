@@ -4,6 +4,7 @@ public import HoldfastCore
 internal import Synchronization
 
 /// A client of a ``SimulatedServer`` with its own simulated network.
+@_documentation(visibility: internal)
 public final class SimulatedStore: LockStore {
     private struct State {
         var generator: SeededGenerator

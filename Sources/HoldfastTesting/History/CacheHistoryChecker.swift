@@ -18,6 +18,7 @@ public import HoldfastCache
 ///
 /// The history must end after the last fault, with enough time for the services to recover, and with the state of the
 /// source.
+@_documentation(visibility: internal)
 public struct CacheHistoryChecker: Sendable {
     /// A promise.
     public enum Rule: String, Sendable, Hashable, CaseIterable {

@@ -6,6 +6,7 @@ public import HoldfastCache
 ///
 /// Each change of a key has a version, which is part of the value. Versions grow in the order in which the source takes
 /// the changes. Several processes may change a key at the same time; their events then need a ``method``.
+@_documentation(visibility: internal)
 public struct CacheHistoryEvent: Sendable, Hashable, Codable {
     /// How a call that changes a key has ended.
     public enum Outcome: String, Sendable, Codable {

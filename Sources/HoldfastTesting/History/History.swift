@@ -4,6 +4,7 @@ public import HoldfastCore
 internal import Synchronization
 
 /// An event that a client of a lock service observed or caused.
+@_documentation(visibility: internal)
 public struct HistoryEvent: Sendable, Hashable {
     /// The type of an event.
     public enum Kind: Sendable, Hashable, Codable {
@@ -59,6 +60,7 @@ extension HistoryEvent: CustomStringConvertible {
 }
 
 /// Records the events of all clients of a test in one order and with one clock.
+@_documentation(visibility: internal)
 public final class History: Sendable {
     private struct State {
         var events: [HistoryEvent] = []

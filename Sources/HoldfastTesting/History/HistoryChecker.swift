@@ -16,6 +16,7 @@ public import HoldfastCore
 ///   reply `released` comes before the next conflicting grant.
 /// - LIVE: Every request is completed, and after the last fault within a time limit.
 /// - CLEAN: At the end, the store has no holders and waiters left.
+@_documentation(visibility: internal)
 public struct HistoryChecker: Sendable {
     /// A guarantee.
     public enum Rule: String, Sendable, Hashable, CaseIterable {

@@ -15,6 +15,7 @@ import HoldfastCore
 /// The code that ``Cached(_:in:timeToLive:tags:ignoring:)`` and ``Locked(_:mode:lease:waitingAtMost:label:)`` generate
 /// calls these functions. They accept only certain types, because the `description` of other values can differ between
 /// two runs or be the same for two values.
+@_documentation(visibility: internal)
 public enum KeyText {
     /// Returns the text of a key.
     ///

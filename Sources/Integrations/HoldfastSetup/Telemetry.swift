@@ -10,6 +10,7 @@ public import Logging
 public typealias ServiceLogger = Logger
 #else
 /// Stands for the type of the argument `logger:` without the package trait `Logging`.
+@_documentation(visibility: internal)
 public enum LoggerNeedsTheTraitLogging: Sendable {}
 /// The type of the argument `logger:`, which needs the package trait `Logging`.
 public typealias ServiceLogger = LoggerNeedsTheTraitLogging
@@ -22,6 +23,7 @@ public import Metrics
 public typealias ServiceMetrics = any MetricsFactory
 #else
 /// Stands for the type of the argument `metrics:` without the package trait `Metrics`.
+@_documentation(visibility: internal)
 public enum MetricsNeedTheTraitMetrics: Sendable {}
 /// The type of the argument `metrics:`, which needs the package trait `Metrics`.
 public typealias ServiceMetrics = MetricsNeedTheTraitMetrics

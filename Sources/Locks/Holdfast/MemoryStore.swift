@@ -3,7 +3,7 @@
 public import HoldfastCore
 import Synchronization
 
-/// A store for the tasks of one process: a ``LockTable`` behind a mutex.
+/// A store for the tasks of one process: a `LockTable` behind a mutex.
 ///
 /// Its locks are not visible to other processes and are lost when the process ends. Calls return without suspension.
 /// Leases are measured by the given clock.

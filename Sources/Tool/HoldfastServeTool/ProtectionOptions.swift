@@ -31,7 +31,7 @@ struct ProtectionOptions: ParsableArguments {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "How many requests a client may send, such as 600/1m, or 600/1m+50 for 50 at once. Renewals and releases do not count.",
+            "How many requests a client may send, such as 600/1m, or 600/1m+50 for a burst of 50 more. Renewals and releases do not count.",
             valueName: "n/duration"
         )
     )

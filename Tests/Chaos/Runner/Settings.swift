@@ -23,6 +23,10 @@ struct Settings: Sendable {
     private(set) var workloads = Workload.allCases
     /// `PAGE`, the page to write the table into.
     private(set) var page: String?
+    /// `FROM`, the commit of the version from which the replicas are upgraded.
+    private(set) var previous: String?
+    /// `SHORT=yes`: little traffic, no rests, and only the checks that hold at any speed.
+    private(set) var isShort = false
 
     init(_ arguments: [String], of goal: Goal) throws {
         let allStores = goal == .chaos ? StoreKind.withFaults : [.postgres, .redis]
@@ -38,20 +42,29 @@ struct Settings: Sendable {
             case "ONLY": self.stores = try Self.choice(value, among: self.stores, for: name)
             case "WORK" where goal == .chaos: self.workloads = try Self.choice(value, among: self.workloads, for: name)
             case "PAGE": self.page = value.isEmpty ? nil : value
-            default: throw Failure("the arguments are SEED=, DURATION=, ONLY=, PAGE= and, for chaos, WORK=")
+            case "FROM" where goal == .soak: self.previous = value.isEmpty ? nil : value
+            case "SHORT" where goal == .soak: self.isShort = value == "yes"
+            default:
+                throw Failure(
+                    "the arguments are SEED=, DURATION=, ONLY=, PAGE=, WORK= (chaos), FROM= and SHORT= (soak)"
+                )
             }
         }
         if goal == .chaos, Self.ownStore != nil { self.stores = [.own] }
-        guard self.page == nil || self.stores == allStores && self.workloads == Workload.allCases else {
-            throw Failure("WRITE=yes needs the whole table; leave out STORE, ONLY and WORK")
+        let isWhole = self.stores == allStores && self.workloads == Workload.allCases && self.previous == nil
+        guard self.page == nil || isWhole else {
+            throw Failure("WRITE=yes needs the whole table; leave out STORE, ONLY, WORK and FROM")
         }
     }
 
-    /// The command that repeats the run of one store.
-    func command(for store: StoreKind) -> String {
+    /// The command that repeats the run of one store, or of all.
+    func command(for store: StoreKind?) -> String {
+        if self.isShort { return "make check-soak" }
         let names = self.workloads.map(\.rawValue).joined(separator: ",")
-        return "make \(self.goal) \(store == .own ? "STORE=URL" : "ONLY=\(store.rawValue)") SEED=\(self.seed) "
+        let choice = store.map { $0 == .own ? " STORE=URL" : " ONLY=\($0.rawValue)" } ?? ""
+        return "make \(self.goal)\(choice) SEED=\(self.seed) "
             + "DURATION=\(self.duration)\(self.workloads == Workload.allCases ? "" : " WORK=\(names)")"
+            + (self.previous.map { " FROM=\($0)" } ?? "")
     }
 
     private static func number<Number: FixedWidthInteger>(

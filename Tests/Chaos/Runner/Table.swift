@@ -11,8 +11,7 @@ struct Table: Sendable {
 
     var markdown: String {
         let lines = ([self.titles] + self.rows).map { "| \($0.joined(separator: " | ")) |" }
-        let command = "make \(self.settings.goal) SEED=\(self.settings.seed) DURATION=\(self.settings.duration)"
-        let caption = "`\(command)` on \(ProcessInfo.processInfo.activeProcessorCount) cores:"
+        let caption = "`\(self.settings.command(for: nil))` on \(ProcessInfo.processInfo.activeProcessorCount) cores:"
         let rule = String(repeating: "|---", count: self.titles.count) + "|"
         return ([caption, "", lines[0], rule] + lines.dropFirst()).joined(separator: "\n")
     }

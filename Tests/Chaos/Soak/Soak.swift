@@ -27,8 +27,14 @@ enum Soak {
             for run in runs { monitors.addTask { [monitor = run.monitor] in await monitor.run() } }
             // The stores take turns, so that one waits for its TTLs while the other has the processor.
             for run in runs { try await run.coldStart() }
-            for run in runs { try await run.calmDay() }
-            for run in runs { try await run.dayOfIncidents() }
+            if settings.isShort {
+                for run in runs { try await run.shortDay() }
+            } else if settings.previous != nil {
+                for run in runs { try await run.dayOfUpgrade() }
+            } else {
+                for run in runs { try await run.calmDay() }
+                for run in runs { try await run.dayOfIncidents() }
+            }
             var histories: [History] = []
             for run in runs { histories.append(try await run.end()) }
             monitors.cancelAll()
@@ -58,6 +64,11 @@ enum Soak {
             atomically: false,
             encoding: .utf8
         )
-        note("all violations and the logs are in \(folder)")
+        try report.calls.joined(separator: "\n").write(
+            toFile: "\(folder)/calls.txt",
+            atomically: false,
+            encoding: .utf8
+        )
+        note("all violations, the calls and the logs are in \(folder)")
     }
 }

@@ -3,11 +3,6 @@
 /// Decides which of several servers has a key.
 ///
 /// All clients that share keys need the same nodes, in the same order, and the same placement.
-///
-/// ```swift
-/// let ring = ServerRing([ServerRing.Node("a"), ServerRing.Node("b", weight: 2)])
-/// let server = ring.index(of: "user:1")        // 0 or 1, and 1 for two thirds of all keys
-/// ```
 public struct ServerRing: Sendable, Hashable {
     /// A server as the ring knows it.
     public struct Node: Sendable, Hashable {
@@ -65,8 +60,10 @@ public struct ServerRing: Sendable, Hashable {
     public static let weights = 1...100
 
     /// The servers.
+    @_documentation(visibility: internal)
     public let nodes: [Node]
     /// The rule.
+    @_documentation(visibility: internal)
     public let placement: Placement
     /// The points of the servers on the ring, in order, for placements with a ring.
     private let points: [Point]
@@ -78,6 +75,7 @@ public struct ServerRing: Sendable, Hashable {
     /// - Parameters:
     ///   - nodes: The servers, with different names. Weights outside ``weights`` count as the nearest one inside.
     ///   - placement: The rule.
+    @_documentation(visibility: internal)
     public init(_ nodes: [Node], placement: Placement = .rendezvous) {
         self.nodes = nodes.map { node in
             Node(node.name, weight: min(max(node.weight, Self.weights.lowerBound), Self.weights.upperBound))
@@ -94,6 +92,7 @@ public struct ServerRing: Sendable, Hashable {
     ///
     /// - Parameter key: The key.
     /// - Returns: The index of the server in ``nodes``; 0 if there is none.
+    @_documentation(visibility: internal)
     public func index(of key: String) -> Int {
         guard self.nodes.count > 1 else { return 0 }
         switch self.placement {

@@ -121,6 +121,15 @@ package struct BusOutbox: Sendable {
         if !isQueued { self.hasLostSome = true }
     }
 
+    /// Removes the next message, and further ones that have removals.
+    mutating func next(atMost count: Int) -> [BusMessage] {
+        var messages: [BusMessage] = []
+        while messages.count < count, messages.isEmpty || !self.removals.turns.isEmpty, let message = self.next() {
+            messages.append(message)
+        }
+        return messages
+    }
+
     /// Removes the next message.
     package mutating func next() -> BusMessage? {
         guard let namespace = self.removals.turns.first ?? self.loads.turns.first else { return nil }

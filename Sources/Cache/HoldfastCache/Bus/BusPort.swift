@@ -18,6 +18,8 @@ final class BusPort: Sendable {
     ///
     /// Further ones are dropped and count as lost.
     private static let maximumEvents = 10_000
+    /// The maximum number of messages for one round trip; a changed row makes one for each cache.
+    private static let maximumBatch = 32
 
     private struct State {
         var outbox: BusOutbox
@@ -137,16 +139,18 @@ final class BusPort: Sendable {
         }
     }
 
+    private var batching: (any BatchingBus)? { self.bus as? any BatchingBus }
+
     private func send() async {
         while !Task.isCancelled {
-            let message = self.state.withLock { state in
-                let message = state.outbox.next()
-                state.isSending = message != nil
-                if message == nil { state.mustFlush = false }
-                return message
+            let messages = self.state.withLock { state in
+                let messages = state.outbox.next(atMost: self.batching == nil ? 1 : Self.maximumBatch)
+                state.isSending = !messages.isEmpty
+                if messages.isEmpty { state.mustFlush = false }
+                return messages
             }
-            if let message {
-                await self.send(message)
+            if !messages.isEmpty {
+                await self.send(messages)
             } else {
                 self.progress.wake(.signal)
                 _ = await self.wake.wait()
@@ -154,14 +158,20 @@ final class BusPort: Sendable {
         }
     }
 
-    /// Sends a message until the bus has it; receivers ignore a message that they have already.
-    private func send(_ message: BusMessage) async {
+    /// Sends messages until the bus has them; receivers ignore a message that they have already.
+    private func send(_ messages: [BusMessage]) async {
         try? await CacheLimits.pausesOfRecovery.retrying(sleep: self.clock.sleep) {
             do {
-                try await self.bus.publish(message.encoded)
+                if let bus = self.batching {
+                    try await bus.publish(all: messages.map(\.encoded))
+                } else {
+                    for message in messages { try await self.bus.publish(message.encoded) }
+                }
                 self.state.withLock { state in
                     state.sendError = nil
-                    state.sent[message.namespace] = state.outbox.removalCounts(of: message.namespace).removed
+                    for cache in messages.map(\.namespace) {
+                        state.sent[cache] = state.outbox.removalCounts(of: cache).removed
+                    }
                 }
             } catch  where !Task.isCancelled {
                 self.state.withLock { $0.sendError = error }

@@ -47,6 +47,12 @@ public protocol CacheBus: Sendable {
     func subscribe(_ onEvent: @escaping @Sendable (CacheBusEvent) -> Void) -> SignalSubscription
 }
 
+/// A bus whose round trips are dear, and that takes several messages in one.
+package protocol BatchingBus: CacheBus {
+    /// Sends messages in their order.
+    func publish(all messages: [[UInt8]]) async throws
+}
+
 /// An event of a subscription.
 public enum CacheBusEvent: Sendable, Hashable {
     /// A message, as it was published.

@@ -29,8 +29,13 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
     private let clock: any LeaseClock
     private let onInterruption: @Sendable ((any Error)?) -> Void
 
-    /// The pauses between attempts to subscribe.
-    private static var pauses: RetrySchedule { RetrySchedule(base: .milliseconds(100), cap: .seconds(10)) }
+    /// The pauses between attempts to subscribe; short where an attempt invalidates no shared entries.
+    private var pauses: RetrySchedule {
+        RetrySchedule(
+            base: .milliseconds(100),
+            cap: self.feed is any ResumableChangeFeed ? .milliseconds(500) : .seconds(10)
+        )
+    }
 
     /// Creates an invalidator.
     ///
@@ -73,7 +78,7 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
 
     /// Follows the feed until the task is cancelled.
     ///
-    /// Subscribes again after an interruption, with pauses of 100 ms to 10 s.
+    /// Subscribes again after an interruption, with pauses of 100 ms to 10 s, and of at most 500 ms with PostgreSQL.
     public func run() async {
         #if ServiceLifecycle
         await cancelWhenGracefulShutdown { await self.follow() }
@@ -84,13 +89,17 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
 
     package func follow() async {
         defer { self.invalidator.report(failure: nil) }
+        let id = String(UInt64.random(in: 0 ... .max), radix: 16)
         repeat {
-            try? await Self.pauses.retrying(sleep: { try await self.clock.sleep(for: $0) }, self.followOnce)
-        } while (try? await self.clock.sleep(for: Self.pauses.base)) != nil
+            try? await self.pauses.retrying(
+                sleep: { try await self.clock.sleep(for: $0) },
+                { try await self.followOnce(as: id) }
+            )
+        } while (try? await self.clock.sleep(for: self.pauses.base)) != nil
     }
 
     /// Follows one subscription, and throws if the feed has not worked.
-    private func followOnce() async throws {
+    private func followOnce(as id: String) async throws {
         var (hasWorked, failure): (Bool, (any Error)?) = (false, nil)
         do {
             // A feed of tables that seldom change has worked too.
@@ -101,6 +110,7 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
                 start = self.clock.now
                 self.invalidator.report(failure: nil)
                 try await ChangeLogFollower(
+                    id: id,
                     log: log,
                     invalidator: self.invalidator,
                     onInterruption: self.onInterruption

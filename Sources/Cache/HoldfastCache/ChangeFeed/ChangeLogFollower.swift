@@ -11,6 +11,8 @@ struct ChangeLogFollower: Sendable {
     /// The pause between two steps that keep the tables watched.
     private static let watchInterval: Duration = .milliseconds(200)
 
+    /// Names this process in elections; it outlasts the subscription, so that a reader never waits for its own lease.
+    let id: String
     let log: any ChangeLog
     let invalidator: TableInvalidator
     let onInterruption: @Sendable ((any Error)?) -> Void

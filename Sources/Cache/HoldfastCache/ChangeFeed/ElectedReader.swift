@@ -25,14 +25,11 @@ struct ElectedReader {
     private static let recordLife: Duration = .seconds(7 * 24 * 60 * 60)
     /// The number of tags from which whole tables are invalidated.
     private static let maximumTags = CacheLimits.maximumPendingScopes
-    /// The number of tags that are sent at once; the commands of callers wait behind those of all caches.
-    private static let concurrentTags = 32
     /// How long a renewal waits for the bus.
     private static let busTimeout: Duration = .milliseconds(500)
 
     private let inbox: FeedInbox
     private let follower: ChangeLogFollower
-    private let id = String(UInt64.random(in: 0 ... .max), radix: 16)
     /// The record as it was last read or written.
     private var stored: (record: Record, version: UInt64)?
     /// Until when another process is relied on.
@@ -46,6 +43,7 @@ struct ElectedReader {
         (self.inbox, self.follower, self.leaseEnd) = (inbox, follower, follower.clock.now + Self.lease)
     }
 
+    private var id: String { self.follower.id }
     private var now: ContinuousClock.Instant { self.follower.clock.now }
 
     /// Takes part until the task is cancelled or the feed fails, and then hands over.
@@ -83,7 +81,9 @@ struct ElectedReader {
                 // The tier reports its own failure, and without it the lease decides.
                 try? await self.campaign()
                 nextElection = self.now + Self.interval
-                try await self.setReading(self.now >= self.leaseEnd)
+                let isReading = self.now >= self.leaseEnd
+                if !isReading { nextElection = min(nextElection, self.leaseEnd) }
+                try await self.setReading(isReading)
             }
             _ = await self.inbox.wakeup.wait(until: nextElection, on: self.follower.clock)
         }
@@ -163,7 +163,7 @@ struct ElectedReader {
             .first { $0.count <= Self.maximumTags }
         var failed: [String] = []
         var renewal = self.now + Self.interval
-        for part in Array(tags ?? [names.anyChange]).chunked(by: Self.concurrentTags) {
+        for part in Array(tags ?? [names.anyChange]).chunked(by: self.inbox.tier.traits.concurrentInvalidations) {
             if self.now >= renewal {
                 // Otherwise a second reader would add the same work to a tier that is already behind.
                 try? await self.campaign()

@@ -26,6 +26,7 @@ extension Cache: TaggedCache {
     ///
     /// - Parameter tag: The tag.
     /// - Returns: `nil`.
+    @_documentation(visibility: internal)
     public func beginInvalidation(of tag: String) -> ScheduledInvalidation? {
         self.invalidate(tag: tag)
         return nil
@@ -34,6 +35,7 @@ extension Cache: TaggedCache {
     /// Does nothing, because the cache has no tier.
     ///
     /// - Parameter tag: The tag.
+    @_documentation(visibility: internal)
     public func invalidateInTier(tag: String) async {}
 }
 
@@ -43,6 +45,7 @@ extension SharedCache: TaggedCache {
     /// - Parameter tag: The tag.
     /// - Returns: `nil`, because the invalidation cannot be cancelled.
     /// - Throws: `CacheError` when the tag is too long, or the service has stopped.
+    @_documentation(visibility: internal)
     public func beginInvalidation(of tag: String) throws(CacheError) -> ScheduledInvalidation? {
         try CacheLimits.check(.tag(tag), in: self.name)
         guard self.memory.service.state.withLock({ $0.phase != .stopped }) else {
@@ -58,5 +61,6 @@ extension SharedCache: TaggedCache {
     ///
     /// - Parameter tag: The tag.
     /// - Throws: `CacheError` when the tier is down.
+    @_documentation(visibility: internal)
     public func invalidateInTier(tag: String) async throws { try await self.invalidate(tag: tag) }
 }

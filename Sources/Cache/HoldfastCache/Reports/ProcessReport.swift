@@ -170,7 +170,7 @@ extension CacheService {
             failing: self.failures.keys.map(\.description).sorted(),
             caches: self.caches.map { $0.stateForOperators(withKeys: withKeys) }.sorted { $0.name < $1.name },
             incidents: locks?.incidents,
-            calls: locks?.recentCalls
+            calls: self.recentStorageCalls.merging(locks?.recentCalls ?? [:]) { $1 }
         )
     }
 }

@@ -111,11 +111,23 @@ final class InvalidationRecovery: TierRoute {
             self.state.withLock { $0.attempts.ended = $0.attempts.begun }
             self.attemptEnded.wake(.signal)
         }
-        for scope in pending.scopes.keys {
-            guard await self.repeating(scope, keys: [], by: change) else { return }
+        // The first one finds out whether the tier is back.
+        let scopes = Array(pending.scopes.keys)
+        for part in [Array(scopes.prefix(1))]
+            + Array(scopes.dropFirst()).chunked(by: self.tier.traits.concurrentInvalidations)
+        {
+            guard await self.repeating(part, by: change) else { return }
         }
         for keys in Array(pending.keys.keys).batches {
             guard await self.repeating(nil, keys: keys, by: change) else { return }
+        }
+    }
+
+    /// Repeats invalidations at once, and returns whether further calls are worth trying.
+    private func repeating(_ scopes: [InvalidationScope], by change: TierChange) async -> Bool {
+        await withTaskGroup(of: Bool.self) { group in
+            for scope in scopes { group.addTask { await self.repeating(scope, keys: [], by: change) } }
+            return await group.allSatisfy { $0 }
         }
     }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Holdfast
+package import Holdfast
+import Synchronization
 
 /// How the calls of a cache have ended, by their kind.
 struct CacheOutcomes: Sendable {
@@ -24,6 +25,27 @@ struct CacheOutcomes: Sendable {
         return Dictionary(uniqueKeysWithValues: kinds.map { ($0.rawValue, $1.recent(at: now)) }).filter {
             $1.failed > 0
         }
+    }
+}
+
+extension CacheService {
+    /// Makes a call of a persist driver, and counts how it ends.
+    package func countingStorage<Result>(_ call: () async throws -> Result) async rethrows -> Result {
+        do {
+            let result = try await call()
+            self.storageCalls.withLock { $0.succeeded += 1 }
+            return result
+        } catch  where !Task.isCancelled {
+            let (label, now) = (ErrorLabel.of(error), self.clock.now)
+            self.storageCalls.withLock { $0.fail(with: label, at: now) }
+            throw error
+        }
+    }
+
+    /// The calls of persist drivers, if some have failed lately.
+    package var recentStorageCalls: [String: RecentCalls] {
+        let calls = self.storageCalls.withLock { $0.recent(at: self.clock.now) }
+        return calls.failed > 0 ? [CallKind.storage.rawValue: calls] : [:]
     }
 }
 

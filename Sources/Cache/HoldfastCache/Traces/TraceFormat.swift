@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// The file format of a trace of cache accesses.
+@_documentation(visibility: internal)
 public enum TraceFormat: String, Sendable, CaseIterable {
     /// Text with a decimal key on each line.
     ///
@@ -19,6 +20,7 @@ public enum TraceFormat: String, Sendable, CaseIterable {
 }
 
 /// An access.
+@_documentation(visibility: internal)
 public struct TraceRequest: Sendable, Hashable {
     /// The key.
     public var key: UInt64
@@ -33,6 +35,7 @@ public struct TraceRequest: Sendable, Hashable {
 }
 
 /// An error of a trace.
+@_documentation(visibility: internal)
 public enum TraceError: Error, Sendable, Hashable {
     /// This line does not match the format.
     ///

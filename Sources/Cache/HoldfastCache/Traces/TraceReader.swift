@@ -3,6 +3,7 @@
 import HoldfastSystem
 
 /// Reads the accesses of a trace one by one.
+@_documentation(visibility: internal)
 public struct TraceReader {
     /// Returns the next bytes, or `nil` at the end.
     ///

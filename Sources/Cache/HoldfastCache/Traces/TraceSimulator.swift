@@ -3,6 +3,7 @@
 /// Counts the hits and misses of a cache with a policy.
 ///
 /// A key that misses is inserted at once. Its weight does not change later.
+@_documentation(visibility: internal)
 public struct TraceSimulator<Policy: EvictionPolicy>: Sendable {
     /// The unit of the capacity.
     public enum Unit: Sendable {

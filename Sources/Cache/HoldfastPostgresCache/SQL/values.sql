@@ -10,6 +10,7 @@ SELECT CASE WHEN current_setting('synchronous_commit') IN ('off', 'local') THEN 
 $$;
 
 -- Takes keys with commas between them, and returns for each: `VERSION AGE PAYLOAD`, `VERSION AGE` or an empty row.
+-- IS TRUE keeps the planner off the index of `expires`, which seems to have no live row once the statistics are old.
 CREATE OR REPLACE FUNCTION holdfast.value_read_v1(space text, keys text) RETURNS SETOF text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
 DECLARE
@@ -18,7 +19,8 @@ BEGIN
     FOREACH wanted IN ARRAY regexp_split_to_array(keys, ',') LOOP
         RETURN NEXT coalesce((
             SELECT concat_ws(' ', version, greatest(0, date_part('epoch', now() - written) * 1000)::bigint, encode(payload, 'hex'))
-            FROM holdfast.value_records WHERE namespace = decode(space, 'hex') AND key = decode(wanted, 'hex') AND expires > now()
+            FROM holdfast.value_records WHERE namespace = decode(space, 'hex') AND key = decode(wanted, 'hex')
+                AND (expires > now()) IS TRUE
         ), '');
     END LOOP;
 END $$;
@@ -29,7 +31,7 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET enable_seqscan = off 
 DECLARE
     deleted integer;
 BEGIN
-    DELETE FROM holdfast.value_records WHERE expires <= now() AND ctid = ANY (ARRAY(
+    DELETE FROM holdfast.value_records WHERE (expires <= now()) IS TRUE AND ctid = ANY (ARRAY(
         SELECT ctid FROM holdfast.value_records WHERE expires <= now() ORDER BY expires LIMIT most FOR UPDATE SKIP LOCKED
     ));
     GET DIAGNOSTICS deleted = ROW_COUNT;

@@ -7,6 +7,7 @@ import Synchronization
 ///
 /// They open at their first use. Each call goes to the next connection, and many calls share one without waiting for
 /// each other's answers.
+@_documentation(visibility: internal)
 public final class MemcachedPool: Sendable {
     /// How long the server may take to list its keys.
     private static let listing: Duration = .seconds(60)

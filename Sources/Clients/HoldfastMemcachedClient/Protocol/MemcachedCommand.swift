@@ -3,6 +3,7 @@
 package import NIOCore
 
 /// A command of the meta protocol, or one of the few text commands that it lacks.
+@_documentation(visibility: internal)
 public enum MemcachedCommand: Sendable {
     /// Reads an item: `mg`.
     case get(MetaGet)
@@ -59,6 +60,7 @@ public enum MemcachedCommand: Sendable {
 }
 
 /// A read of an item.
+@_documentation(visibility: internal)
 public struct MetaGet: Sendable, Hashable {
     /// The key.
     public var key: String
@@ -96,6 +98,7 @@ public struct MetaGet: Sendable, Hashable {
 }
 
 /// A write of an item.
+@_documentation(visibility: internal)
 public struct MetaSet: Sendable, Hashable {
     /// When a write takes effect.
     public enum Condition: Sendable, Hashable {
@@ -162,6 +165,7 @@ public struct MetaSet: Sendable, Hashable {
 }
 
 /// A deletion of an item.
+@_documentation(visibility: internal)
 public struct MetaDelete: Sendable, Hashable {
     /// The key.
     public var key: String

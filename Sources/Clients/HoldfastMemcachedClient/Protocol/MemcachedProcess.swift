@@ -3,6 +3,7 @@
 /// The process that answers on a connection.
 ///
 /// A server that was restarted is another process: it has forgotten all items, and its CAS values begin anew.
+@_documentation(visibility: internal)
 public struct MemcachedProcess: Sendable, Hashable {
     /// The version of a server.
     public struct Version: Sendable, Hashable, Comparable, CustomStringConvertible {
@@ -80,6 +81,7 @@ public struct MemcachedProcess: Sendable, Hashable {
 }
 
 /// The answers to commands that were sent together.
+@_documentation(visibility: internal)
 public struct MemcachedAnswer: Sendable {
     /// An answer for each command, in order.
     public let replies: [MemcachedReply]

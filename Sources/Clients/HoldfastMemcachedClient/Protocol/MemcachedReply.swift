@@ -3,6 +3,7 @@
 public import NIOCore
 
 /// The answer of a server to one command.
+@_documentation(visibility: internal)
 public struct MemcachedReply: Sendable, Hashable {
     /// What became of the command.
     public enum Status: Sendable, Hashable {

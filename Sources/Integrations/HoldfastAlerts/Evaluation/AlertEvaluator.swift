@@ -21,6 +21,7 @@ public import Foundation
 /// - an instant before the former one, or long after it because the machine slept. The times of a rule count only while
 ///   there are samples.
 /// - a change of the time of day, which is used for messages only.
+@_documentation(visibility: internal)
 public struct AlertEvaluator: Sendable {
     /// A condition that uses a metric.
     private struct Use {

@@ -68,7 +68,7 @@ public struct HoldfastPersistDriver: PersistDriver {
     public var sessionPrefix = "hbs."
     /// The path and domain of the session cookie, with which it is deleted, such as `Path=/; Domain=example.com`.
     public var sessionCookieScope = "Path=/"
-    private let storage: ValueStorage
+    fileprivate var storage: ValueStorage
     private let clock: any LeaseClock
 
     /// Creates a driver.
@@ -184,7 +184,7 @@ public struct HoldfastPersistDriver: PersistDriver {
         // A tombstone shows its name, so a plain name gets one only if it is in use.
         let used = names.prefix(1) + names.dropFirst().filter { self.usesPlainNames || $0.version > 0 }
         let ttl = Self.removalTTL(of: names.last { $0.value != nil })
-        try await self.storage.remove(used.map(\.key), keptFor: ttl)
+        try await self.storage.counting { try await $0.remove(used.map(\.key), keptFor: ttl) }
     }
 
     // MARK: - Beyond PersistDriver
@@ -221,7 +221,7 @@ public struct HoldfastPersistDriver: PersistDriver {
     ///
     /// - Throws: `CacheError` if the tier fails. It is then unknown whether the values were removed.
     public func removeAll() async throws {
-        try await self.storage.removeAll()
+        try await self.storage.counting { try await $0.removeAll() }
     }
 
     // MARK: - Entries
@@ -234,7 +234,7 @@ public struct HoldfastPersistDriver: PersistDriver {
         let keys = [Self.hashPrefix + Credentials.digest(of: [key])] + (key.hasPrefix(Self.hashPrefix) ? [] : [key])
         for _ in 0..<Self.maximumAttempts {
             let askedAt = self.clock.now
-            guard let slots = try await self.storage.read(keys) else { continue }
+            guard let slots = try await self.storage.counting({ try await $0.read(keys) }) else { continue }
             let names = slots.indices.map { StoredValue(slots, at: $0, in: self.storage, askedAt: askedAt) }
             guard names[0].isSuperseded else { return names }
             // An earlier version has replaced or removed the value, which must not return when the plain name ends.
@@ -279,7 +279,7 @@ public struct HoldfastPersistDriver: PersistDriver {
         guard !invalidated.isEmpty || names.contains(where: \.isRemoved) else { return }
         if !invalidated.isEmpty {
             // The entry could stay for years. Its tombstone rejects writes for a limited time.
-            try await self.storage.remove(invalidated, keptFor: ValueStorage.tombstoneTTL)
+            try await self.storage.counting { try await $0.remove(invalidated, keptFor: ValueStorage.tombstoneTTL) }
         }
         let id = key.hasPrefix(self.sessionPrefix) ? String(key.dropFirst(self.sessionPrefix.count)) : nil
         var error = CacheError(
@@ -342,7 +342,9 @@ extension HoldfastService {
                 "a persist driver needs a service with a tier; use file:/DIRECTORY instead of sqlite:"
             )
         }
-        return try HoldfastPersistDriver(tier, name: name, clock: self.clock)
+        var driver = try HoldfastPersistDriver(tier, name: name, clock: self.clock)
+        driver.storage.service = self.caches
+        return driver
     }
 }
 #endif

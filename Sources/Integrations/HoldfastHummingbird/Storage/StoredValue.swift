@@ -82,7 +82,7 @@ struct StoredValue: Sendable {
             envelope.form?.decodedSize = envelope.payload.count
         }
         let entry = envelope.encoded(for: self.key, in: self.storage.namespace)
-        return try await self.storage.write(entry, over: self.slot, keptFor: keptFor)
+        return try await self.storage.counting { try await $0.write(entry, over: self.slot, keptFor: keptFor) }
     }
 }
 #endif

@@ -27,6 +27,14 @@ struct ValueStorage: Sendable {
 
     let tier: any CacheTier
     let namespace: String
+    /// The service that reports the outcomes of calls.
+    var service: CacheService?
+
+    /// Makes a call that counts for the verdict on health.
+    func counting<Result>(_ call: (ValueStorage) async throws -> Result) async rethrows -> Result {
+        guard let service = self.service else { return try await call(self) }
+        return try await service.countingStorage { try await call(self) }
+    }
 
     /// Reads the names of one key.
     ///

@@ -55,6 +55,7 @@ extension IdentifierSource {
 /// The system's random number generator, read in blocks.
 ///
 /// It makes one system call for 64 words instead of one for each word.
+@_documentation(visibility: internal)
 public struct BlockRandomNumberGenerator: RandomNumberGenerator, Sendable {
     private static let blockSize = 64
     private var block: [UInt64] = []

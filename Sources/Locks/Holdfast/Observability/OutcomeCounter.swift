@@ -2,7 +2,7 @@
 
 /// A kind of call whose outcomes a process reports.
 package enum CallKind: String, Sendable, CaseIterable {
-    case acquisition, background, leader, rateLimit, read, load, write, change
+    case acquisition, background, leader, rateLimit, storage, read, load, write, change
 }
 
 /// The calls of one kind around their latest failures, as a process reports them.

@@ -55,6 +55,7 @@ extension HealthVerdict {
         case .background: "Calls of schedules or elections"
         case .leader: "Terms of leaders"
         case .rateLimit: "Calls of rate limiters"
+        case .storage: "Calls for sessions or idempotency keys"
         case .read: "Reads"
         case .load: "Loads"
         case .write: "Writes to the source"

@@ -7,6 +7,8 @@ import HoldfastConsole
 import HoldfastCore
 import HoldfastPostgres
 import HoldfastPostgresCache
+import HoldfastRedis
+import HoldfastRedisCache
 import HoldfastSupport
 import HoldfastViews
 
@@ -105,8 +107,22 @@ package struct DoctorCommand: AsyncParsableCommand {
 
     private static func diagnose(_ store: any LockStore) async -> [Finding] {
         let own = await (store as? any DiagnosableStore)?.diagnose() ?? []
+        if let redis = store as? RedisLockStore { return own + [Self.permissionsOfService(on: redis.configuration)] }
         guard let postgres = store as? PostgresLockStore, own.first?.name != "reachable" else { return own }
         return own + (await PostgresCacheTier(postgres.pool).diagnose())
+    }
+
+    /// The ACL rule of a user that takes locks and keeps caches.
+    private static func permissionsOfService(on redis: RedisConfiguration) -> Finding {
+        let isCluster = redis.cluster != nil
+        let locks = RedisPermissions.rules(prefix: redis.prefix, isCluster: isCluster, database: redis.database)
+        let caches = RedisCachePermissions.rules(
+            prefix: redis.prefix + RedisCacheTier.defaultPrefix,
+            isCluster: isCluster
+        )
+        // A second reset would undo the rules for locks.
+        let rules = locks + caches.filter { !locks.contains($0) }
+        return Finding(name: "permissions of a service", value: "ACL SETUSER NAME \(rules.joined(separator: " "))")
     }
 
     private func judge(locks: LockService?, caches: CacheOperator?, after others: [Finding]) async -> Examination {

@@ -33,16 +33,17 @@ final class Fleet: Sendable {
 
     // MARK: - Processes
 
-    /// Starts a replica, and sends it calls once it is ready.
-    func start(_ number: Int, release: Int, on servers: Servers) async throws {
+    /// Starts a replica with this version of Holdfast or that of a commit, and sends it calls once it is ready.
+    func start(_ number: Int, release: Int, from commit: String? = nil, on servers: Servers) async throws {
         let process = self.history.withLock { history in
-            history.processes.append(History.Process(release: release, started: History.now))
+            history.processes.append(History.Process(release: release, started: History.now, isPrevious: commit != nil))
             return history.processes.count - 1
         }
         let (name, port) = ("replica-\(number).\(process)", self.ports[number].number)
+        let program = commit.map { ".build-soak/SoakShop-\($0)" } ?? self.program
         let child = try ChildProcess(
             "/usr/bin/env",
-            arguments: servers.environment(of: name) + ["PORT=\(port)", "RELEASE=\(release)", self.program],
+            arguments: servers.environment(of: name) + ["PORT=\(port)", "RELEASE=\(release)", program],
             log: "\(self.directory)/\(name).log"
         )
         self.replicas.withLock { $0[number] = Replica(child: child, process: process) }

@@ -34,7 +34,9 @@ struct Monitor: Sendable {
         self.fleet = fleet
         self.database = servers.database
         let command = [program, "serve", "--listen", "127.0.0.1:\(self.port.number)"]
-        self.server = try ChildProcess("/usr/bin/env", arguments: servers.environment(of: "serve") + command, log: log)
+        // The replicas install and migrate the tables.
+        let environment = servers.environment(of: "serve", installs: false)
+        self.server = try ChildProcess("/usr/bin/env", arguments: environment + command, log: log)
     }
 
     /// Records verdicts and connections until it is cancelled.

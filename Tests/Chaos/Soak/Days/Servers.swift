@@ -75,9 +75,10 @@ final class Servers {
     }
 
     /// Returns the variables of a process, whose name its connections to PostgreSQL show.
-    func environment(of process: String) -> [String] {
+    func environment(of process: String, installs: Bool = true) -> [String] {
         let feed =
             "postgres://app:app-secret@\(self.postgres.hosts(self.postgres.ports))/shop?application_name=\(process)"
+            + (installs ? "" : "&install=no")
         return [
             "HOLDFAST_STORE=\(self.redis?.url ?? feed)", "FEED=\(feed)",
             "DATABASE=\(Self.url(of: self.postgres, as: "shop"))",
@@ -124,9 +125,14 @@ final class Servers {
         return sizes
     }
 
-    /// Returns how many statements Holdfast has sent to PostgreSQL.
+    /// Returns how many statements Holdfast has sent to PostgreSQL, without the settings that go with each.
     func statements() async throws -> Int {
-        try await self.database.number("SELECT sum(calls) FROM pg_stat_statements WHERE userid = 'app'::regrole")
+        try await self.database.number(
+            """
+            SELECT sum(calls) FROM pg_stat_statements
+            WHERE userid = 'app'::regrole AND query !~ '^(/[^/]*/ )?(SET |SELECT pg_catalog.set_config)'
+            """
+        )
     }
 
     /// Returns how many commands Redis has run, including those within scripts.

@@ -57,9 +57,17 @@ final class ServiceRun {
     func coldStart() async throws {
         self.fleet.history.withLock { $0.time = History.now...History.now }
         try await self.record("the replicas start") {
-            for number in 0..<Fleet.size { try await self.fleet.start(number, release: self.release, on: self.servers) }
+            for number in 0..<Fleet.size {
+                try await self.fleet.start(
+                    number,
+                    release: self.release,
+                    from: self.settings.previous,
+                    on: self.servers
+                )
+            }
             return .start
         }
+        guard !self.settings.isShort, self.settings.previous == nil else { return }
         try await self.withTraffic { try await Task.sleep(for: .seconds(self.calmSeconds / 10)) }
     }
 
@@ -75,14 +83,67 @@ final class ServiceRun {
         self.fleet.history.withLock { $0.calm = calm }
     }
 
-    /// Begins with a deployment; then each kind of event has its turn before one is repeated.
     func dayOfIncidents() async throws {
         try await self.recordSize()
+        try await self.causeEvents(forSeconds: 4 * self.calmSeconds)
+    }
+
+    /// Upgrades the replicas, rolls one back and upgrades it again; then come incidents.
+    ///
+    /// The clients avoid what the changelog lists as faults of the previous version while that runs.
+    func dayOfUpgrade() async throws {
+        let steps = (0..<Fleet.size).map { ($0, nil) } + [(0, self.settings.previous), (0, nil)]
+        let pause = Duration.seconds(self.calmSeconds / 2)
+        try await self.withTraffic(Traffic.Mix(visitors: 8, hasBursts: false, hasImpatientClients: false)) {
+            for (number, commit) in steps {
+                try await Task.sleep(for: pause)
+                try await self.record("replica \(number) is \(commit == nil ? "upgraded" : "rolled back")") {
+                    try await self.fleet.stop(number)
+                    try await self.fleet.start(number, release: self.release, from: commit, on: self.servers)
+                    return .start
+                }
+            }
+            try await Task.sleep(for: pause)
+        }
+        try await self.causeEvents(forSeconds: 2 * self.calmSeconds)
+    }
+
+    /// Has a few events, and waits for progress between them instead of for a time.
+    func shortDay() async throws {
+        try await self.withTraffic(Traffic.Mix(visitors: 4, hasBursts: false)) {
+            let crash = self.servers.faultsOfStore.filter { $0.name.hasSuffix("crashes") }.map(Event.store)
+            for event in [.kill, .deployment, .deployment] + crash {
+                try await self.awaitProgress()
+                try await self.cause(event)
+            }
+            try await self.awaitProgress()
+        }
+    }
+
+    /// Waits until the service has served pages, booked payments, run a job and led.
+    private func awaitProgress() async throws {
+        func counts() async throws -> [Int] {
+            var counts = [self.fleet.history.withLock { $0.calls.count { $0.page != nil } }]
+            for table in ["booking", "result", "heartbeat"] {
+                counts.append(try await self.servers.database.number("SELECT count(*) FROM \(table)"))
+            }
+            return counts
+        }
+        let goals = zip(try await counts(), [300, 50, 1, 1]).map(+)
+        guard try await wait(atMost: .seconds(300), until: { zip(try await counts(), goals).allSatisfy(>=) }) else {
+            throw Failure(
+                "the service is stuck: pages, bookings, runs and heartbeats are \(try await counts()) of \(goals)"
+            )
+        }
+    }
+
+    /// Begins with a deployment; then each kind of event has its turn before one is repeated.
+    private func causeEvents(forSeconds seconds: Double) async throws {
         let all: [Event] =
             [.deployment, .bulkImport, .kill] + Servers.SourceFault.allCases.map(Event.source)
             + self.servers.faultsOfStore.map(Event.store)
         var next = all.shuffled(using: &self.random) + [.deployment]
-        var secondsLeft = 4 * self.calmSeconds
+        var secondsLeft = seconds
         try await self.withTraffic {
             while secondsLeft > 0 {
                 try await Task.sleep(for: self.random.duration(in: .seconds(4) ... .seconds(9)))
@@ -98,11 +159,12 @@ final class ServiceRun {
     /// Waits for the verdict to recover, stops the replicas, and returns all that was seen.
     func end() async throws -> History {
         try await wait(atMost: .seconds(self.lastCall + Judge.timeToBeWell + 3 - History.now)) {
-            self.fleet.history.withLock { $0.verdicts.last?.status == "well" }
+            self.settings.isShort || self.fleet.history.withLock { $0.verdicts.last?.status == "well" }
         }
         let end = History.now
         for number in 0..<Fleet.size { try await self.fleet.stop(number) }
         var history = self.fleet.history.withLock { $0 }
+        history.isTimed = !self.settings.isShort
         history.commitsRecords = self.servers.hasLocksInDatabase
         history.time = history.time.lowerBound...end
         history.verdicts.removeAll { $0.time > end }
@@ -121,8 +183,8 @@ final class ServiceRun {
 
     // MARK: - Steps
 
-    private func withTraffic(during work: () async throws -> Void) async throws {
-        try await self.traffic.run(seed: self.random.next(), during: work)
+    private func withTraffic(_ mix: Traffic.Mix = Traffic.Mix(), during work: () async throws -> Void) async throws {
+        try await self.traffic.run(mix, seed: self.random.next(), during: work)
         self.lastCall = History.now
     }
 

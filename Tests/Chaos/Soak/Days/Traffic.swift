@@ -7,10 +7,19 @@ import Synchronization
 
 /// The clients of the service, and the programs that change its rows.
 final class Traffic: Sendable {
+    /// How hard the clients are on the service.
+    struct Mix {
+        var visitors = 16
+        var hasBursts = true
+        /// Whether some clients close the connection before the answer.
+        var hasImpatientClients = true
+    }
+
     private typealias RowID = History.RowID
 
     private let fleet: Fleet
     private let database: Administrator
+    private let mix = Mutex(Mix())
     private let lastNumber = Atomic(0)
 
     init(to fleet: Fleet, database: Administrator) {
@@ -19,7 +28,8 @@ final class Traffic: Sendable {
     }
 
     /// Runs all clients during some work.
-    func run(seed: UInt64, during work: () async throws -> Void) async throws {
+    func run(_ mix: Mix, seed: UInt64, during work: () async throws -> Void) async throws {
+        self.mix.withLock { $0 = mix }
         var seeds = SeededGenerator(seed: seed)
         try await withThrowingDiscardingTaskGroup { group in
             func start(_ count: Int, _ client: @escaping @Sendable (inout SeededGenerator) async throws -> Void) {
@@ -31,8 +41,8 @@ final class Traffic: Sendable {
                     }
                 }
             }
-            start(16, self.visit)
-            start(1, self.burst)
+            start(mix.visitors, self.visit)
+            start(mix.hasBursts ? 1 : 0, self.burst)
             start(1, self.submitPaymentsAndMessages)
             start(2, self.edit)
             start(1) { try await self.changeOtherRows(3, every: .milliseconds(200), &$0) }
@@ -41,12 +51,14 @@ final class Traffic: Sendable {
         }
     }
 
+    private var mayLeave: Bool { self.mix.withLock { $0.hasImpatientClients } }
+
     // MARK: - Reads
 
     /// A visitor looks at some pages; one in three logs in, and one in five reloads what does not come at once.
     private func visit(_ random: inout SeededGenerator) async throws {
         let (replica, user) = (random.number(in: 1...Fleet.size), random.number(in: 1...1000))
-        let (end, isImpatient) = (History.now + Shop.retention / 2, random.chance(0.2))
+        let (end, isImpatient) = (History.now + Shop.retention / 2, random.chance(0.2) && self.mayLeave)
         var login: (user: Int, session: String)?
         if random.chance(0.3) {
             let (call, answer) = await self.fleet.call(
@@ -131,7 +143,8 @@ final class Traffic: Sendable {
     private func submit(_ request: ShopRequest, _ random: inout SeededGenerator) async throws {
         let end = History.now + Shop.retention - 2 * Fleet.patience
         while History.now < end {
-            let patience = random.chance(0.1) ? random.shortPatience() : random.chance(0.3) ? 1 : Fleet.patience
+            var patience = random.chance(0.1) ? random.shortPatience() : random.chance(0.3) ? 1 : Fleet.patience
+            if !self.mayLeave { patience = Fleet.patience }
             switch await self.fleet.call(request, at: random.number(in: 1...Fleet.size), leavingAfter: patience).call
                 .outcome
             {

@@ -16,7 +16,7 @@ extension Judge {
     func wholeAndOwn() -> [Finding] {
         self.history.calls.compactMap { call in
             guard let kind = self.defect(of: call) else { return nil }
-            return Finding(kind, [Event(call)])
+            return Finding(kind, [Event(call)]).atAnySpeed
         }
     }
 
@@ -42,7 +42,7 @@ extension Judge {
             let commit = answer.change.acknowledged ?? answer.change.sent
             let events = [Event("\(answer.row) gets version \(answer.change.version)", at: commit), Event(answer.call)]
             if answer.change.replica == answer.call.replica {
-                return Finding("a replica serves what it has removed; \(Manual.ownRemoval.citation)", events)
+                return Finding("a replica serves what it has removed; \(Manual.ownRemoval.citation)", events).atAnySpeed
             }
             guard answer.staleness > Self.delay else { return nil }
             let faults = self.faults(during: commit...commit + Self.delay)

@@ -16,15 +16,18 @@ extension Judge {
             let subject = account == nil ? "message" : "payment"
             if let account { charged[account, default: 0] += booked.count }
             if booked.isEmpty, let success = calls.first(where: { $0.outcome == .succeeded }) {
-                findings.append(Finding("a \(subject) is acknowledged and not booked", [Event(success)]))
+                findings.append(Finding("a \(subject) is acknowledged and not booked", [Event(success)]).atAnySpeed)
             }
             for (first, second) in zip(booked, booked.dropFirst()) {
                 let events = [first, second].flatMap { booking in
                     [Event("call \(booking.call) books \(key)", at: booking.time)]
                         + calls.filter { $0.id == booking.call }.map(Event.init)
                 }
-                let limit = calls.first { $0.id == first.call }.flatMap { self.limit(ofRecording: first, by: $0) }
-                findings.append(Finding("a \(subject) is booked twice", events, allowedBy: limit))
+                let call = calls.first { $0.id == first.call }
+                let limit = call.flatMap { self.limit(ofRecording: first, by: $0) }
+                let finding = Finding("a \(subject) is booked twice", events, allowedBy: limit)
+                // A replica that stalls for a lease between a payment and its record is like one that crashes.
+                findings.append(account == nil || call?.outcome == .succeeded ? finding.atAnySpeed : finding)
             }
         }
         for account in Set(charged.keys).union(self.history.paid.keys) {
@@ -34,7 +37,7 @@ extension Judge {
                 "account \(account) has \(booked) bookings, and counts \(counted)",
                 at: self.history.time.upperBound
             )
-            findings.append(Finding("an account differs from its payments", [event]))
+            findings.append(Finding("an account differs from its payments", [event]).atAnySpeed)
         }
         return findings
     }
@@ -72,7 +75,7 @@ extension Judge {
             let events = [Event("\(job) is committed \(results.count) × for this time", at: time)]
             let scheduled = self.isScheduled(job, at: time)
             if results.count > 1 {
-                return Finding("a job has two results for one time", events)
+                return Finding("a job has two results for one time", events).atAnySpeed
             }
             // Before the first start, no replica was up: that time was missed, and may be made up for.
             guard !scheduled.isEmpty, !scheduled.contains(true) else { return nil }
@@ -86,12 +89,13 @@ extension Judge {
             let wasInterrupted = self.history.incidents.contains {
                 $0.kind != .bulkImport && $0.time.overlaps(time...time + Shop.lease)
             }
+            let isAtomic = self.history.commitsRecords && !self.hasPreviousVersion(during: time...time + Shop.lease)
             let event = Event("\(job) runs a second time for this time", at: time)
             return Finding(
                 "a run that has committed is repeated",
                 [event],
-                allowedBy: wasInterrupted && !self.history.commitsRecords ? .restartedRun : nil
-            )
+                allowedBy: wasInterrupted && !isAtomic ? .restartedRun : nil
+            ).atAnySpeed
         }
     }
 
@@ -117,7 +121,9 @@ extension Judge {
         let start = History.Heartbeat(token: 0, time: self.history.time.lowerBound)
         return zip([start] + beats, beats + [end]).compactMap { before, after in
             let events = [before, after].map { Event("the leader with the token \($0.token) writes", at: $0.time) }
-            if after.token < before.token { return Finding("a former leader writes after its successor", events) }
+            if after.token < before.token {
+                return Finding("a former leader writes after its successor", events).atAnySpeed
+            }
             guard after.time - before.time > Self.timeToRecover else { return nil }
             let secondsWithoutCause = stride(from: before.time, to: after.time, by: 1).count {
                 self.faults(during: $0...$0, lasting: Shop.lease).isEmpty

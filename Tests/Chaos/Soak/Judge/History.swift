@@ -74,6 +74,8 @@ struct History: Sendable {
     struct Process: Sendable {
         let release: Int
         let started: Double
+        /// Whether it has the previous version of Holdfast.
+        var isPrevious = false
         var ended = Double.infinity
         /// What became of it, if it has crashed or has not shut down in time.
         var failure: String?
@@ -120,6 +122,8 @@ struct History: Sendable {
     var time = 0.0...0.0
     /// The part of the run that has usual traffic and no incident, and the statements of Holdfast in it.
     var calm = (time: 0.0...0.0, statements: 0, redisCommands: 0)
+    /// Whether the machine is expected to keep up, so that times can be judged.
+    var isTimed = true
     var calls: [Call] = []
     /// The changes of the rows that clients read.
     var changes: [RowID: [Change]] = [:]

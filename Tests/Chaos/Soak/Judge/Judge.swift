@@ -12,6 +12,15 @@ struct Judge {
         /// The few events that show it.
         let events: [Event]
         var allowedBy: Manual?
+        /// Whether a slow machine can cause it.
+        private(set) var dependsOnSpeed = true
+
+        /// The same finding, as one that no slow machine excuses.
+        var atAnySpeed: Finding {
+            var finding = self
+            finding.dependsOnSpeed = false
+            return finding
+        }
 
         init(_ kind: String, _ events: [Event], allowedBy: Manual? = nil) {
             self.kind = kind
@@ -66,11 +75,22 @@ struct Judge {
 
     /// The promises, and what was found against each.
     var promises: [(name: String, findings: [Finding])] {
-        [
+        guard self.history.isTimed else {
+            return [
+                ("paid once", self.paidOnce()), ("whole, and one's own", self.wholeAndOwn()),
+                ("fresh in the replica that removes", self.fresh()), ("no job twice, and one leader", self.jobs()),
+            ].map { name, findings in (name, findings.filter { !$0.dependsOnSpeed }) }
+        }
+        return [
             ("paid once", self.paidOnce()), ("whole, and one's own", self.wholeAndOwn()), ("fresh", self.fresh()),
             ("shields the source", self.shieldsSource()), ("available", self.available()), ("jobs", self.jobs()),
             ("bounded", self.bounded()), ("honest", self.honest()),
         ]
+    }
+
+    /// Returns whether a replica with the previous version of Holdfast ran during a time.
+    func hasPreviousVersion(during time: ClosedRange<Double>) -> Bool {
+        self.history.processes.contains { $0.isPrevious && time.overlaps($0.started...$0.ended) }
     }
 
     /// Returns the faults that overlap a time, if they lasted some seconds longer.

@@ -15,7 +15,7 @@ extension Judge {
                 allowedBy: isOutage && seen.count == poolSize + 1 ? .pool : nil
             )
         }
-        return pools + self.growth(from: self.history.sizes[0], to: self.history.sizes[1])
+        return pools + zip(self.history.sizes, self.history.sizes.dropFirst()).flatMap(self.growth)
     }
 
     /// Finds sizes that have grown by more than a quarter and some noise, such as buffers and the spare room of tables.

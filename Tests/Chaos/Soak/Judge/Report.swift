@@ -10,6 +10,8 @@ struct Report: Sendable {
     let summary: [String]
     /// All violations.
     let violations: [String]
+    /// All calls, if there is a violation.
+    let calls: [String]
 
     init(_ history: History) {
         let judge = Judge(history)
@@ -26,7 +28,8 @@ struct Report: Sendable {
             let allowed = Dictionary(grouping: findings.compactMap(\.allowedBy?.citation)) { $0 }
             summary += allowed.map { "\(promise), \($0.value.count) × allowed by \($0.key)" }.sorted()
         }
-        self.cells = cells + Self.figures(of: judge)
+        self.cells = cells + (history.sizes.isEmpty ? [] : Self.figures(of: judge)) + [Self.totals(of: history)]
+        self.calls = violations.isEmpty ? [] : history.calls.map { Self.line(of: Judge.Event($0), in: history) }
         self.summary = summary
         self.violations = violations
     }
@@ -39,9 +42,16 @@ struct Report: Sendable {
             Judge.Event("(\(incident.name), for \(Int(incident.time.length * 1000)) ms)", at: incident.time.lowerBound)
         }
         return (events + incidents).sorted { $0.time < $1.time }
-            .map { String(format: "    %8.3f s  ", $0.time - history.time.lowerBound) + $0.text }.joined(
-                separator: "\n"
-            )
+            .map { Self.line(of: $0, in: history) }.joined(separator: "\n")
+    }
+
+    private static func line(of event: Judge.Event, in history: History) -> String {
+        String(format: "    %8.3f s  ", event.time - history.time.lowerBound) + event.text
+    }
+
+    private static func totals(of history: History) -> (title: String, text: String) {
+        let counts = [history.calls.count, history.bookings.count, history.incidents.count(where: \.isFault)]
+        return ("requests / bookings / faults of the whole run", counts.map(\.withCommas).joined(separator: " / "))
     }
 
     private static func figures(of judge: Judge) -> [(title: String, text: String)] {
@@ -64,7 +74,7 @@ struct Report: Sendable {
             ),
             ("time of a read in ms: p50 / p99", milliseconds(reads.map(\.time.length), at: 0.5, 0.99)),
             ("loads for each read", share(loaded.count, of: calls.count { !$0.request.rows.isEmpty })),
-            ("Holdfast's statements in PostgreSQL for each request", share(calm.statements, of: calls.count)),
+            ("Holdfast's transactions in PostgreSQL for each request", share(calm.statements, of: calls.count)),
             (
                 "commands in Redis for each request",
                 calm.redisCommands == 0 ? "" : share(calm.redisCommands, of: calls.count)
@@ -80,10 +90,6 @@ struct Report: Sendable {
             (
                 "memory of a replica in MB, likewise",
                 history.sizes.map { "\($0.replicas / Fleet.size / 1_000_000)" }.joined(separator: " / ")
-            ),
-            (
-                "requests / faults of the whole run",
-                "\(history.calls.count.withCommas) / \(history.incidents.count(where: \.isFault))"
             ),
         ]
     }

@@ -28,8 +28,8 @@ actor Database {
     nonisolated func withConnection<Result>(_ work: (Connection) async throws -> Result) async throws -> Result {
         let connection = await self.take()
         do {
-            try Task.checkCancellation()
             try await connection.open()
+            try Task.checkCancellation()
             let result = try await work(connection)
             await self.give(connection)
             return result

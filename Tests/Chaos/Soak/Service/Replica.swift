@@ -7,6 +7,7 @@ import HoldfastKit
 import HoldfastPostgresCache
 import Hummingbird
 import Logging
+import ServiceLifecycle
 import ShopAPI
 
 /// One replica of the service that `make soak` judges; it uses only the public API, and as the manual advises.
@@ -27,7 +28,6 @@ enum Replica {
         var configuration = HoldfastConfiguration()
         configuration.locks.lease = .seconds(Shop.lease)
         let holdfast = try HoldfastService.fromEnvironment(logger: logger, configuration: configuration)
-        let postgres = try PostgresPool(url: feed)
 
         let catalogue = try Catalogue(holdfast, database: Database(url: database, connections: 12), release: release)
         let pages = try Pages(holdfast, catalogue: catalogue)
@@ -40,11 +40,17 @@ enum Replica {
 
         let watched = Shop.Table.allCases.filter(\.isWatched)
         let caches: [any TaggedCache] = watched.compactMap { catalogue.caches[$0] } + [pages.cache]
+        let changes = try PostgresChangeFeed(PostgresPool(url: feed), watching: watched.map(\.rawValue))
+        #if PreviousVersion
+        let services: [any Service] = [holdfast, ChangeFeedInvalidator(changes, invalidating: caches)]
+        #else
+        let services: [any Service] = [holdfast]
         if store == feed {
             try holdfast.follow(watched.map(\.rawValue), invalidating: caches)
         } else {
-            try holdfast.follow(PostgresChangeFeed(postgres, watching: watched.map(\.rawValue)), invalidating: caches)
+            try holdfast.follow(changes, invalidating: caches)
         }
+        #endif
 
         let router = Router()
         router.addRoutes(HealthCheck(holdfast).routes(), atPath: "/health")
@@ -56,7 +62,7 @@ enum Replica {
         try await Application(
             router: router,
             configuration: .init(address: .hostname("127.0.0.1", port: port)),
-            services: [holdfast],
+            services: services,
             logger: logger
         ).runService()
     }

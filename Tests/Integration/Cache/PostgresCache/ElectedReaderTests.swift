@@ -110,6 +110,22 @@ struct ElectedReaderTests {
         }
     }
 
+    @Test func `a reader keeps its name after an interruption, and so does not wait for its own lease`() async throws {
+        @Sendable func reader() async throws -> Substring? {
+            let keys = try await self.tier.keys(in: ClaimRecords.namespace, prefix: "feed/", after: nil).keys
+            let record = try await self.tier.read(keys, in: ClaimRecords.namespace).entries.first?.payload
+            return String(decoding: record ?? [], as: UTF8.self).firstMatch(of: /"reader":"(\w+)"/)?.1
+        }
+        try await self.withProcess { process in
+            let before = try #require(await reader())
+            try await self.execute("ALTER TABLE cache_topics RENAME topic TO other")
+            try await eventually { process.interruptions.load(ordering: .relaxed) > 0 }
+            try await self.execute("ALTER TABLE cache_topics RENAME other TO topic")
+            try await eventually { try await reader() != nil }
+            #expect(try await reader() == before)
+        }
+    }
+
     @Test func `a later reader invalidates what has changed since the last one, and nothing else`() async throws {
         let open = try await self.server.session()
         defer { open.close() }

@@ -36,6 +36,19 @@ struct CacheServerTests {
         #expect(!result.errors.contains("RedisCachePermissions") && !result.errors.contains("proxy"))
     }
 
+    @Test func `doctor prints one rule that suffices for locks and caches`() async throws {
+        let stage = try await CacheStage(server: RedisServer())
+        let url = stage.url + "&prefix=shop:"
+        let report = try await HoldfastProcess.run(["doctor", "--store", url], in: stage.directory).output
+        let rules = try #require(report.firstMatch(of: /of a service: ACL SETUSER NAME (.*)/)).1.split(separator: " ")
+        try stage.server.execute(["ACL", "SETUSER", "shop", "on", ">secret"] + rules.map(String.init))
+        let variables = ["HOLDFAST_STORE": url.replacing("://", with: "://shop:secret@")]
+        for command in [["run", "a", "--", "true"], ["cache", "set", "c", "k", "1"], ["cache", "rm", "c", "k"]] {
+            let result = try await HoldfastProcess.run(command, in: stage.directory, variables: variables)
+            #expect(result.status == 0, "\(result.errors)")
+        }
+    }
+
     @Test("an entry is explained without permission to read locks")
     func explainWithoutLocks() async throws {
         let stage = try await CacheStage()

@@ -55,6 +55,22 @@ struct JudgeTests {
         #expect(self.broken == [])
     }
 
+    @Test("A short run judges no times, and still finds a repeated payment or job")
+    mutating func shortRun() {
+        self.history.isTimed = false
+        self.history.heartbeats = []
+        self.history.results = [:]
+        #expect(self.broken == [])
+        let request = ShopRequest(method: "POST", path: "/payments/1/payment-1", key: "payment-1", account: 1)
+        for id in 0...1 {
+            self.call(request, at: Double(100 + id))
+            self.history.bookings.append(History.Booking(key: "payment-1", call: id, time: Double(100 + id)))
+        }
+        self.history.paid = [1: 2]
+        self.history.repeatedRuns = ["shop/invoices": [11]]
+        #expect(self.broken == ["paid once", "no job twice, and one leader"])
+    }
+
     @Test("An answer is whole, is for its user, and has a version that was written before")
     mutating func answers() {
         self.history.changes[Self.row] = [History.Change(version: 5, sent: 200, acknowledged: 200.1)]

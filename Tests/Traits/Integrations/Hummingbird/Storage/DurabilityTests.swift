@@ -54,6 +54,17 @@ struct DurabilityTests {
         try await self.checkRaces(of: driver)
     }
 
+    @Test func `a service reports the calls of its driver that fail, but not a duplicate key`() async throws {
+        let tier = MemoryCacheTier()
+        let caches = try CacheService(tier: tier, clock: ManualClock())
+        let driver = try HoldfastService(locks: LockService(store: MemoryStore()), caches: caches).persistDriver()
+        for _ in 0..<2 { try? await driver.create(key: "code", value: 1) }
+        #expect(caches.recentStorageCalls.isEmpty)
+        tier.fault = .fail
+        _ = try? await driver.get(key: "code", as: Int.self)
+        #expect(caches.recentStorageCalls["storage"]?.isFailing == true)
+    }
+
     private func checkRaces(of driver: HoldfastPersistDriver) async throws {
         for round in 0..<10 {
             let session = "hbs.\(round)"

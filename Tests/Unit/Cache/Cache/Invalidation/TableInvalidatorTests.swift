@@ -20,6 +20,29 @@ struct TableInvalidatorTests {
         }
     }
 
+    /// A database that is down.
+    private struct DownLog: ChangeFeed, ResumableChangeFeed {
+        func changes() throws -> AsyncStream<TableChanges> { throw CacheError(.tierUnavailable, "down") }
+        func openLog() throws -> any ChangeLog { throw CacheError(.tierUnavailable, "down") }
+    }
+
+    @Test("a database is asked in each second of a long outage")
+    func longOutage() throws {
+        try simulateNodes(1) { shared, nodes in
+            let attempts = Counter()
+            let invalidator = ChangeFeedInvalidator(DownLog(), invalidating: [nodes[0].cache], clock: shared.clock) {
+                _ in
+                attempts.next()
+            }
+            async let _ = invalidator.follow()
+            for _ in 0..<60 {
+                let before = attempts.value
+                try await shared.clock.sleep(for: .seconds(1))
+                try #require(attempts.value > before)
+            }
+        }
+    }
+
     @Test("a burst of rows is soon invalidated everywhere, and spares other tables", arguments: [1000, 5000])
     func burst(rows: Int) throws {
         try simulateNodes(2) { shared, nodes in

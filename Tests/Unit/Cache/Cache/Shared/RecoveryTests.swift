@@ -51,6 +51,18 @@ struct RecoveryTests {
         }
     }
 
+    @Test("500 tags of an outage are in a distant tier 2 s after it")
+    func manyTags() throws {
+        try simulateNodes(1) { shared, nodes in
+            shared.tier.fault = .fail
+            for tag in 0..<500 { try? await nodes[0].cache.invalidate(tag: "\(tag)") }
+            try await shared.clock.sleep(for: .seconds(3))
+            shared.tier.fault = .delay(.milliseconds(20))
+            try await shared.clock.sleep(for: .seconds(2))
+            #expect(nodes[0].caches.failures.isEmpty)
+        }
+    }
+
     @Test("a later value of the same process is not removed by the repetition")
     func replaced() throws {
         try simulateNodes(2, options: Self.options) { shared, nodes in
