@@ -179,6 +179,8 @@ final class Scheduler: Sendable {
         else {
             return .look
         }
+        // If the next read fails, this time must not count as missed.
+        memory.state?.record.begin(ending.run, of: self.job.schedule)
         if ending.isToBeRecorded, ending.run.completion != nil { memory.planner.lastEnded = ending.run }
         return self.endsSchedule(ending) ? .end(ending.error) : .look
     }
