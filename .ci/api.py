@@ -39,7 +39,8 @@ EXPORTED = {
 MANIFEST = (ROOT / "Package.swift").read_text(encoding="utf-8")
 LISTED = re.findall(r'"(\w+)"', re.search(r"let libraries = \[(.*?)\]", MANIFEST, re.DOTALL)[1])
 LIBRARIES = LISTED + re.findall(r'\.library\(name: "(\w+)"', MANIFEST)
-
+# Types such as HoldfastService begin like the modules.
+MODULE_PREFIX = re.compile(rf"\b({'|'.join(path.name for path in ROOT.glob('Sources/**/Holdfast*') if path.is_dir())})\.")
 
 # Conformances that the compiler adds by itself.
 COMMON = {"Copyable", "Escapable", "SendableMetatype", "BitwiseCopyable"}
@@ -111,7 +112,7 @@ def declarations(module: str, build: pathlib.Path) -> list[str]:
             sys.exit(f"api.py: {module} cannot be read:\n{result.stderr}")
         found = lines(json.loads(page.read_text(encoding="utf-8"))["ABIRoot"], "", module)
         # A type may move to a module that is exported again.
-        return [re.sub(r"\bHoldfast\w*\.", "", line) for line in found]
+        return [MODULE_PREFIX.sub("", line) for line in found]
 
 
 def main() -> int | str:
