@@ -17,7 +17,7 @@ enum Soak {
         for program in [programs.service, programs.holdfast] where access(program, X_OK) != 0 {
             throw Failure("\(program) is no program")
         }
-        note("\(settings.duration) s of traffic on each store, with seed \(settings.seed)")
+        if !settings.isShort { note("\(settings.duration) s of traffic on each store, with seed \(settings.seed)") }
         var runs: [ServiceRun] = []
         for store in settings.stores {
             runs.append(try await ServiceRun(store, settings: settings, programs: programs))

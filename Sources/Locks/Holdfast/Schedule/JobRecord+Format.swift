@@ -20,7 +20,8 @@ struct RecordFields {
 
     /// Returns a user's text as a field can keep it.
     static func shortened(_ text: String) -> String {
-        let scalars = text.unicodeScalars.prefix(Self.longestText).map { $0.value < 0x20 ? " " : $0 }
+        var scalars = text.unicodeScalars.prefix(Self.longestText).map { $0.value < 0x20 ? " " : $0 }
+        while scalars.last == " " { scalars.removeLast() }
         return String(String.UnicodeScalarView(scalars)).withoutControls
     }
 

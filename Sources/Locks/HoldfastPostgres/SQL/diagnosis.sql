@@ -3,7 +3,7 @@
 WITH facts AS (
     SELECT
         (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname = 'holdfast') AS schema,
-        '^(lock_(resources|requests|ended|signals|state)|job_records|cache_(entries|messages|state|topics|sweeps|size))$'
+        '^(lock_(resources|requests|ended|signals|state)|(job|value)_records|cache_(entries|tags|messages|state|topics|sweeps|size))$'
             AS own_tables,
         current_setting('synchronous_standby_names') AS standbys,
         current_setting('max_connections')::integer AS most_connections,
@@ -94,7 +94,8 @@ END AS defect, concat_ws(' and ',
         WHEN has_caches THEN 'installed' ELSE 'not installed' END,
         exposed_role IS NULL, 'problem',
         format('Run the output of `holdfast sql --schema %s` as %s.', 'holdfast', exposed_role)),
-    ('version of the SQL', CASE WHEN outdated <> '' THEN 'version 1 of ' || outdated WHEN has_locks OR has_caches THEN 'version 2'
+    ('version of the SQL', CASE WHEN outdated <> '' THEN 'version 1 of ' || outdated
+        WHEN functions @> '{cache_claim_v3}' THEN 'version 3' WHEN has_locks OR has_caches THEN 'version 2'
         ELSE 'none yet' END,
         outdated = '', 'warning',
         format('It works, but costs the server more. To migrate while programs run, run the output of '

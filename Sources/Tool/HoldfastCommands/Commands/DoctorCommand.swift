@@ -116,12 +116,9 @@ package struct DoctorCommand: AsyncParsableCommand {
     private static func permissionsOfService(on redis: RedisConfiguration) -> Finding {
         let isCluster = redis.cluster != nil
         let locks = RedisPermissions.rules(prefix: redis.prefix, isCluster: isCluster, database: redis.database)
-        let caches = RedisCachePermissions.rules(
-            prefix: redis.prefix + RedisCacheTier.defaultPrefix,
-            isCluster: isCluster
-        )
-        // A second reset would undo the rules for locks.
-        let rules = locks + caches.filter { !locks.contains($0) }
+        let caches = RedisCachePermissions.rules(isCluster: isCluster)
+        // A second reset would undo the rules for locks, whose keys include those of caches.
+        let rules = locks + caches.filter { !locks.contains($0) && !$0.hasPrefix("~") }
         return Finding(name: "permissions of a service", value: "ACL SETUSER NAME \(rules.joined(separator: " "))")
     }
 

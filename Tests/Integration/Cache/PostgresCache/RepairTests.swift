@@ -80,6 +80,13 @@ struct RepairTests {
         #expect(try await self.findings() == [])
     }
 
+    @Test func `the diagnosis knows all that is installed`() async throws {
+        try await self.execute(self.installation + PostgresCacheTier.persistenceSQL(schema: self.schema))
+        let findings = try await PostgresLockStore(url: self.url()).diagnose()
+        #expect(findings.first { $0.name == "other tables in the schema" }?.value == "none")
+        #expect(findings.first { $0.name == "version of the SQL" }?.value == "version 3")
+    }
+
     @Test(arguments: [
         ("CREATE OR REPLACE FUNCTION lock_durable_v2() RETURNS text LANGUAGE sql AS 'SELECT NULL'", "lock_durable_v2"),
         ("DROP FUNCTION cache_weight_v2", "cache_weight_v2"),

@@ -36,9 +36,10 @@ struct CacheServerTests {
         #expect(!result.errors.contains("RedisCachePermissions") && !result.errors.contains("proxy"))
     }
 
-    @Test func `doctor prints one rule that suffices for locks and caches`() async throws {
+    @Test(arguments: ["", "&prefix=shop:"])
+    func `doctor prints one rule that suffices for locks and caches`(option: String) async throws {
         let stage = try await CacheStage(server: RedisServer())
-        let url = stage.url + "&prefix=shop:"
+        let url = stage.url + option
         let report = try await HoldfastProcess.run(["doctor", "--store", url], in: stage.directory).output
         let rules = try #require(report.firstMatch(of: /of a service: ACL SETUSER NAME (.*)/)).1.split(separator: " ")
         try stage.server.execute(["ACL", "SETUSER", "shop", "on", ">secret"] + rules.map(String.init))
