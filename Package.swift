@@ -264,7 +264,7 @@ tests("Cache/Cache", .unit, .fault, uses: ["CacheTestSupport"] + recorders)
 tests("Cache/RedisCache", .unit, .integration, uses: ["RedisTestSupport"])
 tests("Cache/RedisCache", .fault, uses: ["RedisTestSupport", "CacheTestSupport"])
 let postgresCache: Uses = ["PostgresTestSupport", "HoldfastPostgresCache", "HoldfastKit", "HoldfastPostgresKit"]
-tests("Cache/PostgresCache", .integration, uses: postgresCache + recorders)
+tests("Cache/PostgresCache", .integration, uses: postgresCache + ["CacheTestSupport"] + recorders)
 tests("Cache/FileCache", .integration, uses: ["HoldfastFileCache", "HoldfastSQLiteLocks"])
 tests("Cache/Memcached", .unit, uses: ["HoldfastMemcached"])
 tests("Cache/Memcached", .integration, uses: ["HoldfastMemcached"], scripts: ["Partners"])

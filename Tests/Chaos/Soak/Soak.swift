@@ -22,16 +22,17 @@ enum Soak {
         for store in settings.stores {
             runs.append(try await ServiceRun(store, settings: settings, programs: programs))
         }
+        for run in runs { try await run.start() }
         var reports: [Report] = []
         try await withThrowingDiscardingTaskGroup { monitors in
-            for run in runs { monitors.addTask { [monitor = run.monitor] in await monitor.run() } }
+            for run in runs { monitors.addTask { [monitor = try run.startMonitor()] in await monitor.run() } }
             // The stores take turns, so that one waits for its TTLs while the other has the processor.
-            for run in runs { try await run.coldStart() }
             if settings.isShort {
                 for run in runs { try await run.shortDay() }
             } else if settings.previous != nil {
                 for run in runs { try await run.dayOfUpgrade() }
             } else {
+                for run in runs { try await run.firstDay() }
                 for run in runs { try await run.calmDay() }
                 for run in runs { try await run.dayOfIncidents() }
             }

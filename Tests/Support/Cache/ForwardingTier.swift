@@ -4,6 +4,8 @@ package import HoldfastCache
 
 /// A user's tier that forwards only the calls that every tier must have.
 package struct ForwardingTier: CacheTier {
+    /// Runs before each write, with its namespace.
+    package var beforeWrite: @Sendable (String) async throws -> Void = { _ in }
     private let inner: any CacheTier
     private let namesInner: Bool
 
@@ -22,7 +24,8 @@ package struct ForwardingTier: CacheTier {
     }
 
     package func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
-        try await self.inner.write(writes, in: namespace)
+        try await self.beforeWrite(namespace)
+        return try await self.inner.write(writes, in: namespace)
     }
 
     package func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {

@@ -25,10 +25,7 @@ struct ChangeLogFollower: Sendable {
         }
         try await withThrowingTaskGroup(of: Void.self) { group in
             for inbox in inboxes {
-                group.addTask {
-                    var reader = ElectedReader(of: inbox, in: self)
-                    try await reader.run()
-                }
+                group.addTask { try await ElectedReader(of: inbox, in: self).run() }
             }
             group.addTask { try await self.poll(from: start, for: inboxes) }
             group.addTask { try await self.keepWatching() }

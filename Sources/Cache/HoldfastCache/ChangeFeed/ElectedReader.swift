@@ -2,6 +2,7 @@
 
 import Holdfast
 import HoldfastCore
+import Synchronization
 
 /// Invalidates a shared cache for all its processes, unless another one is seen to do that.
 ///
@@ -16,6 +17,24 @@ struct ElectedReader {
         /// The reader; `nil` after it has resigned.
         var reader: String?
         var position: FeedPosition?
+    }
+
+    /// What the task of the election and the task that reads tell each other.
+    private final class Exchange: Sendable {
+        struct Election {
+            var isWon = false
+            var storedPosition: FeedPosition?
+        }
+
+        struct Progress {
+            /// The position up to which this process has invalidated; `nil` while it does not read.
+            var position: FeedPosition?
+            /// Whether some of those invalidations were left to the recovery of the cache.
+            var awaitsRecovery = false
+        }
+
+        let election = Mutex(Election())
+        let progress = Mutex(Progress())
     }
 
     private static let lease: Duration = .seconds(3)
@@ -34,10 +53,7 @@ struct ElectedReader {
     private var stored: (record: Record, version: UInt64)?
     /// Until when another process is relied on.
     private var leaseEnd: ContinuousClock.Instant
-    /// The position up to which this process has invalidated; `nil` while it does not read.
-    private var position: FeedPosition?
-    /// Whether some of those invalidations were left to the recovery of the cache.
-    private var awaitsRecovery = false
+    private let exchange = Exchange()
 
     init(of inbox: FeedInbox, in follower: ChangeLogFollower) {
         (self.inbox, self.follower, self.leaseEnd) = (inbox, follower, follower.clock.now + Self.lease)
@@ -45,14 +61,39 @@ struct ElectedReader {
 
     private var id: String { self.follower.id }
     private var now: ContinuousClock.Instant { self.follower.clock.now }
+    private var position: FeedPosition? { self.exchange.progress.withLock { $0.position } }
 
     /// Takes part until the task is cancelled or the feed fails, and then hands over.
-    mutating func run() async throws {
-        do {
-            try await self.takePart()
-        } catch {
-            await self.handOver()
-            throw error
+    func run() async throws {
+        // The service runs the tier.
+        while !self.inbox.cache.cacheService.isRunning, self.now < self.leaseEnd {
+            try await self.follower.clock.sleep(for: self.follower.log.pollInterval)
+        }
+        // Side by side, so that with a slow tier no change waits for a renewal, and no renewal for changes.
+        try await withThrowingDiscardingTaskGroup { group in
+            group.addTask {
+                var candidate = self
+                await candidate.holdElections()
+                await candidate.handOver()
+            }
+            try await self.readWhileElected()
+        }
+    }
+
+    // MARK: - The election
+
+    private mutating func holdElections() async {
+        while !Task.isCancelled {
+            // The tier reports its own failure, and without it the lease decides.
+            try? await self.campaign()
+            let election = Exchange.Election(
+                isWon: self.now >= self.leaseEnd,
+                storedPosition: self.stored?.record.position
+            )
+            self.exchange.election.withLock { $0 = election }
+            self.inbox.wakeup.wake(.signal)
+            let next = self.now + Self.interval
+            try? await self.follower.clock.sleep(until: election.isWon ? next : min(next, self.leaseEnd))
         }
     }
 
@@ -68,29 +109,6 @@ struct ElectedReader {
         _ = await ended.waitUncancelled()
     }
 
-    private mutating func takePart() async throws {
-        // The service runs the tier.
-        while !self.inbox.cache.cacheService.isRunning, self.now < self.leaseEnd {
-            try await self.follower.clock.sleep(for: self.follower.log.pollInterval)
-        }
-        var nextElection = self.now
-        while true {
-            try Task.checkCancellation()
-            if self.inbox.isOpen { await self.invalidate(self.inbox.take()) }
-            if self.now >= nextElection {
-                // The tier reports its own failure, and without it the lease decides.
-                try? await self.campaign()
-                nextElection = self.now + Self.interval
-                let isReading = self.now >= self.leaseEnd
-                if !isReading { nextElection = min(nextElection, self.leaseEnd) }
-                try await self.setReading(isReading)
-            }
-            _ = await self.inbox.wakeup.wait(until: nextElection, on: self.follower.clock)
-        }
-    }
-
-    // MARK: - The election
-
     /// Follows the lease of another process, or else takes or renews it.
     private mutating func campaign() async throws {
         // After a refused write, the second read shows who has won.
@@ -98,15 +116,17 @@ struct ElectedReader {
             let record = try await self.readRecord()
             if let reader = record.reader, reader != self.id, self.now < self.leaseEnd { return }
             self.leaseEnd = self.now
+            let position = self.position ?? record.position
             guard try await self.hasDelivered() else { return }
-            if try await self.write(Record(reader: self.id, position: self.position ?? record.position)) { return }
+            if try await self.write(Record(reader: self.id, position: position)) { return }
         }
     }
 
     /// If this fails, the lease ends by itself.
     private mutating func resign() async {
         guard let record = self.stored?.record, record.reader == self.id, !self.inbox.tier.isDown else { return }
-        let position = (try? await self.hasDelivered()) == true ? self.position : nil
+        var position = self.position
+        if (try? await self.hasDelivered()) != true { position = nil }
         _ = try? await self.write(Record(reader: nil, position: position ?? record.position))
     }
 
@@ -148,41 +168,47 @@ struct ElectedReader {
 
     // MARK: - Reading
 
-    private mutating func setReading(_ isReading: Bool) async throws {
-        guard isReading != self.inbox.isOpen else { return }
-        // The inbox is opened first, so that it has all that the read below does not.
-        (self.inbox.isOpen, self.position) = (isReading, nil)
-        guard isReading else { return }
-        await self.invalidate(try await self.follower.read(after: self.stored?.record.position))
+    private func readWhileElected() async throws {
+        while true {
+            _ = await self.inbox.wakeup.wait()
+            try Task.checkCancellation()
+            // A process that has lost the election still sends what it has read, which its successor would do later.
+            if self.inbox.isOpen { await self.invalidate(self.inbox.take()) }
+            let election = self.exchange.election.withLock { $0 }
+            guard election.isWon != self.inbox.isOpen else { continue }
+            // The inbox is opened first, so that it has all that the read below does not.
+            self.inbox.isOpen = election.isWon
+            self.exchange.progress.withLock { $0.position = nil }
+            if election.isWon { await self.invalidate(try await self.follower.read(after: election.storedPosition)) }
+        }
     }
 
     /// Invalidates many tags at once, so that the tier and the bus can combine them.
-    private mutating func invalidate(_ batch: FeedBatch) async {
+    private func invalidate(_ batch: FeedBatch) async {
         let (cache, names) = (self.inbox.cache, self.follower.invalidator.tags)
         let tags = [batch.changes, batch.changes.ofWholeTables].lazy.map(names.invalidated)
             .first { $0.count <= Self.maximumTags }
         var failed: [String] = []
-        var renewal = self.now + Self.interval
         for part in Array(tags ?? [names.anyChange]).chunked(by: self.inbox.tier.traits.concurrentInvalidations) {
-            if self.now >= renewal {
-                // Otherwise a second reader would add the same work to a tier that is already behind.
-                try? await self.campaign()
-                renewal = self.now + Self.interval
-            }
             failed += await withTaskGroup(of: String?.self) { group in
                 for tag in part { group.addTask { (try? await cache.invalidateInTier(tag: tag)) == nil ? tag : nil } }
                 return await group.reduce(into: [String]()) { if let tag = $1 { $0.append(tag) } }
             }
         }
         for tag in failed { cache.invalidationRecovery.begin(.tag(tag)) }
-        self.awaitsRecovery = self.awaitsRecovery || !failed.isEmpty
-        self.position = batch.position
+        self.exchange.progress.withLock { progress in
+            progress.awaitsRecovery = progress.awaitsRecovery || !failed.isEmpty
+            progress.position = batch.position
+        }
     }
 
     /// Returns whether the tier has all invalidations of this reader, and the bus has sent them.
-    private mutating func hasDelivered() async throws -> Bool {
-        if self.awaitsRecovery, self.inbox.cache.invalidationRecovery.pending.count > 0 { return false }
-        self.awaitsRecovery = false
+    private func hasDelivered() async throws -> Bool {
+        let awaitsRecovery = self.exchange.progress.withLock { progress in
+            progress.awaitsRecovery = progress.awaitsRecovery && self.inbox.cache.invalidationRecovery.pending.count > 0
+            return progress.awaitsRecovery
+        }
+        guard !awaitsRecovery else { return false }
         let queued = self.inbox.bus.removalCounts(of: self.inbox.cache.name).queued
         let deadline = self.now + Self.busTimeout
         while self.inbox.bus.removalCounts(of: self.inbox.cache.name).sent < queued {

@@ -26,7 +26,7 @@ final class ServiceRun {
     }
 
     let store: StoreKind
-    let monitor: Monitor
+    private let programs: Soak.Programs
     private let settings: Settings
     private let directory: String
     private let servers: Servers
@@ -38,14 +38,13 @@ final class ServiceRun {
 
     init(_ store: StoreKind, settings: Settings, programs: Soak.Programs) async throws {
         self.store = store
+        self.programs = programs
         self.settings = settings
         self.random = SeededGenerator(seed: settings.seed ^ FNV1a.hash(store.rawValue.utf8))
         self.directory = try TemporaryDirectory.make(prefix: "holdfast-soak-")
         self.servers = try await Servers(for: store)
         self.fleet = try Fleet(program: programs.service, directory: self.directory)
         self.traffic = Traffic(to: self.fleet, database: self.servers.database)
-        let log = "\(self.directory)/serve.log"
-        self.monitor = try Monitor(program: programs.holdfast, beside: self.fleet, on: self.servers, log: log)
     }
 
     deinit { TemporaryDirectory.remove(self.directory) }
@@ -54,7 +53,7 @@ final class ServiceRun {
 
     // MARK: - The days, in their order
 
-    func coldStart() async throws {
+    func start() async throws {
         self.fleet.history.withLock { $0.time = History.now...History.now }
         try await self.record("the replicas start") {
             for number in 0..<Fleet.size {
@@ -67,7 +66,18 @@ final class ServiceRun {
             }
             return .start
         }
-        guard !self.settings.isShort, self.settings.previous == nil else { return }
+        // `holdfast serve` needs the tables, and must not install those of this version under older replicas.
+        try await wait(atMost: .seconds(60)) {
+            try await self.servers.database.number("SELECT count(*) FROM heartbeat") > 0
+        }
+    }
+
+    func startMonitor() throws -> Monitor {
+        let log = "\(self.directory)/serve.log"
+        return try Monitor(program: self.programs.holdfast, beside: self.fleet, on: self.servers, log: log)
+    }
+
+    func firstDay() async throws {
         try await self.withTraffic { try await Task.sleep(for: .seconds(self.calmSeconds / 10)) }
     }
 

@@ -66,7 +66,8 @@ extension Judge {
 
     private func needlessLoads(of row: History.RowID, in loads: [History.Load], despite reasons: [Reason]) -> [Finding]
     {
-        var reasons = reasons
+        // Each load uses the reason that ends first, and so leaves to the next load all that it could use.
+        var reasons = reasons.sorted { $0.time.upperBound < $1.time.upperBound }
         return zip(loads, loads.dropFirst()).compactMap { before, again in
             // The TTL may count from the moment before the query was sent; Manual.jitter.
             guard again.time - before.time < 0.9 * Shop.timeToLive - 1 else { return nil }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import CacheTestSupport
 import HoldfastCache
 import HoldfastPostgresCache
 import HoldfastTestSupport
@@ -55,7 +56,7 @@ struct ElectedReaderTests {
 
     /// Runs a process, and the body once a position is stored.
     private func withProcess(
-        tier: MemoryCacheTier? = nil,
+        tier: (any CacheTier)? = nil,
         bus: MemoryCacheBus? = nil,
         _ body: @Sendable (Process) async throws -> Void
     ) async throws {
@@ -123,6 +124,24 @@ struct ElectedReaderTests {
             try await self.execute("ALTER TABLE cache_topics RENAME other TO topic")
             try await eventually { try await reader() != nil }
             #expect(try await reader() == before)
+        }
+    }
+
+    @Test func `a change does not wait for a renewal of the lease`() async throws {
+        let renewals = Mutex((areHeld: false, waiting: 0))
+        var tier = ForwardingTier(inner: self.tier)
+        tier.beforeWrite = { namespace in
+            guard namespace == ClaimRecords.namespace, renewals.withLock({ $0.areHeld }) else { return }
+            renewals.withLock { $0.waiting += 1 }
+            try await eventually { renewals.withLock { !$0.areHeld } }
+        }
+        try await self.withProcess(tier: tier) { _ in
+            renewals.withLock { $0.areHeld = true }
+            defer { renewals.withLock { $0.areHeld = false } }
+            try await eventually { renewals.withLock { $0.waiting > 0 } }
+            let before = self.tier.counts.invalidations
+            try await self.change(1)
+            try await eventually { self.tier.counts.invalidations > before }
         }
     }
 

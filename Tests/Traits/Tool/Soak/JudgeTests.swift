@@ -119,6 +119,15 @@ struct JudgeTests {
         #expect(self.broken == [])
     }
 
+    @Test("Each reason allows its load, whichever comes first")
+    mutating func orderOfReasons() {
+        self.history.loads = [100, 120, 120.02].map { History.Load(time: $0, rows: [Self.row]) }
+        self.call(ShopRequest(path: "/product/7", rows: [Self.row]), at: 119.99, outcome: .left)
+        #expect(self.broken == ["shields the source"])
+        self.incident(.start, during: 105...106)
+        #expect(self.broken == [])
+    }
+
     @Test("A call may fail until 5 s after a fault, and never because of a deployment")
     mutating func failures() {
         self.call(ShopRequest(path: "/product/7"), at: 107, outcome: .unanswered)

@@ -123,6 +123,10 @@ struct JobControlTests {
         }
     }
 
+    @Test func `an error of libpq is recorded without its line end`() {
+        #expect(RecordFields.shortened("ERROR: no\nDETAIL: none\n") == "ERROR: no DETAIL: none")
+    }
+
     @Test func `clocks that are ahead do not use up the present`() throws {
         let schedule = try Schedule.interval(.seconds(1))
         var record = JobRecord()
