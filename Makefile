@@ -73,9 +73,9 @@ examples: ## Build and run the programs in Examples (10 minutes the first time)
 	@.ci/bootstrap $(LIBRARIES) redis-server postgresql python3-redis curl
 	@Examples/run
 
-test: ## Run the unit and integration tests (ONLY=redis,… or FILTER=name for some; 12 minutes the first time, then 4)
+test: ## Run the unit and integration tests (ONLY=redis,… or FILTER=name for some; 20 minutes the first time, then 10)
 	@.ci/bootstrap python3 $(LIBRARIES) $(SERVERS)
-	@.ci/say "$(BUILD)" "compiling the tests" "7 minutes"
+	@.ci/say "$(BUILD)" "compiling the tests" "10 minutes"
 	@HOLDFAST_TESTS=unit,integration $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) --build-tests
 	@[ -n "$(ONLY)$$HOLDFAST_FILTER" ] || Tests/Documentation/check.py "$(BUILD)/debug/Modules"
 	@HOLDFAST_TESTS=unit,integration .ci/test $(SWIFT) test $(TESTS) --skip-build
