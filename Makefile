@@ -149,7 +149,7 @@ soak: ## Judge a service that uses all parts together, for 14 minutes (ONLY=post
 	@exec "$(TRAITS_BUILD)/debug/HoldfastChaos" soak .build-soak/release/SoakShop "$(TRAITS_BUILD)/debug/holdfast" \
 		"ONLY=$(ONLY)" "SEED=$(SEED)" "DURATION=$(DURATION)" "FROM=$(FROM)" PAGE=$(if $(filter yes,$(WRITE)),Docs/Reference/Performance.md)
 
-check-soak: ## Run that service on PostgreSQL with the checks that hold at any speed, after `make traits ALSO=fault,soak` (2 minutes)
+check-soak: ## Run that service on PostgreSQL with the checks that hold at any speed, after `make traits ALSO=fault,soak` (1 minute)
 	@exec "$(TRAITS_BUILD)/debug/HoldfastChaos" soak "$(TRAITS_BUILD)/debug/SoakShop" "$(TRAITS_BUILD)/debug/holdfast" \
 		ONLY=postgres SHORT=yes SEED=1
 

@@ -95,14 +95,11 @@ struct TimeoutTests {
         let proxy = try FaultProxy(to: self.server.port, isFramed: false)
         let pool = try self.pool(through: proxy.port)
         for _ in 0..<4 {
-            var pids: [String] = []
-            try await eventually {
-                pids = (try? await pool.query("SELECT pg_backend_pid()::text")) ?? []
-                return !pids.isEmpty
-            }
+            try await eventually { (try? await pool.query("SELECT 1")) != nil }
             proxy.holdPresent()
             await #expect(throws: PostgresFailure.self) { try await pool.run(Self.write()) }
-            try await eventually { try await !self.server.execute(Self.backends).contains(pids[0]) }
+            // That of the reaper too: if the next round held its connection, it would wait for a minute.
+            try await eventually { try await self.server.execute(Self.backends) == [] }
         }
         withExtendedLifetime(proxy) {}
     }
