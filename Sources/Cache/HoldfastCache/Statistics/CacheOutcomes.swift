@@ -36,7 +36,8 @@ extension CacheService {
             self.storageCalls.withLock { $0.succeeded += 1 }
             return result
         } catch  where !Task.isCancelled {
-            let (label, now) = (ErrorLabel.of(error), self.clock.now)
+            let label = ErrorLabel.of(error)
+            let now = self.clock.now
             self.storageCalls.withLock { $0.fail(with: label, at: now) }
             throw error
         }
