@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// A cache without the types of its keys and values, as loads and changes of the tier see it; see ``BoxedKey``.
-protocol ErasedCache: DependentCache {
+protocol ErasedCache: DependentCache, OutcomeRecorder {
     var name: String { get }
     var options: CacheOptions { get }
     var service: CacheService { get }

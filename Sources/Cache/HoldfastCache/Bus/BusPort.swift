@@ -38,6 +38,7 @@ final class BusPort: Sendable {
     }
 
     let bus: any CacheBus
+    private let batching: (any BatchingBus)?
     private let clock: CacheClock
     private let origin: UInt64
     private let keyspace: String
@@ -58,6 +59,7 @@ final class BusPort: Sendable {
     ///   - host: Clock and timers of the cache service.
     init(_ bus: any CacheBus, origin: UInt64, about tier: (any CacheTier)?, host: GuardedService.Host) {
         self.bus = bus
+        self.batching = bus as? any BatchingBus
         self.clock = host.clock
         self.timers = host.timers
         self.origin = origin
@@ -138,8 +140,6 @@ final class BusPort: Sendable {
             self.state.withLock { $0.mustFlush || $0.sendError == nil && ($0.isSending || !$0.outbox.isEmpty) }
         }
     }
-
-    private var batching: (any BatchingBus)? { self.bus as? any BatchingBus }
 
     private func send() async {
         while !Task.isCancelled {

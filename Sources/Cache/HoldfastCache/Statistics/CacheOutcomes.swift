@@ -28,19 +28,26 @@ struct CacheOutcomes: Sendable {
     }
 }
 
-extension CacheService {
+/// What counts the outcomes of its calls: a cache, and the service for its persist drivers.
+protocol OutcomeRecorder {
+    var clock: CacheClock { get }
+    func changeOutcomes(of kind: CallKind, by change: (inout OutcomeCounter) -> Void)
+}
+
+extension ErasedCache {
+    func changeOutcomes(of kind: CallKind, by change: (inout OutcomeCounter) -> Void) {
+        self.counts.withLock { $0.outcomes.change(kind, by: change) }
+    }
+}
+
+extension CacheService: OutcomeRecorder {
+    func changeOutcomes(of kind: CallKind, by change: (inout OutcomeCounter) -> Void) {
+        self.storageCalls.withLock { change(&$0) }
+    }
+
     /// Makes a call of a persist driver, and counts how it ends.
     package func countingStorage<Result>(_ call: () async throws -> Result) async rethrows -> Result {
-        do {
-            let result = try await call()
-            self.storageCalls.withLock { $0.succeeded += 1 }
-            return result
-        } catch  where !Task.isCancelled {
-            let label = ErrorLabel.of(error)
-            let now = self.clock.now
-            self.storageCalls.withLock { $0.fail(with: label, at: now) }
-            throw error
-        }
+        try await self.counting(.storage, call: call)
     }
 
     /// The calls of persist drivers, if some have failed lately.
@@ -50,13 +57,13 @@ extension CacheService {
     }
 }
 
-extension ErasedCache {
+extension OutcomeRecorder {
     /// Makes a call, and counts how it ends.
     @inline(__always)
     func counting<Result>(_ kind: CallKind, call: () async throws -> Result) async rethrows -> Result {
         do {
             let result = try await call()
-            self.counts.withLock { $0.outcomes.change(kind) { $0.succeeded += 1 } }
+            self.changeOutcomes(of: kind) { $0.succeeded += 1 }
             return result
         } catch {
             if !Task.isCancelled { self.countFailure(of: kind, with: error) }
@@ -71,7 +78,8 @@ extension ErasedCache {
         case let error as CacheError where error.code == .notRunning: return
         default: break
         }
-        let (label, now) = (ErrorLabel.of(error), self.now)
-        self.counts.withLock { $0.outcomes.change(kind) { $0.fail(with: label, at: now) } }
+        let label = ErrorLabel.of(error)
+        let now = self.clock.now
+        self.changeOutcomes(of: kind) { $0.fail(with: label, at: now) }
     }
 }
