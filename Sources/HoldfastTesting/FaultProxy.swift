@@ -310,6 +310,11 @@ private final class ProxyLoop: Sendable {
             close(client)
             return
         }
+        // Nagle's algorithm would add up to 40 ms to the delay that a test has asked for.
+        for end in [client, server] {
+            var isOn: Int32 = 1
+            setsockopt(end, Int32(IPPROTO_TCP), TCP_NODELAY, &isOn, socklen_t(MemoryLayout<Int32>.size))
+        }
         pairs.append(Pair(client: client, server: server))
     }
 

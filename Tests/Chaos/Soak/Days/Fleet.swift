@@ -41,9 +41,10 @@ final class Fleet: Sendable {
         }
         let (name, port) = ("replica-\(number).\(process)", self.ports[number].number)
         let program = commit.map { ".build-soak/SoakShop-\($0)" } ?? self.program
+        // Redis and its proxy have one thread each. At the priority of the replicas, a crowd would be their outage.
         let child = try ChildProcess(
             "/usr/bin/env",
-            arguments: servers.environment(of: name) + ["PORT=\(port)", "RELEASE=\(release)", program],
+            arguments: servers.environment(of: name) + ["PORT=\(port)", "RELEASE=\(release)", "nice", program],
             log: "\(self.directory)/\(name).log"
         )
         self.replicas.withLock { $0[number] = Replica(child: child, process: process) }

@@ -19,7 +19,6 @@ final class Traffic: Sendable {
 
     private let fleet: Fleet
     private let database: Administrator
-    private let mix = Mutex(Mix())
     private let lastNumber = Atomic(0)
 
     init(to fleet: Fleet, database: Administrator) {
@@ -29,7 +28,6 @@ final class Traffic: Sendable {
 
     /// Runs all clients during some work.
     func run(_ mix: Mix, seed: UInt64, during work: () async throws -> Void) async throws {
-        self.mix.withLock { $0 = mix }
         var seeds = SeededGenerator(seed: seed)
         try await withThrowingDiscardingTaskGroup { group in
             func start(_ count: Int, _ client: @escaping @Sendable (inout SeededGenerator) async throws -> Void) {
@@ -41,9 +39,9 @@ final class Traffic: Sendable {
                     }
                 }
             }
-            start(mix.visitors, self.visit)
+            start(mix.visitors) { try await self.visit(mayLeave: mix.hasImpatientClients, &$0) }
             start(mix.hasBursts ? 1 : 0, self.burst)
-            start(1, self.submitPaymentsAndMessages)
+            start(1) { try await self.submitPaymentsAndMessages(mayLeave: mix.hasImpatientClients, &$0) }
             start(2, self.edit)
             start(1) { try await self.changeOtherRows(3, every: .milliseconds(200), &$0) }
             try await work()
@@ -51,14 +49,12 @@ final class Traffic: Sendable {
         }
     }
 
-    private var mayLeave: Bool { self.mix.withLock { $0.hasImpatientClients } }
-
     // MARK: - Reads
 
     /// A visitor looks at some pages; one in three logs in, and one in five reloads what does not come at once.
-    private func visit(_ random: inout SeededGenerator) async throws {
+    private func visit(mayLeave: Bool, _ random: inout SeededGenerator) async throws {
         let (replica, user) = (random.number(in: 1...Fleet.size), random.number(in: 1...1000))
-        let (end, isImpatient) = (History.now + Shop.retention / 2, random.chance(0.2) && self.mayLeave)
+        let (end, isImpatient) = (History.now + Shop.retention / 2, random.chance(0.2) && mayLeave)
         var login: (user: Int, session: String)?
         if random.chance(0.3) {
             let (call, answer) = await self.fleet.call(
@@ -122,7 +118,7 @@ final class Traffic: Sendable {
     // MARK: - Payments and messages
 
     /// They arrive at their own pace, however slow the service is.
-    private func submitPaymentsAndMessages(_ random: inout SeededGenerator) async throws {
+    private func submitPaymentsAndMessages(mayLeave: Bool, _ random: inout SeededGenerator) async throws {
         try await withThrowingDiscardingTaskGroup { group in
             while true {
                 try await Task.sleep(for: random.duration(in: .zero ... .milliseconds(120)))
@@ -133,18 +129,18 @@ final class Traffic: Sendable {
                 let request = ShopRequest(method: "POST", path: path, key: key, account: isPayment ? account : nil)
                 group.addTask { [generator = random.fork()] in
                     var random = generator
-                    try await self.submit(request, &random)
+                    try await self.submit(request, mayLeave: mayLeave, &random)
                 }
             }
         }
     }
 
     /// Repeats a request when the answer says so, when none came, and sometimes after a success, as a queue does.
-    private func submit(_ request: ShopRequest, _ random: inout SeededGenerator) async throws {
+    private func submit(_ request: ShopRequest, mayLeave: Bool, _ random: inout SeededGenerator) async throws {
         let end = History.now + Shop.retention - 2 * Fleet.patience
         while History.now < end {
             var patience = random.chance(0.1) ? random.shortPatience() : random.chance(0.3) ? 1 : Fleet.patience
-            if !self.mayLeave { patience = Fleet.patience }
+            if !mayLeave { patience = Fleet.patience }
             switch await self.fleet.call(request, at: random.number(in: 1...Fleet.size), leavingAfter: patience).call
                 .outcome
             {
