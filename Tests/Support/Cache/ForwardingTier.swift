@@ -6,6 +6,8 @@ package import HoldfastCache
 package struct ForwardingTier: CacheTier {
     /// Runs before each write, with its namespace.
     package var beforeWrite: @Sendable (String) async throws -> Void = { _ in }
+    /// Runs before each invalidation.
+    package var beforeInvalidation: @Sendable () async throws -> Void = {}
     private let inner: any CacheTier
     private let namesInner: Bool
 
@@ -34,7 +36,8 @@ package struct ForwardingTier: CacheTier {
 
     package func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64
     {
-        try await self.inner.invalidate(scope, in: namespace, keepFor: keepFor)
+        try await self.beforeInvalidation()
+        return try await self.inner.invalidate(scope, in: namespace, keepFor: keepFor)
     }
 
     package func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {

@@ -31,6 +31,8 @@ struct ElectedReader {
             var position: FeedPosition?
             /// Whether some of those invalidations were left to the recovery of the cache.
             var awaitsRecovery = false
+            /// Since when invalidations are in flight; a tier without a timeout may never answer them.
+            var sentAt: ContinuousClock.Instant?
         }
 
         let election = Mutex(Election())
@@ -190,6 +192,7 @@ struct ElectedReader {
             .first { $0.count <= Self.maximumTags }
         var failed: [String] = []
         for part in Array(tags ?? [names.anyChange]).chunked(by: self.inbox.tier.traits.concurrentInvalidations) {
+            self.exchange.progress.withLock { $0.sentAt = self.now }
             failed += await withTaskGroup(of: String?.self) { group in
                 for tag in part { group.addTask { (try? await cache.invalidateInTier(tag: tag)) == nil ? tag : nil } }
                 return await group.reduce(into: [String]()) { if let tag = $1 { $0.append(tag) } }
@@ -199,16 +202,18 @@ struct ElectedReader {
         self.exchange.progress.withLock { progress in
             progress.awaitsRecovery = progress.awaitsRecovery || !failed.isEmpty
             progress.position = batch.position
+            progress.sentAt = nil
         }
     }
 
     /// Returns whether the tier has all invalidations of this reader, and the bus has sent them.
     private func hasDelivered() async throws -> Bool {
-        let awaitsRecovery = self.exchange.progress.withLock { progress in
+        let progress = self.exchange.progress.withLock { progress in
             progress.awaitsRecovery = progress.awaitsRecovery && self.inbox.cache.invalidationRecovery.pending.count > 0
-            return progress.awaitsRecovery
+            return progress
         }
-        guard !awaitsRecovery else { return false }
+        guard !progress.awaitsRecovery else { return false }
+        if let sentAt = progress.sentAt, self.now >= sentAt + Self.lease { return false }
         let queued = self.inbox.bus.removalCounts(of: self.inbox.cache.name).queued
         let deadline = self.now + Self.busTimeout
         while self.inbox.bus.removalCounts(of: self.inbox.cache.name).sent < queued {

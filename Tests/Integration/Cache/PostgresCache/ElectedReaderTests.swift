@@ -189,6 +189,23 @@ struct ElectedReaderTests {
         }
     }
 
+    @Test func `another process takes over from a reader whose invalidation hangs`() async throws {
+        let hangs = Atomic(false)
+        var tier = ForwardingTier(inner: self.tier)
+        tier.beforeInvalidation = {
+            while hangs.load(ordering: .relaxed) { try await Task.sleep(for: .milliseconds(10)) }
+        }
+        try await self.withProcess(tier: tier) { _ in
+            try await self.withProcess { second in
+                _ = try await second.row(1, or: 0)
+                hangs.store(true, ordering: .relaxed)
+                defer { hangs.store(false, ordering: .relaxed) }
+                try await self.change(1)
+                try await eventually { try await second.row(1, or: 1) == 1 }
+            }
+        }
+    }
+
     @Test func `all processes follow a change while the tier is down, and the tier does afterwards`() async throws {
         try await self.withProcess { first in
             try await self.withProcess { second in
