@@ -35,6 +35,7 @@ extension ErasedCache {
         let isOver = self.abandon(load) { load.callers == 0 && !load.isDetached }
         guard isOver else { return }
         if isLate { self.countFailure(of: .load, with: impatience) }
+        load.isCancelledEarly.store(!isLate, ordering: .relaxed)
         self.end(abandoned: load, with: .failure(CancellationError()))
         let late = self.now.after(LoaderLimit.cancellationGrace)
         _ = self.service.timers.schedule(at: late) { [weak self] in self?.noteLingering(load) }

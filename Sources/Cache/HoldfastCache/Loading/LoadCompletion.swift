@@ -154,15 +154,17 @@ struct LoadCompletion {
 
     private func fail(with error: any Error) {
         let wasAbandoned = self.remember(error)
-        let isLoaded = self.result.source == .loader
+        let hasFailed = self.result.source == .loader && !self.load.isCancelledEarly.load(ordering: .relaxed)
         self.cache.counts.withLock { counts in
             counts.ended(self.load, wasAbandoned: wasAbandoned)
-            if isLoaded { counts.loadFailures &+= 1 }
+            if hasFailed { counts.loadFailures &+= 1 }
         }
-        if isLoaded || self.result.source == .refused, !wasAbandoned { self.cache.countFailure(of: .load, with: error) }
-        if isLoaded { self.cache.groups?.count(self.key) { $0.loadFailures &+= 1 } }
+        if hasFailed || self.result.source == .refused, !wasAbandoned {
+            self.cache.countFailure(of: .load, with: error)
+        }
+        if hasFailed { self.cache.groups?.count(self.key) { $0.loadFailures &+= 1 } }
         self.load.complete(.failure(error))
-        guard isLoaded else { return }
+        guard hasFailed else { return }
         let duration = Duration.nanoseconds(self.now - self.load.startedAt)
         self.cache.service.observe(.loadFailed(cache: self.cache.name, duration: duration, error: error))
     }

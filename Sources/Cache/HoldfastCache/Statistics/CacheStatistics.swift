@@ -19,7 +19,7 @@ public struct CacheStatistics: Sendable, Hashable {
     public var joins: UInt64 = 0
     /// Loads that returned a value.
     public var loads: UInt64 = 0
-    /// Loads that failed.
+    /// Loads that failed, except those whose callers were all cancelled within a second.
     public var loadFailures: UInt64 = 0
     /// Loads that were abandoned.
     public var abandonedLoads: UInt64 = 0

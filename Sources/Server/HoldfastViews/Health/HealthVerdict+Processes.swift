@@ -123,12 +123,15 @@ extension HealthVerdict {
         func report(_ kind: HealthProblem.Kind, saying text: String, next: String) {
             self.add(kind, of: .cache(name), saying: "The cache '\(name)' \(text)", next: next)
         }
+        let minimumLoads = 10.0
+        let minimumReads = 600.0
         let loadTime = recent(.loadMilliseconds) / max(1, recent(.loads))
-        if earlier(.loads) > 0, loadTime > max(1000, 2 * earlier(.loadMilliseconds) / earlier(.loads)) {
+        // The time before can be the first seconds of a process, whose few calls say nothing.
+        if earlier(.loads) >= minimumLoads, loadTime > max(1000, 2 * earlier(.loadMilliseconds) / earlier(.loads)) {
             report(.loadsSlow, saying: "takes over twice as long to load as before", next: "holdfast profile")
         }
-        let isBusy = recent(.reads) >= 600
-        if isBusy, earlier(.reads) > 0,
+        let isBusy = recent(.reads) >= minimumReads
+        if isBusy, earlier(.reads) >= minimumReads,
             1 - recent(.misses) / recent(.reads) < 0.8 * (1 - earlier(.misses) / earlier(.reads))
         {
             report(

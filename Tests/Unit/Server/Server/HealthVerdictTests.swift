@@ -26,14 +26,14 @@ extension Observations {
         _ members: String = "",
         failing: String = "",
         cache: String = "",
-        figures: String = ""
+        figures: String = "",
+        earlier: String = #"{"reads":1000,"misses":10,"loads":10,"load_ms":1000}"#
     ) throws {
         let text = """
             {\(members) "id":"a","name":"shop","listening":true,"failing":[\(failing)],"omitted":0,"caches":[
             {\(cache) "name":"products","shared":true,"sampled":0,"hot":[],"letters":[],"figures":{\(figures)}}]}
             """
         var report = try JSONDecoder().decode(ProcessReport.self, from: Data(text.utf8))
-        let earlier = #"{"reads":1000,"misses":10,"loads":10,"load_ms":1000}"#
         report.earlier["products"] = try JSONDecoder().decode(CacheFigures.self, from: Data(earlier.utf8))
         self.caches = .seen(TierStatus(processes: [report]))
     }
@@ -128,6 +128,16 @@ struct HealthVerdictTests {
             { try $0.process(cache: #""recent":{"succeeded":99,"failed":1},"#, figures: #""load_failures":500"#) },
         ]
         #expect(try changes.map { try Self.verdict($0).status } == changes.map { _ in .well })
+    }
+
+    @Test func `the first calls of a new process are no measure for later ones`() throws {
+        let verdict = try Self.verdict {
+            try $0.process(
+                figures: #""reads":2000,"misses":1000,"loads":100,"load_ms":120000"#,
+                earlier: #"{"reads":12,"misses":2,"loads":2,"load_ms":200}"#
+            )
+        }
+        #expect(verdict.problems.map(\.kind) == [])
     }
 
     @Test func `a job that fails each time is not well during its next run`() throws {
