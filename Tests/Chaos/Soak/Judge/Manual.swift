@@ -7,7 +7,7 @@ enum Manual: CaseIterable, Sendable {
     case delay, ownRemoval, lostMessage, killedReader
     case crashAfterPayment, unrecordedMessage, failedMessage, keyInUse
     case jitter, cancelledLoad, loadsInOutage, emptiedTier, loadsAfterGap, errorBackoff, loadLease, mixedVersions
-    case deadHolder, recovery, skippedTime, restartedRun, pool, remainsOfLock, lostLock
+    case deadHolder, recovery, skippedTime, restartedRun, pool, remainsOfLock, removedKey, lostLock
 
     private var source: (page: String, sentence: String) {
         switch self {
@@ -42,6 +42,7 @@ enum Manual: CaseIterable, Sendable {
             ("Locks/Jobs.md", "A time is missed if no replica is up, or if the previous run is still in progress")
         case .pool: ("Stores/PostgreSQL.md", "in an outage a process has at most `pool_size` + 1 backends")
         case .remainsOfLock: ("Operations/Production.md", "a row for about 10 s, and one for a minute")
+        case .removedKey: ("Operations/Production.md", "A removed key stays in the store for about an hour")
         case .lostLock: ("Operations/Monitoring.md", "one has lost a lock in the last minute")
         }
     }

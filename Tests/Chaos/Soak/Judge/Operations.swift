@@ -28,18 +28,26 @@ extension Judge {
             ]
         }
         var findings: [Finding] = []
-        if after.store > before.store * 5 / 4 + (64 << 10) {
+        let excess = after.store - before.store * 5 / 4 - (64 << 10)
+        if excess > 0 {
             let events = events { size in
                 let largest = size.partsOfStore.sorted { $0.value > $1.value }.prefix(3)
                 return "\(size.store / 1000) kB: "
                     + largest.map { "\($0.value / 1000) in \($0.key)" }.joined(separator: ", ")
             }
-            findings.append(Finding("the store grows with the traffic", events))
+            let limit: Manual? = excess <= self.bytesOfKeys(removedDuring: calm) ? .removedKey : nil
+            findings.append(Finding("the store grows with the traffic", events, allowedBy: limit))
         }
         if after.replicas > before.replicas * 5 / 4 + Fleet.size * (4 << 20) {
             findings.append(Finding("the replicas grow with the traffic", events { "\($0.replicas / 1000) kB" }))
         }
         return findings
+    }
+
+    private func bytesOfKeys(removedDuring time: ClosedRange<Double>) -> Int {
+        let bytesOfEntry = 512
+        let keys = self.history.changes.values.count { $0.contains { $0.replica != nil && time.contains($0.sent) } }
+        return keys * bytesOfEntry
     }
 
     /// The verdict is not well while calls fail, and is well otherwise.

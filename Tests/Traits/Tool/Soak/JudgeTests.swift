@@ -175,6 +175,20 @@ struct JudgeTests {
         #expect(self.broken == ["bounded", "bounded", "bounded"])
     }
 
+    @Test("The store may keep an entry for each key that the service has removed, and no more")
+    mutating func removedKeys() {
+        self.history.calm.time = 0...100
+        for id in 1...400 {
+            let removals = (1...2).map { History.Change(version: $0, sent: 50, replica: 0) }
+            self.history.changes[History.RowID(table: .price, id: id)] = removals
+            self.history.changes[History.RowID(table: .product, id: id)] = [History.Change(version: 1, sent: 50)]
+        }
+        self.history.sizes[1] = History.Size(partsOfStore: ["entries": 390_000], replicas: 20_000_000)
+        #expect(self.broken == [])
+        self.history.sizes[1] = History.Size(partsOfStore: ["entries": 400_000], replicas: 20_000_000)
+        #expect(self.broken == ["bounded"])
+    }
+
     @Test("The verdict notices within 15 s that more than a twentieth of the calls fail, and recovers")
     mutating func verdicts() {
         self.incident(.source(failing: []), during: 100...104)
