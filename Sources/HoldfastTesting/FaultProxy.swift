@@ -312,8 +312,7 @@ private final class ProxyLoop: Sendable {
         }
         // Nagle's algorithm would add up to 40 ms to the delay that a test has asked for.
         for end in [client, server] {
-            var isOn: Int32 = 1
-            setsockopt(end, Int32(IPPROTO_TCP), TCP_NODELAY, &isOn, socklen_t(MemoryLayout<Int32>.size))
+            SystemSocket.set(TCP_NODELAY, level: Int32(IPPROTO_TCP), to: 1, on: end)
         }
         pairs.append(Pair(client: client, server: server))
     }

@@ -40,11 +40,11 @@ package enum SystemSocket {
         #endif
     }
 
-    /// Sets an option of the level `SOL_SOCKET`, and returns whether that succeeded.
+    /// Sets an option, and returns whether that succeeded.
     @discardableResult
-    package static func set(_ option: Int32, to value: Int32, on descriptor: Int32) -> Bool {
+    package static func set(_ option: Int32, level: Int32 = SOL_SOCKET, to value: Int32, on descriptor: Int32) -> Bool {
         var value = value
-        return setsockopt(descriptor, SOL_SOCKET, option, &value, socklen_t(MemoryLayout<Int32>.size)) == 0
+        return setsockopt(descriptor, level, option, &value, socklen_t(MemoryLayout<Int32>.size)) == 0
     }
 
     /// Sends all bytes on a connection, and returns whether that succeeded.
