@@ -50,6 +50,7 @@ struct LoadCompletion {
             counts.ended(self.load, wasAbandoned: wasAbandoned)
             guard isLoaded else { return }
             counts.loads &+= 1
+            counts.silence.end(at: self.now)
             if !wasAbandoned { counts.outcomes.loads.succeeded += 1 }
             if self.result.settings.isAdjusted { counts.adjusted &+= 1 }
             counts.loadTimes.record(duration)

@@ -19,7 +19,10 @@ public struct CacheStatistics: Sendable, Hashable {
     public var joins: UInt64 = 0
     /// Loads that returned a value.
     public var loads: UInt64 = 0
-    /// Loads that failed, except those whose callers were all cancelled within a second.
+    /// Loads that failed.
+    ///
+    /// A load whose callers have all left counts if it took a second, or if such loads took a second together and no
+    /// loader returned in between.
     public var loadFailures: UInt64 = 0
     /// Loads that were abandoned.
     public var abandonedLoads: UInt64 = 0

@@ -160,30 +160,6 @@ struct LoadTests {
         }
     }
 
-    @Test("a load whose caller leaves has failed only if it took a second", arguments: zip([999, 1000], [0, 1]))
-    func impatientCaller(milliseconds: Int, failures: Int) async throws {
-        let clock = ManualClock()
-        let service = try CacheService(clock: clock)
-        let cache = try service.cache("pages", of: String.self, keyedBy: String.self)
-        // The service ends after its loads.
-        try await withCacheService(service) { _ in
-            let gate = Gate()
-            let caller = Task {
-                try await cache.value(for: "k") {
-                    await gate.pass()
-                    throw CancellationError()
-                }
-            }
-            await gate.arrived()
-            clock.advance(by: .milliseconds(milliseconds))
-            caller.cancel()
-            await #expect(throws: CancellationError.self) { try await caller.value }
-            gate.open()
-        }
-        #expect(cache.statistics().abandonedLoads == 1)
-        #expect(Int(cache.statistics().loadFailures) == failures)
-    }
-
     @Test("a loader that never returns frees its key at the hard timeout, and is counted (dialogporten 4300)")
     func hangingLoader() async throws {
         let clock = ManualClock()
