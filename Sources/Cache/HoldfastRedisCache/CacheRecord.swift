@@ -110,12 +110,13 @@ struct CacheRecord: Sendable, Hashable {
     /// Whether the entry may have become a tombstone at a time in µs, which can be that of another node of a cluster.
     func mayHaveEnded(at time: UInt64) -> Bool { self.end < time + 2_000_000 }
 
-    /// Whether the record may expire during a load that starts at a time of the server's clock, in µs.
-    func mayExpire(duringLoadAt time: UInt64, timeout: Duration) -> Bool {
+    /// Whether the record may expire during the load that follows a read at a time of the server's clock, in µs.
+    func mayExpire(duringLoadAt time: UInt64, for purpose: TierReadPurpose) -> Bool {
+        guard let timeout = purpose.loadTimeout else { return false }
         if case .placeholder(let end) = self.kind { return end < time + UInt64(timeout.nanoseconds / 1000) }
         guard self.kind != .tombstone, let times = Self.times(of: self.payload) else { return false }
         let age = Duration.microseconds(Int64(clamping: time - min(time, self.version)))
-        return TierReadPurpose.endsSoon(times.kept - age, loadTime: times.load)
+        return purpose.extendsEntry(endingIn: times.kept - age, isFresh: age < times.fresh, loadTime: times.load)
     }
 
     /// Returns how long an envelope is fresh and kept, and how long its load took; `nil` for other bytes.

@@ -231,15 +231,15 @@ extension RedisCacheTier {
             // A record below the minimum becomes a tombstone, whose version a write can be based on.
             if let record, record.mayHaveEnded(at: time) || record.version < replacesBelow {
                 again.append(index)
-            } else if let timeout = purpose.loadTimeout,
-                record?.mayExpire(duringLoadAt: time, timeout: timeout)
-                    ?? (bytes.isEmpty && purpose.reservesMissingKeys)
+            } else if reservation != nil,
+                record?.mayExpire(duringLoadAt: time, for: purpose) ?? (bytes.isEmpty && purpose.reservesMissingKeys)
             {
                 again.append(index)
             }
         }
         guard !again.isEmpty else { return entries }
-        let arguments = Self.peekArguments(for: purpose, minimum: replacesBelow)
+        let end = Self.maximumPayload + CacheRecord.longestHead
+        let arguments = Self.peekArguments(for: purpose, upTo: end, minimum: replacesBelow)
         let now = try await self.client.atOnce(again) { index throws(LockError) in
             let reply = try await self.client.run(CacheScripts.peek, keys: [keys[index]], arguments: arguments)
             return CacheRecord(try Self.bytes(reply))?.entry(at: time, isForLoad: reservation != nil) ?? .absent
@@ -249,9 +249,9 @@ extension RedisCacheTier {
     }
 
     /// The arguments of `peek.lua`.
-    static func peekArguments(for purpose: TierReadPurpose, minimum: UInt64) -> [String] {
+    static func peekArguments(for purpose: TierReadPurpose, upTo end: Int, minimum: UInt64) -> [String] {
         let reservation = purpose.reservation?.millisecondsRoundedUp ?? 0
-        return [String(Self.maximumPayload + CacheRecord.longestHead), String(reservation), String(minimum)]
+        return [String(end), String(reservation), String(minimum)]
     }
 
     /// Lists keys; see ``CacheTier/keys(in:prefix:after:)``.

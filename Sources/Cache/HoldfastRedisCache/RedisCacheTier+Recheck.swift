@@ -20,14 +20,13 @@ extension RedisCacheTier: RecheckingTier {
         }
     }
 
-    /// Reserves a missing key, and reads only the head of any other.
+    /// Reserves the key, and reads only the head of its entry.
     package func recheck(of key: String, in namespace: String, seen: UInt64, for purpose: TierReadPurpose)
         -> any TierRecheck
     {
         let (key, minimum) = (self.keys(namespace).entry(key), self.losses.minimum(in: namespace))
         let command = FollowingCommand(for: self.client) { encoder in
-            guard seen == 0 else { return encoder.command(Self.get(key, upTo: CacheRecord.longestHead - 1)) }
-            let arguments = Self.peekArguments(for: purpose, minimum: minimum)
+            let arguments = Self.peekArguments(for: purpose, upTo: CacheRecord.longestHead - 1, minimum: minimum)
             CacheScripts.peek.begin(&encoder, keys: 1, arguments: arguments.count, isKnown: true)
             for part in [key] + arguments { encoder.part(part) }
         }

@@ -39,7 +39,7 @@ extension Fuzzer {
             require(CacheRecord.digits(record.token, width: 20).bytes[...] == input[23..<43], "the token is misread")
             let entry = record.entry(at: time, isForLoad: true)
             require(entry.payload == nil || [.entry, .ending].contains(record.kind), "\(record.kind) has a value")
-            _ = record.mayExpire(duringLoadAt: time, timeout: .seconds(1))
+            _ = record.mayExpire(duringLoadAt: time, for: .load(timeout: .seconds(1)))
         }
     )
 

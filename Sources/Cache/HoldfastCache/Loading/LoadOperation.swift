@@ -201,8 +201,10 @@ final class LoadOperation: Sendable {
     /// - Returns: The other keys.
     private func read(_ items: [Item], from tierClient: TierClient, for purpose: TierReadPurpose?) async -> [Item] {
         guard !items.isEmpty else { return [] }
-        let purpose = purpose ?? .load(timeout: self.options.hardTimeout)
         let isFirst = items[0].lookup == nil
+        var beforeLoader = TierReadPurpose.load(timeout: self.options.hardTimeout)
+        beforeLoader.followsMiss = !isFirst
+        let purpose = purpose ?? beforeLoader
         let items = items.map { item in
             var item = item
             item.readAt = self.cache.now

@@ -12,6 +12,8 @@ public struct TierReadPurpose: Sendable, Hashable {
     private let kind: Kind
     /// `false` if the load reserves them later; see ``RecheckingTier``.
     package internal(set) var reservesMissingKeys = true
+    /// Whether an earlier read has found no usable entry, so that the keys are loaded unless that has changed.
+    package internal(set) var followsMiss = false
     /// For whom a ``ClaimingTier`` claims the keys that have no entry.
     package internal(set) var claimant: Claimant?
 
@@ -51,8 +53,15 @@ public struct TierReadPurpose: Sendable, Hashable {
     /// It exceeds the timeout, so that further reads of the key need not extend it.
     package var reservation: Duration? { self.loadTimeout.map { $0 + .seconds(10) } }
 
-    /// Whether an entry may expire during a load that replaces it, judging by the duration of its own load.
-    package static func endsSoon(_ remaining: Duration, loadTime: Duration) -> Bool { remaining < loadTime * 4 }
+    /// Whether the read must extend an entry, because a load could not replace it once it has expired.
+    ///
+    /// Any load can take the whole timeout. But most fresh entries are not replaced, and a ``RecheckingTier`` extends
+    /// entries later without a round trip; those are judged by the duration of their own load.
+    package func extendsEntry(endingIn remaining: Duration, isFresh: Bool, loadTime: Duration) -> Bool {
+        guard let timeout = self.loadTimeout else { return false }
+        let isReplaced = self.followsMiss || !isFresh && self.reservesMissingKeys
+        return remaining < loadTime * 4 || isReplaced && remaining < timeout
+    }
 }
 
 extension CacheTier {

@@ -13,7 +13,7 @@ package protocol TierRecheck: Sendable {
     var version: UInt64? { get }
 }
 
-/// A tier whose recheck also reserves a missing key, so that the first read of a load need not.
+/// A tier whose recheck also reserves the key, so that the first read of a load need not.
 package protocol RecheckingTier: Sendable {
     /// Prepares the recheck of a key of which a load has seen a version.
     func recheck(of key: String, in namespace: String, seen: UInt64, for purpose: TierReadPurpose) -> any TierRecheck

@@ -21,8 +21,8 @@ if ttl > 0 and (entry.kind == 'N' or entry.kind == 'P') then
   return placeholder
 end
 if entry.kind == 'N' or entry.kind == 'F' then return '' end
-local value = entry.kind == 'T' and tombstone(entry.version) or redis.call('GETRANGE', KEYS[1], 0, ARGV[1])
-if ttl > 0 and redis.call('PTTL', KEYS[1]) < ttl then
-  redis.pcall('SET', KEYS[1], value, 'PX', ttl)
+if ttl > 0 and redis.call('PTTL', KEYS[1]) < ttl and redis.pcall('PEXPIRE', KEYS[1], ttl) ~= 1 then
+  -- For a user without the right to PEXPIRE.
+  redis.pcall('SET', KEYS[1], redis.call('GETRANGE', KEYS[1], 0, -1), 'PX', ttl)
 end
-return value
+return entry.kind == 'T' and tombstone(entry.version) or redis.call('GETRANGE', KEYS[1], 0, ARGV[1])

@@ -66,10 +66,12 @@ extension PythonCacheTier {
             guard reservation != nil else { return false }
             let envelope = try? Envelope(entry.head, for: keys[index], in: namespace, limit: 0)
             guard entry.value != nil else { return envelope?.generation != generations.current }
-            return envelope.map {
-                TierReadPurpose.endsSoon(.milliseconds(entry.ttl), loadTime: .nanoseconds($0.loadTime))
-            }
-                ?? false
+            guard let envelope else { return false }
+            return purpose.extendsEntry(
+                endingIn: .milliseconds(entry.ttl),
+                isFresh: Duration.microseconds(entry.age) < .nanoseconds(envelope.freshFor),
+                loadTime: .nanoseconds(envelope.loadTime)
+            )
         }
         let found = try await self.client.concurrently(unknown) { index throws(LockError) in
             try await self.compare(valueKeys[index], names: names, reservation: reservation)

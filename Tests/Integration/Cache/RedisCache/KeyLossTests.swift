@@ -88,6 +88,21 @@ struct KeyLossTests {
     }
 
     @Test
+    func `a stale entry keeps its version for the timeout, however fast its own load was`() async throws {
+        let bench = try await CacheBench.shared()
+        var envelope = Envelope(codec: 1)
+        envelope.freshFor = 0
+        envelope.revalidateFor = 0
+        envelope.keptFor = Duration.seconds(300).nanoseconds
+        let payload = envelope.encoded(for: "k", in: "n")
+        _ = try await bench.tier.put(TierWrite(key: "k", payload: payload, timeToLive: .seconds(300)))
+        for (timeout, isExtended) in [(30, false), (900, true)] {
+            #expect(try await bench.tier.get("k", for: .load(timeout: .seconds(timeout))).payload == payload)
+            #expect((try #require(Int(try bench.ask("", ["TTL", bench.at("n:k")]))) > 300) == isExtended)
+        }
+    }
+
+    @Test
     func `shards lose no invalidation with the generations of the first one`() async throws {
         let (first, second) = (try await CacheBench.shared(), try await CacheBench.shared())
         let tier = try ShardedTier([.init("a", tier: first.tier), .init("b", tier: second.tier)])

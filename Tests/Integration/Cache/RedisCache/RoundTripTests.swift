@@ -51,6 +51,32 @@ struct RoundTripTests {
         withExtendedLifetime(server) {}
     }
 
+    @Test(arguments: Locks.allCases, ["+pexpire", "-pexpire"])
+    func `an invalidated entry does not expire during its load`(_ locks: Locks, right: String) async throws {
+        let server = try await RedisServer()
+        try await self.withCache(at: server.port, locks: locks) { [port = server.port] cache in
+            let options = cache.options.with {
+                $0.timeToLive = .seconds(300)
+                $0.tags = ["row"]
+                $0.consistency = .confirmed
+            }
+            let report: @Sendable () throws -> String = {
+                let secondsLeft = Int(try RedisServer.execute(["TTL", "hfc:c:k"], port: port)) ?? 0
+                return secondsLeft > 300 ? "extended" : "not extended"
+            }
+            // The second read finds the entry, which needs no more time.
+            for _ in 0..<2 { #expect(try await cache.value(for: "k", options: options) { "old" } == "old") }
+            #expect(try report() == "not extended")
+
+            try await cache.invalidate(tag: "row")
+            _ = try RedisServer.execute(["ACL", "SETUSER", "default", right], port: port)
+            #expect(try await cache.value(for: "k", options: options) { try report() } == "extended")
+            #expect(try report() == "not extended")
+            #expect(try await cache.get("k", consistency: .confirmed) == "extended")
+        }
+        withExtendedLifetime(server) {}
+    }
+
     @Test(arguments: Locks.allCases)
     func `two processes that miss the same keys at the same time load each once`(_ locks: Locks) async throws {
         let server = try await RedisServer()
