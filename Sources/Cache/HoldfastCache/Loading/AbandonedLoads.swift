@@ -27,22 +27,29 @@ extension ErasedCache {
     /// The last caller cancels the load if the options say so.
     func leave(_ load: InFlightLoad, abandonment: CacheOptions.Abandonment) {
         // Callers whose own timeouts are shorter than that of the load would otherwise hide a source that hangs.
-        let isLate = self.now >= load.startedAt.after(SourceSilence.limit)
-        let impatience = CacheError(.deadline, "the caller has given up")
-        if isLate, Task.isCancelled { self.countFailure(of: .read, with: impatience) }
+        if self.isLate(load), Task.isCancelled { self.countFailure(of: .read, with: Self.impatience) }
         guard abandonment == .cancel else { return load.detach() }
         // Joining takes the same lock.
         let isOver = self.abandon(load) { load.callers == 0 && !load.isDetached }
         guard isOver else { return }
-        let hasFailed = self.isSourceSilent(after: load) || isLate
-        if hasFailed { self.countFailure(of: .load, with: impatience) }
-        load.isCancelledEarly.store(!hasFailed, ordering: .relaxed)
+        self.noteCancellation(of: load)
         self.end(abandoned: load, with: .failure(CancellationError()))
         let late = self.now.after(LoaderLimit.cancellationGrace)
         _ = self.service.timers.schedule(at: late) { [weak self] in self?.noteLingering(load) }
     }
 
-    /// Counts the wait for a load that has lost its callers, and returns whether the source seems to hang.
+    /// Decides whether a load that was cancelled has failed, or only had impatient callers.
+    func noteCancellation(of load: InFlightLoad) {
+        let hasFailed = self.isSourceSilent(after: load) || self.isLate(load)
+        if hasFailed { self.countFailure(of: .load, with: Self.impatience) }
+        load.isCancelledEarly.store(!hasFailed, ordering: .relaxed)
+    }
+
+    private static var impatience: CacheError { CacheError(.deadline, "the caller has given up") }
+
+    private func isLate(_ load: InFlightLoad) -> Bool { self.now >= load.startedAt.after(SourceSilence.limit) }
+
+    /// Counts the wait for a load that was cancelled, and returns whether the source seems to hang.
     private func isSourceSilent(after load: InFlightLoad) -> Bool {
         guard load.isCallingLoader.load(ordering: .relaxed) else { return false }
         let now = self.now

@@ -155,6 +155,10 @@ struct LoadCompletion {
 
     private func fail(with error: any Error) {
         let wasAbandoned = self.remember(error)
+        // The loader of a page ends with the request that renders it.
+        if error is CancellationError, self.result.source == .loader, !wasAbandoned {
+            self.cache.noteCancellation(of: self.load)
+        }
         let hasFailed = self.result.source == .loader && !self.load.isCancelledEarly.load(ordering: .relaxed)
         self.cache.counts.withLock { counts in
             counts.ended(self.load, wasAbandoned: wasAbandoned)

@@ -21,7 +21,7 @@ public struct CacheStatistics: Sendable, Hashable {
     public var loads: UInt64 = 0
     /// Loads that failed.
     ///
-    /// A load whose callers have all left counts if it took a second, or if such loads took a second together and no
+    /// A load that was cancelled counts only if it took a second, or if such loads took a second together and no
     /// loader returned in between.
     public var loadFailures: UInt64 = 0
     /// Loads that were abandoned.

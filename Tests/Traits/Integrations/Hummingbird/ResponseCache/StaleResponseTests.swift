@@ -170,6 +170,7 @@ struct StaleResponseTests {
                 #expect(try await client.get("/a").text == "whole")
             }
         }
+        #expect(server.pages.statistics().loadFailures == 0)
     }
 
     @Test("requests are handled without the cache if it is not running")

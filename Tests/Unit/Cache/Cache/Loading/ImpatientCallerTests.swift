@@ -41,6 +41,24 @@ struct ImpatientCallerTests {
         }
     }
 
+    @Test(
+        "a loader that passes on the cancellation of its request is judged by the same rule",
+        arguments: zip([2, 5], [0, 3])
+    )
+    func cancelledRequests(count: Int, failures: Int) async throws {
+        let service = try CacheService(clock: self.clock)
+        let cache = try service.cache("pages", of: String.self, keyedBy: Int.self)
+        try await withCacheService(service) { _ in
+            for key in 1...count {
+                _ = try? await cache.value(for: key) {
+                    self.clock.advance(by: .milliseconds(400))
+                    throw CancellationError()
+                }
+            }
+        }
+        #expect(Int(cache.statistics().loadFailures) == failures)
+    }
+
     /// Checks the number of failed loads.
     private func expect(failures: Int, after body: (Cache<Int, String>) async throws -> Void) async throws {
         let service = try CacheService(clock: self.clock)
