@@ -43,7 +43,8 @@ struct CommandCountTests {
         for number in 0..<1000 {
             _ = try await bench.tier.invalidate(.tag("tag \(number)"), in: "n", keepFor: .seconds(600))
         }
-        #expect((1503...1758).contains(try #require(Int(try bench.ask("", ["DBSIZE"])))))
+        // Besides entries and tags: the generations, the index, the sorted set of tags, and up to 256 groups.
+        #expect((1504...1759).contains(try #require(Int(try bench.ask("", ["DBSIZE"])))))
         // The common generations do not grow with tags.
         #expect(try bench.ask("", ["STRLEN", "hfc:{n}:m"]) == "86")
         #expect(try #require(Int(try bench.ask("", ["MEMORY", "USAGE", "hfc:{n}:t:tag 7"]))) < 200)
@@ -52,7 +53,7 @@ struct CommandCountTests {
             _ = try await bench.tier.invalidate(.prefix("prefix \(number)/"), in: "n", keepFor: .seconds(600))
         }
         #expect(try #require(Int(try bench.ask("", ["STRLEN", "hfc:{n}:m"]))) < 64 * 60)
-        #expect((1503...1758).contains(try #require(Int(try bench.ask("", ["DBSIZE"])))))
+        #expect((1504...1759).contains(try #require(Int(try bench.ask("", ["DBSIZE"])))))
         // And it all goes.
         for number in 0..<1000 {
             let ttl = try #require(Int(try bench.ask("", ["PTTL", "hfc:{n}:t:tag \(number)"])))
