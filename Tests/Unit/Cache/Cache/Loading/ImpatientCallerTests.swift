@@ -10,21 +10,21 @@ struct ImpatientCallerTests {
 
     @Test("a single load has failed only if it took a second", arguments: zip([999, 1000], [0, 1]))
     func singleLoad(milliseconds: Int, failures: Int) async throws {
-        try await self.expect(failures: failures) { cache in
+        try await self.expect(abandoned: 1, failures: failures) { cache in
             await self.abandonLoads(of: [1], in: cache, after: .milliseconds(milliseconds))
         }
     }
 
     @Test("a source that hangs is noticed although no caller waits for a second")
     func hangingSource() async throws {
-        try await self.expect(failures: 3) { cache in
+        try await self.expect(abandoned: 5, failures: 3) { cache in
             for key in 1...5 { await self.abandonLoads(of: [key], in: cache, after: .milliseconds(400)) }
         }
     }
 
     @Test("nothing has failed while other loads return")
     func workingSource() async throws {
-        try await self.expect(failures: 0) { cache in
+        try await self.expect(abandoned: 5, failures: 0) { cache in
             for key in 1...5 {
                 await self.abandonLoads(of: [key], in: cache, after: .milliseconds(400))
                 _ = try await cache.value(for: -key) { "loaded" }
@@ -34,7 +34,7 @@ struct ImpatientCallerTests {
 
     @Test("waits at the same time count once, and idle time does not count")
     func crowdAndPause() async throws {
-        try await self.expect(failures: 0) { cache in
+        try await self.expect(abandoned: 5, failures: 0) { cache in
             await self.abandonLoads(of: [1, 2, 3, 4], in: cache, after: .milliseconds(400))
             self.clock.advance(by: .seconds(5))
             await self.abandonLoads(of: [5], in: cache, after: .milliseconds(400))
@@ -59,13 +59,17 @@ struct ImpatientCallerTests {
         #expect(Int(cache.statistics().loadFailures) == failures)
     }
 
-    /// Checks the number of failed loads.
-    private func expect(failures: Int, after body: (Cache<Int, String>) async throws -> Void) async throws {
+    /// Checks the numbers of abandoned and of failed loads.
+    private func expect(
+        abandoned: Int,
+        failures: Int,
+        after body: (Cache<Int, String>) async throws -> Void
+    ) async throws {
         let service = try CacheService(clock: self.clock)
         let cache = try service.cache("pages", of: String.self, keyedBy: Int.self)
         // The service ends after its loads.
         try await withCacheService(service) { _ in try await body(cache) }
-        #expect(cache.statistics().abandonedLoads > 0)
+        #expect(Int(cache.statistics().abandonedLoads) == abandoned)
         #expect(Int(cache.statistics().loadFailures) == failures)
     }
 
@@ -74,9 +78,11 @@ struct ImpatientCallerTests {
         await withTaskGroup { callers in
             for (key, gate) in zip(keys, gates) {
                 callers.addTask {
-                    _ = try? await cache.value(for: key) {
-                        await gate.pass()
-                        throw CancellationError()
+                    _ = await #expect(throws: CancellationError.self) {
+                        try await cache.value(for: key) {
+                            await gate.pass()
+                            throw CancellationError()
+                        }
                     }
                 }
                 await gate.arrived()
