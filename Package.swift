@@ -284,7 +284,7 @@ tests("Integrations/Recipes", .integration, uses: ["HoldfastKit", "RedisTestSupp
 tests("Integrations/Macros", .trait, uses: ["HoldfastMacros"])
 tests("Integrations/HTTPClient", .trait, uses: ["HoldfastHTTPClient"])
 let website: Uses = ["WebTestSupport", "HoldfastGRDB", "HoldfastMacros"]
-tests("Integrations/Hummingbird", .trait, uses: website + redis + postgresCache)
+tests("Integrations/Hummingbird", .trait, uses: website + redis + postgresCache + ["CacheTestSupport"])
 tests("Server/Access", .unit, uses: ["HoldfastAccess"])
 tests("Server/Audit", .unit, uses: ["HoldfastAudit"])
 tests("Server/Server", .unit, uses: ["HoldfastServer", "HoldfastViews"])

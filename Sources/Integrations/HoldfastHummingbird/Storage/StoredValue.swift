@@ -52,7 +52,7 @@ struct StoredValue: Sendable {
         guard !self.isInvalidated else { return }
         self.value = envelope.payload
         self.timeToLive = envelope.freshFor == .max ? nil : .nanoseconds(envelope.freshFor) - entry.age
-        self.writtenAfter = envelope.entityTag.flatMap { UInt64($0) } ?? 0
+        self.writtenAfter = SeenVersions(entityTag: envelope.entityTag).plain
     }
 
     /// Whether the plain name was written or removed after this value was written under the hashed name.
@@ -77,8 +77,9 @@ struct StoredValue: Sendable {
         envelope.generation = self.slot.generation
         (envelope.freshFor, envelope.revalidateFor, envelope.keptFor) = (nanoseconds, nanoseconds, nanoseconds)
         (envelope.payload, envelope.isNotFound) = ((payload ?? [])[...], payload == nil)
-        if let plainVersion = self.plainVersion {
-            (envelope.form, envelope.entityTag) = (Self.hashedForm, String(plainVersion))
+        envelope.entityTag = SeenVersions(plain: self.plainVersion ?? 0, base: self.slot.baseVersion).entityTag
+        if self.plainVersion != nil {
+            envelope.form = Self.hashedForm
             envelope.form?.decodedSize = envelope.payload.count
         }
         let entry = envelope.encoded(for: self.key, in: self.storage.namespace)

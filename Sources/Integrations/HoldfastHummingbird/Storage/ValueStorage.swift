@@ -9,6 +9,9 @@ import HoldfastCore
 /// A tier that evicts entries or loses them in a crash has a `DurableTable`. A change goes to the tier, where Holdfast 0.3
 /// sees it and competes for it, and then with its version to the table. A read takes the table first. If the tier then
 /// has another version, that is a later change, which the read completes.
+///
+/// If the tier loses or invalidates a change that is on its way to the table, it accepts a second one for the same row.
+/// The first to reach the table counts, and the writer of the other one tries again.
 struct ValueStorage: Sendable {
     /// What is stored under a name.
     struct Slot: Sendable {
@@ -19,11 +22,17 @@ struct ValueStorage: Sendable {
         /// The invalidation generation of the tier.
         let generation: UInt64
         fileprivate let versionInTier: UInt64
-        fileprivate var versionInTable: UInt64 = 0
+        /// The version of the row, which is 0 if there is none; `nil` if there is no table.
+        fileprivate var versionInTable: UInt64?
+
+        /// The version that a write replaces, if there is a table.
+        var baseVersion: UInt64? { self.versionInTable.map { _ in self.isInvalidated ? 0 : self.entry.version } }
     }
 
     /// The minimum time for which a removal is remembered.
     static let tombstoneTTL: Duration = .seconds(10 * 60)
+    /// The version of the rows that `removeAll` has cleared, which says nothing about their order.
+    private static let clearedVersion: UInt64 = 1
 
     let tier: any CacheTier
     let namespace: String
@@ -46,7 +55,9 @@ struct ValueStorage: Sendable {
         for (index, row) in rows.enumerated() {
             let slot = slots[index]
             slots[index].versionInTable = row.version
-            if slot.entry.version == 0 || slot.entry.version == row.version || slot.isInvalidated {
+            let isVoid = self.entry(slot.entry, named: slot.name, misses: row.version)
+            if isVoid, try await self.withdraw(slot, for: row, in: table) { return nil }
+            if slot.entry.version == 0 || slot.entry.version == row.version || slot.isInvalidated || isVoid {
                 guard row.version > 0 else { continue }
                 slots[index].entry = row
                 slots[index].isInvalidated = false
@@ -73,24 +84,57 @@ struct ValueStorage: Sendable {
             TierEntry(payload: payload, version: version),
             for: slot.name,
             timeToLive: keptFor,
-            replacing: slot.versionInTable
+            replacing: slot.versionInTable ?? 0
         )
-        if let table = try await self.table(), try await !table.write(row, in: self.namespace) {
-            try await self.settle(row, over: slot, in: table)
+        guard let table = try await self.table(), try await !table.write(row, in: self.namespace) else { return true }
+        return try await self.settle(row.entry, over: slot, in: table)
+    }
+
+    /// Returns whether a write counts that the tier has accepted, although the row has changed.
+    private func settle(_ written: TierEntry, over slot: Slot, in table: any DurableTable) async throws -> Bool {
+        let found = try await table.read([slot.name], in: self.namespace)[0]
+        let hadValue = !slot.isInvalidated && self.remainingTime(of: slot.entry, named: slot.name) ?? .zero > .zero
+        if found.version >= written.version {
+            // A writer that found nothing came after the value had ended, and did not compete for it.
+            if hadValue, self.baseVersion(of: found, named: slot.name) == 0 { return true }
+            return !self.entry(found, named: slot.name, misses: written.version)
         }
+        if self.entry(written, named: slot.name, misses: found.version) { return false }
+        // Several writers can have replaced the value in the tier while all values were removed.
+        if hadValue, found.version == Self.clearedVersion { return false }
+        // A removal has reached the table late, and the tier knows which of the two came last.
+        _ = try await self.read([slot.name])
         return true
     }
 
-    /// Ends a write that has taken effect in the tier, although the row has changed; it must not be made again.
-    private func settle(_ row: DurableRow, over slot: Slot, in table: any DurableTable) async throws {
-        let found = try await table.read([slot.name], in: self.namespace)[0].version
-        // A later change has followed it.
-        if found >= row.entry.version { return }
-        guard found <= 1 || found == slot.versionInTier else {
-            throw CacheError(.tierUnavailable, "the tier has lost another change of the key during this one")
-        }
-        // A removal has reached the table late, and the tier knows which of the two came last.
-        _ = try await self.read([slot.name])
+    /// Takes the value out of an entry that has lost to a row, so that it does not appear when the row ends.
+    ///
+    /// - Returns: Whether the entry had a value, so that the slot is no longer current.
+    private func withdraw(_ slot: Slot, for row: TierEntry, in table: any DurableTable) async throws -> Bool {
+        guard var envelope = self.envelope(of: slot.entry, named: slot.name), !envelope.isNotFound else { return false }
+        // The row may have ended between the two reads, and the entry be its successor.
+        guard try await table.read([slot.name], in: self.namespace)[0].version == row.version else { return true }
+        envelope.isNotFound = true
+        envelope.payload = []
+        envelope.form?.decodedSize = 0
+        let write = TierWrite(
+            key: slot.name,
+            payload: envelope.encoded(for: slot.name, in: self.namespace),
+            timeToLive: max(self.remainingTime(of: row, named: slot.name) ?? .zero, .milliseconds(1)),
+            condition: .version(slot.entry.version)
+        )
+        _ = try await self.tier.write([write], in: self.namespace)
+        return true
+    }
+
+    /// Returns whether an entry was written after a change of its name that its writer had not seen.
+    private func entry(_ entry: TierEntry, named name: String, misses version: UInt64) -> Bool {
+        guard version != Self.clearedVersion, version < entry.version else { return false }
+        return self.baseVersion(of: entry, named: name).map { $0 < version } ?? false
+    }
+
+    private func baseVersion(of entry: TierEntry, named name: String) -> UInt64? {
+        SeenVersions(entityTag: self.envelope(of: entry, named: name)?.entityTag).base
     }
 
     /// Replaces whatever some names have by tombstones.
@@ -148,6 +192,8 @@ struct ValueStorage: Sendable {
         let ttl = self.remainingTime(of: slot.entry, named: slot.name) ?? removalTTL
         let row = DurableRow(slot.entry, for: slot.name, timeToLive: ttl, replacing: old.version)
         guard try await table.write(row, in: self.namespace) else { return false }
+        // Its writer was going to write the same row, and may have told its caller so.
+        if self.baseVersion(of: slot.entry, named: slot.name) != nil { return true }
         // `removeAll` may have passed the table just before this row arrived.
         guard try await self.readTier([slot.name])[0].isInvalidated else { return true }
         try await self.remove([slot.name], keptFor: Self.tombstoneTTL)
