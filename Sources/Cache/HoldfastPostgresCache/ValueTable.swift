@@ -116,7 +116,7 @@ final class ValueTable: DurableTable {
 
     private func call(_ function: String, binding parameters: [String]) async throws -> [String] {
         try await self.pool.reporting {
-            try await self.pool.call(of: Self.script, priority: .cache) { _ in
+            try await self.pool.call(of: Self.script, priority: .storage) { _ in
                 PostgresStatement(function, binding: parameters)
             }
         }
