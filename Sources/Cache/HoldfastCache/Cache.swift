@@ -216,7 +216,7 @@ extension Cache: ServedCache {
 
     func invalidateEverywhere(tag: String) async throws {
         guard let tierClient = self.tierClient else { return self.invalidate(tag: tag) }
-        try await TierChange(self, tierClient: tierClient).invalidate(.tag(tag))
+        try await TierChange(self, tierClient: tierClient).invalidate([.tag(tag)])
     }
 
     func sweep() {

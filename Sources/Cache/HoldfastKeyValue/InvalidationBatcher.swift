@@ -21,13 +21,13 @@ package struct Invalidation: Sendable {
 /// write with its invalidation, so nothing is sent for a call that has ended.
 package final class InvalidationBatcher: Sendable {
     private enum Turn {
-        case ended(Result<UInt64, any Error>)
-        /// The caller has to write its invalidation, with those of these others.
+        case ended(Result<[UInt64], any Error>)
+        /// The caller has to write its invalidations, with those of these others.
         case leads([Waiter])
     }
 
     private struct Waiter {
-        let invalidation: Invalidation
+        let invalidations: [Invalidation]
         let caller: CheckedContinuation<Turn, Never>
     }
 
@@ -49,19 +49,30 @@ package final class InvalidationBatcher: Sendable {
         in namespace: String,
         write: ([Invalidation]) async throws -> [UInt64]
     ) async throws -> UInt64 {
+        try await self.add(all: [invalidation], in: namespace, write: write)[0]
+    }
+
+    /// Does the same for several invalidations, which stay in one write.
+    func add(
+        all invalidations: [Invalidation],
+        in namespace: String,
+        write: ([Invalidation]) async throws -> [UInt64]
+    ) async throws -> [UInt64] {
         let name = Array(namespace.utf8)
         let others: [Waiter]
-        switch await self.turn(of: invalidation, in: name) {
+        switch await self.turn(of: invalidations, in: name) {
         case .ended(let result): return try result.get()
         case .leads(let waiters): others = waiters
         }
         do {
-            let generations = try await write([invalidation] + others.map(\.invalidation))
+            let generations = try await write(invalidations + others.flatMap(\.invalidations))
             self.passOn(in: name)
-            for (other, generation) in zip(others, generations.dropFirst()) {
-                other.caller.resume(returning: .ended(.success(generation)))
+            var rest = generations.dropFirst(invalidations.count)
+            for other in others {
+                other.caller.resume(returning: .ended(.success(Array(rest.prefix(other.invalidations.count)))))
+                rest = rest.dropFirst(other.invalidations.count)
             }
-            return generations[0]
+            return Array(generations.prefix(invalidations.count))
         } catch let error as CancellationError {
             // The others were not cancelled.
             self.queues.withLock { $0[name] = others + ($0[name] ?? []) }
@@ -75,14 +86,14 @@ package final class InvalidationBatcher: Sendable {
         }
     }
 
-    private func turn(of invalidation: Invalidation, in name: [UInt8]) async -> Turn {
+    private func turn(of invalidations: [Invalidation], in name: [UInt8]) async -> Turn {
         await withCheckedContinuation { caller in
             let leads = self.queues.withLock { queues in
                 guard queues[name] != nil else {
                     queues[name] = []
                     return true
                 }
-                queues[name]?.append(Waiter(invalidation: invalidation, caller: caller))
+                queues[name]?.append(Waiter(invalidations: invalidations, caller: caller))
                 return false
             }
             if leads { caller.resume(returning: .leads([])) }
@@ -93,8 +104,13 @@ package final class InvalidationBatcher: Sendable {
     private func passOn(in name: [UInt8]) {
         let next = self.queues.withLock { queues in
             let queue = queues.removeValue(forKey: name) ?? []
-            if !queue.isEmpty { queues[name] = Array(queue.dropFirst(CacheLimits.maximumBatch)) }
-            return Array(queue.prefix(CacheLimits.maximumBatch))
+            var room = CacheLimits.maximumBatch
+            let next = queue.prefix { waiter in
+                defer { room -= waiter.invalidations.count }
+                return room > 0
+            }
+            if !queue.isEmpty { queues[name] = Array(queue.dropFirst(next.count)) }
+            return Array(next)
         }
         next.first?.caller.resume(returning: .leads(Array(next.dropFirst())))
     }

@@ -170,8 +170,15 @@ package struct KeyValueTier: Sendable {
 
     package func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64
     {
-        try CacheLimits.check(scope, in: namespace)
-        return try await self.invalidations.add(Invalidation(scope, keepFor: keepFor), in: namespace) { batch in
+        try await self.invalidate(all: [scope], in: namespace, keepFor: keepFor)[0]
+    }
+
+    package func invalidate(all scopes: [InvalidationScope], in namespace: String, keepFor: Duration) async throws
+        -> [UInt64]
+    {
+        for scope in scopes { try CacheLimits.check(scope, in: namespace) }
+        let own = scopes.map { Invalidation($0, keepFor: keepFor) }
+        return try await self.invalidations.add(all: own, in: namespace) { batch in
             try await self.generations.add(batch, in: namespace, at: self.now())
         }
     }

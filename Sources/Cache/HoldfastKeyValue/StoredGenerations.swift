@@ -62,7 +62,7 @@ final class StoredGenerations: Sendable {
         var tableRevision: [UInt8]? { self.item.revision }
     }
 
-    /// The number of tags from which they are moved to the archive.
+    /// The number of tags above which they are moved to the archive.
     private static let recentTags = 16
     /// How often a table is written again while entries are, so that it expires and is evicted after them.
     private static let refreshInterval: Duration = .seconds(60)
@@ -128,7 +128,11 @@ final class StoredGenerations: Sendable {
         -> (generations: [UInt64], table: GenerationTable)?
     {
         let reading = try await self.read(namespace, at: now)
-        guard var table = try await self.makeRoom(in: reading.table, of: namespace, at: now) else { return nil }
+        var table = reading.table
+        if table.tagCount > 0, table.tagCount + batch.count > Self.recentTags {
+            guard let emptied = try await self.makeRoom(in: table, of: namespace, at: now) else { return nil }
+            table = emptied
+        }
         let generations = table.add(batch, now: Record.instant(of: now))
         guard try await self.replace(reading.item, with: table, at: now) else { return nil }
         self.remember(table, as: reading.item.name)
@@ -160,11 +164,10 @@ final class StoredGenerations: Sendable {
         return archive
     }
 
-    /// Moves the tags of a full table to the archive; `nil` if another process has changed that meanwhile.
+    /// Moves the tags of a table to the archive; `nil` if another process has changed that meanwhile.
     private func makeRoom(in table: GenerationTable, of namespace: String, at now: ServerTime) async throws
         -> GenerationTable?
     {
-        guard table.tagCount >= Self.recentTags else { return table }
         var table = table
         guard self.store.tagArchive == nil else {
             table.removeTags()

@@ -46,8 +46,6 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
             server.trimmer = self
         }
         traits.readsVersions = true
-        // They become one write.
-        traits.concurrentInvalidations = CacheLimits.maximumBatch
         return traits
     }
     package var claims: (any ClaimStore)? { self.pool.hasCacheVersion3 ? self.entryClaims : nil }
@@ -200,6 +198,16 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
                 return false
             }
         }
+    }
+}
+
+extension PostgresCacheTier: BatchInvalidatingTier {
+    package var maximumInvalidations: Int { CacheLimits.maximumBatch }
+
+    package func invalidate(all scopes: [InvalidationScope], in namespace: String, keepFor: Duration) async throws
+        -> [UInt64]
+    {
+        try await self.tier.invalidate(all: scopes, in: namespace, keepFor: keepFor)
     }
 }
 

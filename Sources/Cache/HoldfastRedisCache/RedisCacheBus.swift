@@ -10,7 +10,7 @@ public import HoldfastRedisClient
 /// ``CacheBusEvent/interrupted`` and ``CacheBusEvent/listening``. The bus detects a silent connection after 10 s. On a
 /// cluster, it subscribes at one node and publishes at the node of the channel's slot; the nodes forward the messages
 /// to each other.
-public final class RedisCacheBus: CacheBus {
+public final class RedisCacheBus: CacheBus, BatchingBus {
     /// How often to check whether a subscription has failed permanently.
     private static let pause: Duration = .seconds(1)
 
@@ -81,12 +81,29 @@ public final class RedisCacheBus: CacheBus {
     ///
     /// - Parameter message: The message, at most `CacheLimits.maximumMessage` bytes.
     /// - Throws: `CacheError`; it is unknown then whether the message was delivered.
-    public func publish(_ message: [UInt8]) async throws {
-        try CacheLimits.check(message: message)
+    public func publish(_ message: [UInt8]) async throws { try await self.publish(all: [message]) }
+
+    package func publish(all messages: [[UInt8]]) async throws {
+        for message in messages { try CacheLimits.check(message: message) }
         let channel = self.connection.channel
         try await withCacheErrors(channel: channel) { () async throws(LockError) in
-            try await self.connection.client.publish(message, on: channel)
+            // The client knows which failures are worth another attempt, and where.
+            for message in messages.dropFirst(await self.pipeline(messages)) {
+                try await self.connection.client.publish(message, on: channel)
+            }
         }
+    }
+
+    /// Sends several messages in one round trip, and returns how many were accepted before the first failure.
+    private func pipeline(_ messages: [[UInt8]]) async -> Int {
+        let channel = self.connection.channel
+        guard messages.count > 1, let master = self.connection.access.knownMaster(of: channel),
+            master.connection.isReady
+        else { return 0 }
+        let deadline = self.connection.client.deadline
+        let commands = messages.map { message in CommandRequest.command { $0.publish(message, on: channel) } }
+        let outcomes = await master.connection.send(all: commands, by: deadline)
+        return outcomes.prefix { (try? $0.get())?.number != nil }.count
     }
 
     /// Subscribes to messages; see ``CacheBus/subscribe(_:)``.
@@ -103,10 +120,16 @@ extension RedisClient {
     func publish(_ message: [UInt8], on channel: String) async throws(LockError) {
         // On a cluster, use one node for all messages, because two nodes would not keep their order.
         _ = try await self.send(to: .slot(RedisSlot(of: channel))) { encoder, _ in
-            encoder.begin(3)
-            encoder.part("PUBLISH")
-            encoder.part(channel)
-            encoder.part(message)
+            encoder.publish(message, on: channel)
         }
+    }
+}
+
+extension CommandEncoder {
+    fileprivate mutating func publish(_ message: [UInt8], on channel: String) {
+        self.begin(3)
+        self.part("PUBLISH")
+        self.part(channel)
+        self.part(message)
     }
 }

@@ -87,7 +87,7 @@ import Synchronization
 /// At most 16 replicas are used. One is skipped if it has `replica-announced no`, lags, loads its data, has lost its
 /// master, was promoted, refuses the read, or has not answered within `replica-timeout`. In a cluster, a cache reads
 /// replicas only while the master with its generations has a usable one.
-public final class RedisCacheTier: CacheTier {
+public final class RedisCacheTier: CacheTier, BatchInvalidatingTier {
     /// The default prefix of keys, after the prefix of the connections.
     public static let defaultPrefix = "hfc:"
     /// The maximum size of an envelope, in bytes.
@@ -371,27 +371,46 @@ public final class RedisCacheTier: CacheTier {
         in namespace: String,
         keepFor: Duration
     ) async throws -> UInt64 {
-        try CacheLimits.check(scope, in: namespace)
+        try await self.invalidate(all: [scope], in: namespace, keepFor: keepFor)[0]
+    }
+
+    /// Few enough for a script of some milliseconds.
+    package var maximumInvalidations: Int { 64 }
+
+    package func invalidate(all scopes: [InvalidationScope], in namespace: String, keepFor: Duration) async throws
+        -> [UInt64]
+    {
         let names = self.keys(namespace)
-        let ttl = Self.milliseconds(keepFor)
-        let (tagKeys, word, text): ([String], String, String) =
-            switch scope {
-            case .all: ([], "all", "")
-            case .prefix(let prefix): ([], "prefix", prefix)
-            case .tag(let tag): (names.tag(tag) + [names.invalidatedTags], "tag", tag)
-            }
-        let keys = [names.generations, names.index] + tagKeys
-        let step = Step(key: tagKeys.first ?? names.generations, namespace: namespace, keptFor: keepFor)
-        return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
-            let answer = try await self.send(step) { encoder, isKnown, window in
-                CacheScripts.invalidate.begin(&encoder, keys: keys.count, arguments: 5, isKnown: isKnown)
-                for part in keys + [word, String(ttl), text] { encoder.part(part) }
+        var tagKeys: [String] = []
+        var arguments = [String(Self.milliseconds(keepFor))]
+        var steps: [Step] = []
+        for scope in scopes {
+            try CacheLimits.check(scope, in: namespace)
+            let (keys, words): ([String], [String]) =
+                switch scope {
+                case .all: ([], ["all", ""])
+                case .prefix(let prefix): ([], ["prefix", prefix])
+                case .tag(let tag): (names.tag(tag), ["tag", tag])
+                }
+            tagKeys += keys
+            arguments += words
+            steps.append(Step(key: keys.first ?? names.generations, namespace: namespace, keptFor: keepFor))
+        }
+        guard let first = steps.first else { return [] }
+        let keys = [names.generations, names.index] + tagKeys + (tagKeys.isEmpty ? [] : [names.invalidatedTags])
+        defer { for step in steps.dropFirst() { self.changes.note(step.key) } }
+        return try await withCacheErrors(prefix: self.prefix) { [arguments, steps] () async throws(LockError) in
+            let answer = try await self.send(first) { encoder, isKnown, window in
+                let script = CacheScripts.invalidate
+                script.begin(&encoder, keys: keys.count, arguments: arguments.count + 2, isKnown: isKnown)
+                for part in keys + arguments { encoder.part(part) }
                 window.encode(&encoder)
             }
-            guard let generation = answer.reply.version else { throw CacheFailure.unreadable }
-            self.note(step, version: generation, by: answer)
+            let generations = answer.reply.elements?.compactMap(\.version) ?? []
+            guard generations.count == steps.count else { throw CacheFailure.unreadable }
+            for (step, generation) in zip(steps, generations) { self.note(step, version: generation, by: answer) }
             try self.requireConfirmations(of: [answer])
-            return generation
+            return generations
         }
     }
 

@@ -185,22 +185,22 @@ struct ElectedReader {
         }
     }
 
-    /// Invalidates many tags at once, so that the tier and the bus can combine them.
+    /// Sends changes to the tier, and leaves to the recovery what fails.
     private func invalidate(_ batch: FeedBatch) async {
         let (cache, names) = (self.inbox.cache, self.follower.invalidator.tags)
         let tags = [batch.changes, batch.changes.ofWholeTables].lazy.map(names.invalidated)
             .first { $0.count <= Self.maximumTags }
-        var failed: [String] = []
-        for part in Array(tags ?? [names.anyChange]).chunked(by: self.inbox.tier.traits.concurrentInvalidations) {
+        await self.inbox.tier.tier.forEachBatch(of: (tags ?? [names.anyChange]).map { .tag($0) }) { scopes in
             self.exchange.progress.withLock { $0.sentAt = self.now }
-            failed += await withTaskGroup(of: String?.self) { group in
-                for tag in part { group.addTask { (try? await cache.invalidateInTier(tag: tag)) == nil ? tag : nil } }
-                return await group.reduce(into: [String]()) { if let tag = $1 { $0.append(tag) } }
+            do {
+                try await cache.invalidate(batch: scopes)
+            } catch {
+                for scope in scopes { cache.invalidationRecovery.begin(scope) }
+                self.exchange.progress.withLock { $0.awaitsRecovery = true }
             }
+            return true
         }
-        for tag in failed { cache.invalidationRecovery.begin(.tag(tag)) }
         self.exchange.progress.withLock { progress in
-            progress.awaitsRecovery = progress.awaitsRecovery || !failed.isEmpty
             progress.position = batch.position
             progress.sentAt = nil
         }

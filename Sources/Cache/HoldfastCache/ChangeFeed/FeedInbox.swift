@@ -8,6 +8,7 @@ protocol TieredCache: TaggedCache {
     var cacheService: CacheService { get }
     var invalidationRecovery: InvalidationRecovery { get }
     func invalidateInMemory(tag: String)
+    func invalidate(batch: [InvalidationScope]) async throws
 }
 
 extension SharedCache: TieredCache {

@@ -313,7 +313,7 @@ package struct TierEditor: Sendable {
 
     /// Invalidates as ``invalidate(_:)`` does, and returns the error if only the services could not be notified.
     package func setGeneration(of scope: InvalidationScope) async throws -> (UInt64, untold: CacheError?) {
-        let generation = try await self.make { try await $0.invalidate(scope) }
+        let generation = try await self.make { try await $0.invalidate([scope]) }
         let failure = try await self.publish()
         return (generation, failure.map(Self.made))
     }

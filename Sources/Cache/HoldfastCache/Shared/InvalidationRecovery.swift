@@ -111,48 +111,41 @@ final class InvalidationRecovery: TierRoute {
             self.state.withLock { $0.attempts.ended = $0.attempts.begun }
             self.attemptEnded.wake(.signal)
         }
-        // The first one finds out whether the tier is back.
         let scopes = Array(pending.scopes.keys)
-        for part in [Array(scopes.prefix(1))]
-            + Array(scopes.dropFirst()).chunked(by: self.tier.traits.concurrentInvalidations)
-        {
-            guard await self.repeating(part, by: change) else { return }
+        // After a failure, the first one finds out whether the tier is back.
+        let probes = self.error == nil ? 0 : 1
+        for part in [scopes.prefix(probes), scopes.dropFirst(probes)] {
+            let goesOn = await self.tier.tier.forEachBatch(of: Array(part)) { [change] in
+                await self.repeating(scopes: $0, by: change)
+            }
+            guard goesOn else { return }
         }
         for keys in Array(pending.keys.keys).batches {
-            guard await self.repeating(nil, keys: keys, by: change) else { return }
+            guard await self.repeating(keys: keys, by: change) else { return }
         }
     }
 
-    /// Repeats invalidations at once, and returns whether further calls are worth trying.
-    private func repeating(_ scopes: [InvalidationScope], by change: TierChange) async -> Bool {
-        await withTaskGroup(of: Bool.self) { group in
-            for scope in scopes { group.addTask { await self.repeating(scope, keys: [], by: change) } }
-            return await group.allSatisfy { $0 }
-        }
-    }
-
-    /// Repeats an invalidation or removals, and returns whether further calls are worth trying.
-    private func repeating(_ scope: InvalidationScope?, keys: [String], by change: TierChange) async
-        -> Bool
-    {
+    /// Repeats invalidations or removals, and returns whether further calls are worth trying.
+    private func repeating(scopes: [InvalidationScope] = [], keys: [String] = [], by change: TierChange) async -> Bool {
         do {
-            if let scope {
-                try await change.invalidate(scope)
-                if case .tag = scope { self.retention?.noteInvalidation() }
-            } else {
-                try await change.remove(keys.map(BoxedKey.init(named:)))
-            }
+            try await change.invalidate(scopes)
+            for case .tag in scopes { self.retention?.noteInvalidation() }
+            try await change.remove(keys.map(BoxedKey.init(named:)))
             return true
         } catch {
             guard !Task.isCancelled else { return false }
             let failure = error as? CacheError
             if failure?.isOutageOfOneServer == true, keys.count > 1 {
                 // The keys on other servers must not be removed again and again.
-                for key in keys { _ = await self.repeating(nil, keys: [key], by: change) }
+                for key in keys { _ = await self.repeating(keys: [key], by: change) }
+            }
+            if failure?.code == .invalidArgument, scopes.count > 1 {
+                // A scope that the tier refuses must not hold up the others.
+                for scope in scopes { _ = await self.repeating(scopes: [scope], by: change) }
             }
             let held = failure?.unconfirmed.flatMap { $0.receipts.isEmpty ? nil : $0 }
-            self.change(after: error) { if let held { $0.hold(held, scope: scope) } }
-            if held != nil, let scope { change.commit(.invalidated(scope, generation: .max), of: nil) }
+            self.change(after: error) { if let held { $0.hold(held, scopes: scopes) } }
+            for scope in scopes where held != nil { change.commit(.invalidated(scope, generation: .max), of: nil) }
             for key in held?.keys ?? [] { change.commit(.changed(key: key, version: .max), of: BoxedKey(named: key)) }
             return failure?.isTierOutage != true
         }

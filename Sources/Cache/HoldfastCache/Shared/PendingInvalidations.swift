@@ -73,11 +73,11 @@ struct OutstandingInvalidations: Sendable {
         return self.receipts.values.allSatisfy { $0.isAtMaster() } ? [self.unsent] : [self.unsent, self.unconfirmed]
     }
 
-    /// Records that the master has removals, or an invalidation.
-    mutating func hold(_ change: UnconfirmedChange, scope: InvalidationScope?) {
+    /// Records that the master has removals or invalidations.
+    mutating func hold(_ change: UnconfirmedChange, scopes: [InvalidationScope]) {
         self.receipts.merge(change.receipts) { $1 }
         for key in change.keys { self.unconfirmed.add(key: key) }
-        if let scope { self.unconfirmed.add(scope) }
+        for scope in scopes { self.unconfirmed.add(scope) }
     }
 
     /// Returns whether the replicas have all that is held; `nil` if a master may have lost some of it.

@@ -265,9 +265,7 @@ extension SharedCache {
     ///
     /// - Parameter tag: The tag.
     /// - Throws: As ``remove(_:)-(Key)``.
-    public func invalidate(tag: String) async throws {
-        try await self.withRecovery { try await self.beginChange().invalidate(.tag(tag)) }
-    }
+    public func invalidate(tag: String) async throws { try await self.invalidate(batch: [.tag(tag)]) }
 
     /// Removes all entries whose key starts with a prefix, in all processes.
     ///
@@ -275,16 +273,16 @@ extension SharedCache {
     ///
     /// - Parameter prefix: The prefix, compared by bytes after Unicode normalization.
     /// - Throws: As ``remove(_:)-(Key)``.
-    public func invalidate(prefix: String) async throws {
-        try await self.withRecovery { try await self.beginChange().invalidate(.prefix(prefix)) }
-    }
+    public func invalidate(prefix: String) async throws { try await self.invalidate(batch: [.prefix(prefix)]) }
 
     /// Removes all entries, in all processes.
     ///
     /// Needs one round trip.
     ///
     /// - Throws: As ``remove(_:)-(Key)``.
-    public func invalidateAll() async throws {
-        try await self.withRecovery { try await self.beginChange().invalidate(.all) }
+    public func invalidateAll() async throws { try await self.invalidate(batch: [.all]) }
+
+    func invalidate(batch: [InvalidationScope]) async throws {
+        try await self.withRecovery { try await self.beginChange().invalidate(batch) }
     }
 }

@@ -126,20 +126,23 @@ struct TierChange {
         return versions
     }
 
-    /// Invalidates entries.
+    /// Invalidates one scope, or a batch of `CacheTier.forEachBatch`.
     ///
-    /// - Returns: The new generation.
+    /// - Returns: The last new generation.
     @discardableResult
-    func invalidate(_ scope: InvalidationScope) async throws -> UInt64 {
+    func invalidate(_ scopes: [InvalidationScope]) async throws -> UInt64 {
         let namespace = self.route.namespace
-        var (generations, unconfirmed): ([UInt64], CacheError?) = ([], nil)
+        let forms = scopes.map(\.unicodeForms)
+        // The rare second forms take a call of their own, so that no call has more scopes than the batch.
+        let calls = [forms.map { $0[0] }, forms.flatMap { $0.dropFirst() }]
+        var generations: [UInt64] = []
+        var unconfirmed: CacheError?
         do {
-            for form in scope.unicodeForms {
+            for batch in calls where !batch.isEmpty {
                 do {
-                    let generation = try await self.route.send(.removal) {
-                        try await $0.invalidate(form, in: namespace, keepFor: CacheLimits.markLife)
+                    generations += try await self.route.send(.removal) {
+                        try await $0.invalidate(batch: batch, in: namespace)
                     }
-                    generations.append(generation)
                 } catch let error as CacheError where error.unconfirmed != nil {
                     // The receipt has to stand for all forms.
                     unconfirmed = error
@@ -147,10 +150,10 @@ struct TierChange {
             }
             if let unconfirmed { throw unconfirmed }
         } catch {
-            self.commit(.invalidated(scope, generation: .max), of: nil, failure: error)
+            for scope in scopes { self.commit(.invalidated(scope, generation: .max), of: nil, failure: error) }
             throw error
         }
-        for (form, generation) in zip(scope.unicodeForms, generations) {
+        for (form, generation) in zip(calls.joined(), generations) {
             self.commit(.invalidated(form, generation: generation), of: nil)
         }
         return generations.last ?? 0

@@ -33,8 +33,6 @@ public struct TierTraits: Sendable {
     ///
     /// A tier that wraps this one does not inherit it, because it may need whole payloads.
     package var readsVersions = false
-    /// How many invalidations of a cache to send at once; the commands of callers wait behind those of all caches.
-    package var concurrentInvalidations = 32
 
     /// Whether the lowest bit of versions and generations tells which of two stores they are from.
     package var hasFallback: Bool { !self.fallbacks.isEmpty }

@@ -97,10 +97,10 @@ local function slot_of(group) return 16 * tonumber(string.sub(group, -2), 16) en
 -- Returns the digest that identifies a tag in its group.
 local function name_of(tag) return '#' .. string.sub(redis.sha1hex(tag), 1, 7) end
 
--- Returns the generation of the tags that a group does not list, and its list.
-local function read_group(key)
+-- Returns the generation of the tags that a group does not list, and its list. Pass its slot if that is not saved yet.
+local function read_group(key, unsaved)
   local at = HEAD + slot_of(key)
-  local slot = index.exists and read(KEYS[2], at, at + 15) or ''
+  local slot = unsaved or index.exists and read(KEYS[2], at, at + 15) or ''
   local highest = slot == '' and 0 or tonumber(string.match(slot, '^' .. NUMBER .. '$') or generations.current)
   if highest == 0 then return 0, '' end
   local group = read(key)

@@ -1,18 +1,22 @@
 -- SPDX-License-Identifier: Apache-2.0
--- Invalidates entries by a new generation.
+-- Invalidates scopes in their order, each by a new generation.
 --
--- KEYS: the generations of the namespace, the index of its tags; for a tag also its generation, its group and the
--- invalidated tags. ARGV: 'tag', 'prefix' or 'all'; how long to keep the generation, in ms; the prefix or tag; the window.
+-- KEYS: the generations of the namespace, the index of its tags; for each tag its generation and its group; with tags,
+-- the invalidated tags. ARGV: how long to keep the generations, in ms; for each scope 'tag', 'prefix' or 'all', and its
+-- text; the window.
 --
--- Returns the new generation. The generation of a prefix replaces those of longer prefixes that start with it. 'all'
+-- Returns the new generations. The generation of a prefix replaces those of longer prefixes that start with it. 'all'
 -- replaces the generations of all prefixes, and is also used when there are too many prefixes. If the generations are
 -- damaged, all entries become invalid.
-local scope, keep, prefix = ARGV[1], tonumber(ARGV[2]), ARGV[3]
+local keep = tonumber(ARGV[1])
 local LISTED, LENGTH = 128, 24
+-- The slots of the index that this call has changed, by their offsets, and those offsets.
+local changed, offsets = {}, {}
 
--- Lists a tag in its group, and returns the slots of the index. A full group drops its older half.
+-- Lists a tag in its group. A full group drops its older half.
 local function list_tag(tag, key, generation)
-  local others, list = read_group(key)
+  local offset = slot_of(key)
+  local others, list = read_group(key, changed[offset])
   local at = string.find(list, name_of(tag), 1, true)
   if at then list = string.sub(list, 1, at - 1) .. string.sub(list, at + LENGTH) end
   if #list >= LISTED * LENGTH then
@@ -21,32 +25,60 @@ local function list_tag(tag, key, generation)
     list = string.sub(list, half + 1)
   end
   store(key, digits(others) .. list .. name_of(tag) .. digits(generation), math.max(keep, redis.call('PTTL', key)))
-  local slots, slot = read_slots(), slot_of(key)
-  slots = slots .. string.rep('0', slot - #slots)
-  return string.sub(slots, 1, slot) .. digits(generation) .. string.sub(slots, slot + 17)
+  if not changed[offset] then offsets[#offsets + 1] = offset end
+  changed[offset] = digits(generation)
 end
 
-local known = scope == 'tag' and tonumber(string.match(read(KEYS[3]), '^' .. NUMBER .. '$') or '0') or 0
-local generation = math.max(generations.current + 1, known < HIGHEST_VERSION and known + 1 or 0, now)
-local slots
-if scope == 'tag' then
-  store(KEYS[3], digits(generation), math.max(keep, redis.call('PTTL', KEYS[3])))
-  slots = list_tag(KEYS[3], KEYS[4], generation)
+local function new_slots()
+  table.sort(offsets)
+  local slots, parts, start = read_slots(), {}, 1
+  slots = slots .. string.rep('0', (offsets[#offsets] or 0) - #slots)
+  for _, offset in ipairs(offsets) do
+    parts[#parts + 1] = string.sub(slots, start, offset) .. changed[offset]
+    start = offset + 17
+  end
+  return table.concat(parts) .. string.sub(slots, start)
+end
+
+-- Returns the generation that the tag gets, which is at least the lowest one.
+local function invalidate_tag(tag, key, group, lowest)
+  local known = tonumber(string.match(read(key), '^' .. NUMBER .. '$') or '0')
+  local generation = math.max(lowest, known < HIGHEST_VERSION and known + 1 or 0)
+  store(key, digits(generation), math.max(keep, redis.call('PTTL', key)))
+  list_tag(key, group, generation)
   -- For trim.lua. Without the right to these commands, the key of the tag stays until it expires.
   if keep <= GENERATION_TTL then
-    redis.pcall('ZADD', KEYS[5], digits(generation), ARGV[3])
-    redis.pcall('PEXPIRE', KEYS[5], GENERATION_TTL)
+    redis.pcall('ZADD', KEYS[#KEYS], digits(generation), tag)
+    redis.pcall('PEXPIRE', KEYS[#KEYS], GENERATION_TTL)
   end
-elseif scope == 'prefix' then
+  return generation
+end
+
+-- Returns false if the prefix cannot have a generation of its own.
+local function invalidate_prefix(prefix, generation)
   local kept = {}
   for _, other in ipairs(generations.prefixes) do
     if string.sub(other.text, 1, #prefix) ~= prefix then kept[#kept + 1] = other end
   end
-  if prefix == '' or prefix == EPOCH or prefix == MINIMUM or #kept >= MAXIMUM_PREFIXES then scope = 'all' end
+  if prefix == '' or prefix == EPOCH or prefix == MINIMUM or #kept >= MAXIMUM_PREFIXES then return false end
   kept[#kept + 1] = { generation = generation, ends = now + keep * 1000, text = prefix }
   generations.prefixes = kept
+  return true
 end
-if scope == 'all' or generations.is_damaged then generations.all, generations.prefixes = generation, {} end
-generations.current = generation
-save(keep, slots)
-return generation
+
+local reply, next_key = {}, 3
+for at = 2, #ARGV - 2, 2 do
+  local scope, text = ARGV[at], ARGV[at + 1]
+  local generation = math.max(generations.current + 1, now)
+  if scope == 'tag' then
+    generation = invalidate_tag(text, KEYS[next_key], KEYS[next_key + 1], generation)
+    next_key = next_key + 2
+  elseif scope == 'prefix' and not invalidate_prefix(text, generation) then
+    scope = 'all'
+  end
+  if scope == 'all' or generations.is_damaged then generations.all, generations.prefixes = generation, {} end
+  generations.current = generation
+  reply[#reply + 1] = generation
+end
+save(keep, new_slots())
+return reply

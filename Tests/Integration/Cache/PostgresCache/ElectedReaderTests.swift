@@ -111,6 +111,23 @@ struct ElectedReaderTests {
         }
     }
 
+    @Test func `the rows of a statement share a call of the tier`() async throws {
+        let pool = try PostgresPool(url: await PostgresRoute.direct.url(schema: self.schema) + "&timeout=60s")
+        let tier = PostgresCacheTier(pool)
+        try await self.withProcess(tier: tier) { process in
+            let calls = process.shared.statistics().tierWriteTimes.count
+            let before = try await tier.read([], in: "shared").marks.current
+            try await self.execute("UPDATE product SET id = id WHERE id <= 60")
+            let tags = (1...60).map { "table/product/\($0)" }
+            try await eventually { try await tier.marks(of: tags, in: "shared").allSatisfy { $0 > before } }
+            // The reader takes the next change when it has counted its calls.
+            try await self.change(61)
+            try await eventually { try await tier.marks(of: ["table/product/61"], in: "shared")[0] > before }
+            #expect(process.shared.statistics().tierWriteTimes.count - calls < 10)
+            #expect(try await tier.marks(of: ["table/product/62"], in: "shared")[0] <= before)
+        }
+    }
+
     @Test func `a reader keeps its name after an interruption, and so does not wait for its own lease`() async throws {
         @Sendable func reader() async throws -> Substring? {
             let keys = try await self.tier.keys(in: ClaimRecords.namespace, prefix: "feed/", after: nil).keys

@@ -49,6 +49,28 @@ import Testing
         #expect(outcome.generations == (0..<600).map { $0 })
     }
 
+    @Test func `batches that share a write each get their own generations`() throws {
+        let batcher = InvalidationBatcher()
+        let writes = Collector<Int>()
+        try simulate { clock in
+            try await withThrowingDiscardingTaskGroup { group in
+                for numbers: Range<UInt64> in [0..<2, 2..<5, 5..<6, 6..<10] {
+                    group.addTask { @Sendable in
+                        let own = numbers.map { Invalidation(.all, keepFor: .seconds($0)) }
+                        let generations = try await batcher.add(all: own, in: "n") { batch in
+                            try await clock.sleep(for: .seconds(60))
+                            writes.append(batch.count)
+                            return batch.map { UInt64($0.keepFor.components.seconds) }
+                        }
+                        #expect(generations == Array(numbers))
+                    }
+                    try await clock.sleep(for: .milliseconds(1))
+                }
+            }
+        }
+        #expect(writes.values == [2, 8])
+    }
+
     @Test func `the cancellation of the caller that writes fails no other`() throws {
         let outcome = try self.run(calls: 4) { $0 == 2 ? CancellationError() : nil }
         #expect(outcome.batches == [1, 3, 2] && outcome.generations == [0, nil, 2, 3])
