@@ -35,17 +35,17 @@ struct BatchTests {
         #expect(try await tier.marks(of: ["u", "t"], in: "n") == Array(generations[4...]))
     }
 
-    @Test func `the invalidations that a read-only server has refused take few scripts afterwards`() async throws {
+    @Test func `the invalidations that the server has refused take few scripts afterwards`() async throws {
         let server = try await RedisServer()
         let tier = try CacheEntry.tier(server.url + "?timeout=60s")
         try await withCacheService(tier: tier) { service in
             let cache = try service.sharedCache("n", of: String.self, keyedBy: String.self)
             let before = try await tier.invalidate(.all, in: "n", keepFor: .seconds(600))
-            try server.execute("CONFIG", "SET", "min-replicas-to-write", "1")
+            try server.execute("ACL", "SETUSER", "default", "-evalsha")
             for tag in self.tags { _ = try cache.beginInvalidation(of: tag) }
             try await eventually { service.failures[.invalidation] != nil }
             try server.execute("CONFIG", "RESETSTAT")
-            try server.execute("CONFIG", "SET", "min-replicas-to-write", "0")
+            try server.execute("ACL", "SETUSER", "default", "+evalsha")
             try await eventually { service.failures[.invalidation] == nil }
             #expect(try server.calls(of: "evalsha") < 100)
             #expect(try await tier.marks(of: self.tags, in: "n").allSatisfy { $0 > before })
