@@ -27,9 +27,24 @@ final class ValueTable: DurableTable {
     private static let interval: Duration = .seconds(10)
 
     private let pool: PostgresPool
+    /// Reads have statements of their own, so that they do not wait for the disk.
+    private let reads: PostgresBatcher
+    private let writes: PostgresBatcher
     private let state = Mutex(State())
 
-    init(in pool: PostgresPool) { self.pool = pool }
+    init(in pool: PostgresPool) {
+        self.pool = pool
+        self.reads = PostgresBatcher { lines, _ throws(PostgresFailure) in
+            let function = "value_read_v1(split_part(line, ' ', 1), split_part(line, ' ', 2))"
+            return try await pool.call(
+                ofValues: "\(function) FROM unnest(string_to_array($1, E'\\n')) AS line",
+                binding: [lines]
+            )
+        }
+        self.writes = PostgresBatcher { lines, _ throws(PostgresFailure) in
+            try await pool.call(ofValues: "value_write_all_v1($1)", binding: [lines])
+        }
+    }
 
     func onWarning(_ handler: @escaping WarningSource.Handler) { self.state.withLock { $0.warn = handler } }
 
@@ -58,11 +73,8 @@ final class ValueTable: DurableTable {
     }
 
     func read(_ keys: [String], in namespace: String) async throws -> [TierEntry] {
-        let rows = try await self.call(
-            "value_read_v1($1, $2)",
-            binding: [Self.hex(namespace), keys.map(Self.hex).joined(separator: ",")]
-        )
-        guard rows.count == keys.count else { throw CacheSchema.unreadable }
+        let commands = keys.map { "\(Self.hex(namespace)) \(Self.hex($0))" }
+        let rows = try await self.pool.reporting { try await self.reads.send(commands) }
         return try rows.map { row in
             guard !row.isEmpty else { return .absent }
             let fields = row.parts(between: " ")
@@ -78,14 +90,12 @@ final class ValueTable: DurableTable {
     }
 
     func write(_ row: DurableRow, in namespace: String) async throws -> Bool {
-        let numbers = [
-            "\(row.entry.version)", row.expected.map { "\($0)" } ?? "NULL", "\(row.entry.age.millisecondsRoundedUp)",
-            "\(row.timeToLive.millisecondsRoundedUp)",
+        let arguments = [
+            Self.hex(namespace), Self.hex(row.key), Hex.text(of: row.entry.payload ?? []),
+            "\(row.entry.version)", row.expected.map { "\($0)" } ?? "",
+            "\(row.entry.age.millisecondsRoundedUp)", "\(row.timeToLive.millisecondsRoundedUp)",
         ]
-        let reply = try await self.call(
-            "value_write_v1($1, $2, $3, \(numbers.map { $0 + "::bigint" }.joined(separator: ", ")))",
-            binding: [Self.hex(namespace), Self.hex(row.key), Hex.text(of: row.entry.payload ?? [])]
-        )
+        let reply = try await self.pool.reporting { try await self.writes.send([arguments.joined(separator: " ")]) }
         return reply == ["true"]
     }
 
@@ -115,12 +125,19 @@ final class ValueTable: DurableTable {
     }
 
     private func call(_ function: String, binding parameters: [String]) async throws -> [String] {
-        try await self.pool.reporting {
-            try await self.pool.call(of: Self.script, priority: .storage) { _ in
-                PostgresStatement(function, binding: parameters)
-            }
-        }
+        try await self.pool.reporting { try await self.pool.call(ofValues: function, binding: parameters) }
     }
 
     private static func hex(_ text: String) -> String { Hex.text(of: Array(text.utf8)) }
+}
+
+extension PostgresPool {
+    fileprivate func call(
+        ofValues function: String,
+        binding parameters: [String]
+    ) async throws(PostgresFailure) -> [String] {
+        try await self.call(of: ValueTable.script, priority: .cache) { _ in
+            PostgresStatement(function, binding: parameters)
+        }
+    }
 }

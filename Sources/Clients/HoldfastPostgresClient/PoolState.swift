@@ -3,19 +3,12 @@
 /// The kind of a statement, which decides how long it can wait for a connection.
 package enum PostgresPriority: Sendable {
     case renewal, lock, cache
-    /// A statement about a session or an idempotency key, of which each request has its own.
-    case storage
-
-    /// The kind whose connections it uses.
-    fileprivate var share: PostgresPriority { self == .storage ? .cache : self }
 }
 
 /// Decides which caller gets which connection of a pool.
 ///
 /// Renewals come first, and the others in their order. Neither locks nor caches get all connections, so a renewal or a
 /// lock never depends on the end of a statement of a cache, unless the server allows only one connection.
-///
-/// Caches and storage alternate on the connections of caches, so that a removal does not wait for a crowd of sessions.
 package struct PoolState<Session, Caller> {
     /// A caller's right to one connection, until it reports how that has ended.
     package struct Turn {
@@ -35,8 +28,6 @@ package struct PoolState<Session, Caller> {
     private var idle: [Session] = []
     private var busy: [PostgresPriority] = []
     private var waiting: [(priority: PostgresPriority, caller: Caller)] = []
-    /// Which of caches and storage gets their next connection if both wait.
-    private var preferred = PostgresPriority.cache
 
     package init(size: Int) { self.size = size }
 
@@ -54,9 +45,10 @@ package struct PoolState<Session, Caller> {
         self.idle.removeAll { !isUsable($0) }
         let limit = self.allowance?.count ?? self.size
         var turns: [Turn] = []
-        while self.busy.count < limit, let index = self.nextCaller(among: limit) {
+        while self.busy.count < limit,
+            let index = self.waiting.firstIndex(where: { self.hasRoom(for: $0.priority, among: limit) })
+        {
             let (priority, caller) = self.waiting.remove(at: index)
-            if priority.share == .cache { self.preferred = priority == .cache ? .storage : .cache }
             self.busy.append(priority)
             turns.append(Turn(caller: caller, session: self.idle.popLast()))
         }
@@ -77,7 +69,7 @@ package struct PoolState<Session, Caller> {
         self.endTurn(of: priority)
         // What has ended one connection has probably ended the others too, and each would cost a timeout.
         (self.idle, self.allowance) = ([], nil)
-        return self.dequeue { $0.share == priority.share }
+        return self.dequeue { $0 == priority }
     }
 
     /// Ends a turn whose connection could not be opened; the callers then share those that are open.
@@ -89,14 +81,8 @@ package struct PoolState<Session, Caller> {
         return self.count > 0 ? [] : self.dequeue { _ in true }
     }
 
-    private func nextCaller(among limit: Int) -> Int? {
-        let first = self.waiting.firstIndex { self.hasRoom(for: $0.priority, among: limit) }
-        guard let first, self.waiting[first].priority.share == .cache else { return first }
-        return self.waiting.firstIndex { $0.priority == self.preferred } ?? first
-    }
-
     private func hasRoom(for priority: PostgresPriority, among limit: Int) -> Bool {
-        priority == .renewal || self.busy.count { $0.share == priority.share } < max(1, limit - 1)
+        priority == .renewal || self.busy.count { $0 == priority } < max(1, limit - 1)
     }
 
     private mutating func endTurn(of priority: PostgresPriority) {

@@ -2,7 +2,7 @@
 -- The calls of DurableTable. Namespaces, keys and payloads are in hexadecimal, and times in ms.
 
 -- Grows with each change of these functions, so that no program replaces those of a later version.
-CREATE OR REPLACE FUNCTION holdfast.value_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 1 $$;
+CREATE OR REPLACE FUNCTION holdfast.value_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 2 $$;
 
 -- Makes the commit wait for the disk and for synchronous standbys, whatever the default of the role is.
 CREATE OR REPLACE FUNCTION holdfast.value_durable_v1() RETURNS text LANGUAGE sql AS $$
@@ -49,8 +49,29 @@ BEGIN
     SET version = fresh, written = excluded.written, expires = excluded.expires, payload = excluded.payload
     WHERE expected IS NULL OR known.version IN (expected, fresh) OR known.expires <= now();
     IF NOT FOUND THEN RETURN 'false'; END IF;
-    PERFORM holdfast.value_durable_v1(), holdfast.value_sweep_v1(4);
+    PERFORM holdfast.value_durable_v1();
     RETURN 'true';
+END $$;
+
+-- Takes the arguments of one write on each line, with spaces between them, and returns the reply to each.
+-- It writes in the order of the keys and sweeps last, so that two calls cannot deadlock.
+CREATE OR REPLACE FUNCTION holdfast.value_write_all_v1(commands text) RETURNS SETOF text
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    f text[];
+    line_number integer;
+    replies text[] := '{}';
+BEGIN
+    FOR f, line_number IN
+        SELECT string_to_array(line, ' '), number FROM unnest(string_to_array(commands, E'\n')) WITH ORDINALITY AS c (line, number)
+        ORDER BY split_part(line, ' ', 1) COLLATE "C", split_part(line, ' ', 2) COLLATE "C", number
+    LOOP
+        replies[line_number] := holdfast.value_write_v1(
+            f[1], f[2], f[3], f[4]::bigint, nullif(f[5], '')::bigint, f[6]::bigint, f[7]::bigint
+        );
+    END LOOP;
+    PERFORM holdfast.value_sweep_v1(4 * cardinality(replies));
+    RETURN QUERY SELECT unnest(replies);
 END $$;
 
 CREATE OR REPLACE FUNCTION holdfast.value_keys_v1(space text, start text, most integer) RETURNS SETOF text

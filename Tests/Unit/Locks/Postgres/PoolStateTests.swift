@@ -24,17 +24,6 @@ final class PoolStateTests {
         #expect(self.admit() == ["c 1"])
     }
 
-    @Test func `caches and storage alternate on the connections of caches, and fail together`() {
-        #expect(self.admit(["a": .storage, "b": .storage, "c": .storage, "d": .storage]) == ["a new", "b new"])
-        #expect(self.admit(["e": .cache, "f": .cache, "g": .cache, "h": .lock]) == ["h new"])
-        for (ended, next) in [(PostgresPriority.storage, "e 1"), (.cache, "c 1"), (.storage, "f 1")] {
-            self.pool.release(1, priority: ended, at: self.now)
-            #expect(self.admit() == [next])
-        }
-        let failing = self.pool.lose(priority: .cache)
-        #expect(failing == ["d", "g"])
-    }
-
     @Test func `a connection that has closed is replaced`() {
         self.admit(["a": .lock])
         self.pool.release(0, priority: .lock, at: self.now)
