@@ -44,7 +44,7 @@ extension Judge {
 
     /// Returns why a booking may lack its record: the replica or its database crashed just then, or the store stayed down.
     private func limit(ofRecording booking: History.Booking, by call: History.Call) -> Manual? {
-        let faults = self.faults(during: booking.time...booking.time + 1)
+        let faults = self.faults(during: booking.time...booking.time + Self.timeToReact)
         let isKilled = call.outcome != .succeeded && faults.contains { $0.kind == .kill(replica: call.replica) }
         let hasLostCommit = call.outcome != .succeeded && faults.contains { $0.kind == .store(restartsSource: true) }
         guard call.request.account != nil else {

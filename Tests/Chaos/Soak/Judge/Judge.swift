@@ -53,6 +53,8 @@ struct Judge {
 
     /// The seconds until a change is seen everywhere; ``Manual/delay``.
     static let delay = 2.0
+    /// The seconds that a busy replica may need to record a booking, or to stop a load whose client has left.
+    static let timeToReact = 2.0
     /// The seconds after a fault in which reads may fail; ``Manual/recovery``.
     static let timeToRecover = 5.0
     /// The seconds after the last call until its TTLs and the remains of its locks are gone; ``Manual/remainsOfLock``.

@@ -21,7 +21,7 @@ extension Judge {
         var cancellations: [History.RowID: [Reason]] = [:]
         for call in self.history.calls where [.left, .unanswered].contains(call.outcome) {
             // The query of a load that was cancelled can reach the database after that of the next load.
-            let reason = Reason(time: call.time.extended(by: 0.5), loads: 1, allowedBy: .cancelledLoad)
+            let reason = Reason(time: call.time.extended(by: Self.timeToReact), loads: 1, allowedBy: .cancelledLoad)
             for row in call.request.rows { cancellations[row, default: []].append(reason) }
         }
         return loads.flatMap { row, loads in

@@ -51,7 +51,9 @@ struct JudgeTests {
         self.history.paid = [1: 2]
         self.incident(.kill(replica: 1), during: 100.5...101)
         #expect(self.broken == ["paid once"], "another replica was killed")
-        self.incident(.kill(replica: 0), during: 100.5...101)
+        self.incident(.kill(replica: 0), during: 102.1...103)
+        #expect(self.broken == ["paid once"], "the replica had time for the record")
+        self.incident(.kill(replica: 0), during: 101.9...102)
         #expect(self.broken == [])
     }
 
@@ -126,6 +128,18 @@ struct JudgeTests {
         #expect(self.broken == ["shields the source"])
         self.incident(.start, during: 105...106)
         #expect(self.broken == [])
+    }
+
+    @Test("A client that leaves allows one further load, if the query of its own comes within 2 s")
+    mutating func cancelledLoads() {
+        let request = ShopRequest(path: "/product/7", rows: [Self.row])
+        self.history.loads = [100, 100.1].map { History.Load(time: $0, rows: [Self.row]) }
+        self.call(request, at: 97.7, outcome: .left)
+        #expect(self.broken == ["shields the source"])
+        self.call(request, at: 97.9, outcome: .left)
+        #expect(self.broken == [])
+        self.history.loads.append(History.Load(time: 100.1, rows: [Self.row]))
+        #expect(self.broken == ["shields the source"])
     }
 
     @Test("A call may fail until 5 s after a fault, and never because of a deployment")
