@@ -27,6 +27,8 @@ final class ValueTable: DurableTable {
     private static let interval: Duration = .seconds(10)
 
     private let pool: PostgresPool
+    /// Lets the first callers share one installation.
+    private let installations: PostgresBatcher
     /// Reads have statements of their own, so that they do not wait for the disk.
     private let reads: PostgresBatcher
     private let writes: PostgresBatcher
@@ -34,6 +36,10 @@ final class ValueTable: DurableTable {
 
     init(in pool: PostgresPool) {
         self.pool = pool
+        self.installations = PostgresBatcher { _, count throws(PostgresFailure) in
+            _ = try await pool.installation(of: Self.script)
+            return Array(repeating: "", count: count)
+        }
         self.reads = PostgresBatcher { lines, _ throws(PostgresFailure) in
             let function = "value_read_v1(split_part(line, ' ', 1), split_part(line, ' ', 2))"
             return try await pool.call(
@@ -53,7 +59,7 @@ final class ValueTable: DurableTable {
         if !insisting, let next = self.state.withLock({ $0.nextLook }), .now < next { return false }
         return try await self.pool.reporting {
             do throws(PostgresFailure) {
-                _ = try await self.pool.installation(of: Self.script)
+                if self.pool.lastInstallation(of: Self.script) == nil { _ = try await self.installations.send([""]) }
                 self.state.withLock { $0.nextLook = nil }
                 return true
             } catch {

@@ -80,6 +80,7 @@ SELECT encode(key, 'hex') FROM holdfast.value_records
 WHERE namespace = decode(space, 'hex') AND key >= decode(start, 'hex') AND payload IS NOT NULL ORDER BY key LIMIT most
 $$;
 
+-- Takes keys in the order of their bytes, so that it cannot deadlock with writes.
 CREATE OR REPLACE FUNCTION holdfast.value_clear_v1(space text, keys text) RETURNS SETOF text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' SET enable_seqscan = off AS $$
 DECLARE

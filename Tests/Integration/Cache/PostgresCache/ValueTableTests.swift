@@ -33,6 +33,26 @@ struct ValueTableTests {
         }
     }
 
+    @Test func `a crowd of first readers installs the table once, and shares statements`() async throws {
+        var settings = PostgresSettings()
+        settings.schema = self.schema
+        settings.timeout = .seconds(60)
+        let statements = Collector<String>()
+        let server = try await SharedServers.postgres.value
+        let tier = try PostgresCacheTier(
+            PostgresPool(name: "shop", settings: settings) {
+                OtherDriver(try await server.session()) { statements.append($0) }
+            }
+        )
+        let versions = try await self.crowd { number in
+            try await tier.durableTable(insisting: false)?.read(["\(number)"], in: "a")[0].version
+        }
+        #expect(Set(versions) == [0])
+        let areInstallations = statements.values.map { $0.contains("CREATE TABLE") }
+        #expect(areInstallations.count { $0 } == 1)
+        #expect(areInstallations.count < versions.count)
+    }
+
     @Test func `a crowd of writers shares commits`() async throws {
         let table = try await self.makeTable()
         let written = try await self.crowd { try await table.write(self.row("\($0)", version: $0), in: "a") }

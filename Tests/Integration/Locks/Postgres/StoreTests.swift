@@ -12,29 +12,6 @@ import Testing
 /// What the contract cannot know of this store. Names in brackets are public reports about other libraries.
 @Suite("Locks beside other users of the database", .timeLimit(.minutes(15)))
 struct StoreTests {
-    /// Another driver, which counts its statements and leaves the isolation level to the role.
-    private final class OtherDriver: PostgresSession {
-        let session: LibpqSession
-        let count: @Sendable () -> Void
-
-        init(_ session: LibpqSession, count: @escaping @Sendable () -> Void) {
-            (self.session, self.count) = (session, count)
-        }
-
-        var isClosed: Bool { self.session.isClosed }
-
-        func query(_ statement: String) async throws -> [String] {
-            self.count()
-            return try await self.session.send(statement)
-        }
-
-        func listen(to channel: String, onNotification: @escaping @Sendable () -> Void) async throws {
-            throw CancellationError()
-        }
-
-        func close() { self.session.close() }
-    }
-
     private let schema = "s\(UInt64.random(in: 0 ... .max))"
     private let server: PostgresServer
     private let url: String
@@ -49,7 +26,7 @@ struct StoreTests {
         (settings.schema, settings.timeout) = (self.schema, .seconds(60))
         return PostgresLockStore(
             try PostgresPool(name: "shop", settings: settings) {
-                OtherDriver(try await self.server.session(as: role), count: count)
+                OtherDriver(try await self.server.session(as: role)) { _ in count() }
             }
         )
     }
