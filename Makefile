@@ -138,7 +138,7 @@ chaos: ## Check processes under random faults for 15 minutes (ONLY=redis,…, SE
 	@exec "$(BUILD)/debug/HoldfastChaos" "ONLY=$(ONLY)" "WORK=$(WORK)" "SEED=$(SEED)" "DURATION=$(DURATION)" PAGE=$(CHAOS_PAGE)
 
 # Only the service is optimised; its clients, its judge and `holdfast serve` share the build of `make traits`.
-soak: ## Judge a service that uses all parts together, for 14 minutes (ONLY=postgres or redis, SEED=, DURATION=, FROM=commit, WRITE=yes)
+soak: ## Judge a service that uses all parts together, under faults and pressure (ONLY=postgres,redis,redlock, DAYS=, PRESSURE=, SEED=, DURATION=, FROM=commit, WRITE=yes)
 	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) redis-server postgresql
 	@.ci/say .build-soak "compiling the service and its judge" "25 minutes"
 	@$(COMPILE) Tests/Chaos/Soak/compile "$(FROM)" .ci/quietly $(SWIFT) build -c release -debug-info-format none \
@@ -147,7 +147,8 @@ soak: ## Judge a service that uses all parts together, for 14 minutes (ONLY=post
 		HOLDFAST_TESTS=fault,soak $(COMPILE) .ci/quietly $(SWIFT) build $(EXTRAS) --product $$program || exit; \
 	done
 	@exec "$(TRAITS_BUILD)/debug/HoldfastChaos" soak .build-soak/release/SoakShop "$(TRAITS_BUILD)/debug/holdfast" \
-		"ONLY=$(ONLY)" "SEED=$(SEED)" "DURATION=$(DURATION)" "FROM=$(FROM)" PAGE=$(if $(filter yes,$(WRITE)),Docs/Reference/Performance.md)
+		"ONLY=$(ONLY)" "SEED=$(SEED)" "DURATION=$(DURATION)" "DAYS=$(DAYS)" "PRESSURE=$(PRESSURE)" "FROM=$(FROM)" \
+		PAGE=$(if $(filter yes,$(WRITE)),Docs/Reference/Performance.md)
 
 check-soak: ## Run that service on PostgreSQL with the checks that hold at any speed, after `make traits ALSO=fault,soak` (1 minute)
 	@exec "$(TRAITS_BUILD)/debug/HoldfastChaos" soak "$(TRAITS_BUILD)/debug/SoakShop" "$(TRAITS_BUILD)/debug/holdfast" \

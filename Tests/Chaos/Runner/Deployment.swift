@@ -23,7 +23,7 @@ enum StoreKind: String, Sendable, CaseIterable {
         case .sqlite:
             SQLiteDeployment(directory: directory, disk: SQLiteDisk.isAvailable ? try await SQLiteDisk() : nil)
         case .redis: try await RedisDeployment()
-        case .majority: try await MajorityDeployment()
+        case .majority: try await MajorityDeployment(restartGuard: JobWork.lease)
         case .sentinel: try await SentinelDeployment()
         case .cluster: try await ClusterDeployment()
         case .postgres, .pgbouncer: try await PostgresDeployment.beforeMigration(isPooled: self == .pgbouncer)

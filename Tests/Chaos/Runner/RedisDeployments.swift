@@ -133,12 +133,13 @@ struct RedisDeployment: RedisServers {
 /// Three independent servers.
 struct MajorityDeployment: RedisServers {
     /// The restart guard, which is at least the longest lease.
-    private static let restartGuard = JobWork.lease
+    private let restartGuard: Duration
 
     let title = "Redis majority of 3"
     let servers: [RedisServer]
 
-    init() async throws {
+    init(restartGuard: Duration) async throws {
+        self.restartGuard = restartGuard
         var servers: [RedisServer] = []
         for _ in 0..<3 { servers.append(try await RedisServer(arguments: RedisServer.durable)) }
         self.servers = servers
@@ -146,32 +147,38 @@ struct MajorityDeployment: RedisServers {
 
     var ports: [UInt16] { self.servers.map(\.port) }
 
-    var faults: [ServerFault] {
+    var faults: [ServerFault] { self.pauses + [self.fullMemory, self.readOnly, self.restart, self.replacement] }
+
+    var pauses: [ServerFault] {
         [1, 2].map { count in
             ServerFault(name: "\(count) of the servers are paused") { duration, choice in
                 try await self.servers.pick(count, by: choice).paused { try await Task.sleep(for: duration) }
             }
-        } + [
-            self.fullMemory, self.readOnly,
-            ServerFault(name: "a server restarts with its data") { duration, choice in
-                try await self.servers.pick(1, by: choice).down { try await Task.sleep(for: duration) }
-            },
-            ServerFault(name: "a server restarts empty", loss: .records) { _, choice in
-                let failing = self.servers.pick(1, by: choice)
-                try await failing.down { failing[0].removeData() }
-            },
-        ]
+        }
+    }
+
+    var restart: ServerFault {
+        ServerFault(name: "a server restarts with its data") { duration, choice in
+            try await self.servers.pick(1, by: choice).down { try await Task.sleep(for: duration) }
+        }
+    }
+
+    var replacement: ServerFault {
+        ServerFault(name: "a server restarts empty", loss: .records) { _, choice in
+            let failing = self.servers.pick(1, by: choice)
+            try await failing.down { failing[0].removeData() }
+        }
     }
 
     func url(through ports: [UInt16]) -> String? {
-        "redis://\(self.hosts(ports))?guard=\(Self.restartGuard.components.seconds)s"
+        "redis://\(self.hosts(ports))?guard=\(self.restartGuard.components.seconds)s"
     }
 
     func settle() async throws -> Set<UInt16> {
         try await self.require("all servers have a vote") {
             try self.servers.allSatisfy { server in
                 let uptime = try server.execute("INFO", "server").firstMatch(of: /uptime_in_seconds:(\d+)/)
-                return .seconds(uptime.flatMap { Int($0.1) } ?? 0) > Self.restartGuard
+                return .seconds(uptime.flatMap { Int($0.1) } ?? 0) > self.restartGuard
             }
         }
         return []

@@ -21,6 +21,10 @@ struct Settings: Sendable {
     private(set) var stores: [StoreKind]
     /// `WORK`.
     private(set) var workloads = Workload.allCases
+    /// `DAYS`.
+    private(set) var days = Soak.Days.allCases
+    /// `PRESSURE`, which leaves out the other days.
+    private(set) var pressures = Pressure.allCases
     /// `PAGE`, the page to write the table into.
     private(set) var page: String?
     /// `FROM`, the commit of the version from which the replicas are upgraded.
@@ -29,7 +33,8 @@ struct Settings: Sendable {
     private(set) var isShort = false
 
     init(_ arguments: [String], of goal: Goal) throws {
-        let allStores = goal == .chaos ? StoreKind.withFaults : [.postgres, .redis]
+        let allStores = goal == .chaos ? StoreKind.withFaults : [.postgres, .redis, .majority]
+        var namesStores = false
         self.goal = goal
         self.duration = goal == .chaos ? 100 : 240
         self.stores = allStores
@@ -39,32 +44,62 @@ struct Settings: Sendable {
             switch name {
             case "SEED": self.seed = try Self.number(value, in: 0 ... .max, for: name) ?? self.seed
             case "DURATION": self.duration = try Self.number(value, in: 30...3600, for: name) ?? self.duration
-            case "ONLY": self.stores = try Self.choice(value, among: self.stores, for: name)
+            case "ONLY":
+                let names = value.lowercased().replacing("redlock", with: StoreKind.majority.rawValue)
+                self.stores = try Self.choice(names, among: self.stores, for: name)
+                namesStores = !value.isEmpty
+            case "DAYS" where goal == .soak: self.days = try Self.choice(value, among: self.days, for: name)
+            case "PRESSURE" where goal == .soak:
+                self.pressures = try Self.choice(value, among: self.pressures, for: name)
             case "WORK" where goal == .chaos: self.workloads = try Self.choice(value, among: self.workloads, for: name)
             case "PAGE": self.page = value.isEmpty ? nil : value
             case "FROM" where goal == .soak: self.previous = value.isEmpty ? nil : value
             case "SHORT" where goal == .soak: self.isShort = value == "yes"
             default:
                 throw Failure(
-                    "the arguments are SEED=, DURATION=, ONLY=, PAGE=, WORK= (chaos), FROM= and SHORT= (soak)"
+                    "the arguments are SEED=, DURATION=, ONLY=, PAGE=, WORK= (chaos), DAYS=, PRESSURE=, FROM= and SHORT= (soak)"
                 )
             }
         }
         if goal == .chaos, Self.ownStore != nil { self.stores = [.own] }
-        let isWhole = self.stores == allStores && self.workloads == Workload.allCases && self.previous == nil
+        if goal == .soak { try self.chooseDays() }
+        if goal == .soak, !namesStores, self.page == nil {
+            self.stores = self.previous == nil ? [allStores[Int(self.seed % 3)]] : [.postgres, .redis]
+        }
+        guard self.previous == nil || !self.stores.contains(.majority) || self.page != nil else {
+            throw Failure("FROM needs postgres or redis: the previous version has no sessions on Redlock")
+        }
+        let isWhole = self.stores == allStores && self.workloads == Workload.allCases && self.days == Soak.Days.allCases
         guard self.page == nil || isWhole else {
-            throw Failure("WRITE=yes needs the whole table; leave out STORE, ONLY, WORK and FROM")
+            throw Failure("WRITE=yes needs the whole table; leave out STORE, ONLY, WORK, DAYS, PRESSURE and FROM")
         }
     }
 
-    /// The command that repeats the run of one store, or of all.
-    func command(for store: StoreKind?) -> String {
+    private mutating func chooseDays() throws {
+        if self.isShort || self.previous != nil { self.days.removeAll { $0 == .pressure } }
+        if self.pressures != Pressure.allCases { self.days.removeAll { $0 == .faults } }
+        guard !self.days.isEmpty else { throw Failure("DAYS=faults, FROM and SHORT have no day of pressure") }
+    }
+
+    /// The command that repeats the run of one store and its days, or of all.
+    func command(for store: StoreKind?, days: Soak.Days? = nil) -> String {
         if self.isShort { return "make check-soak" }
-        let names = self.workloads.map(\.rawValue).joined(separator: ",")
-        let choice = store.map { $0 == .own ? " STORE=URL" : " ONLY=\($0.rawValue)" } ?? ""
-        return "make \(self.goal)\(choice) SEED=\(self.seed) "
-            + "DURATION=\(self.duration)\(self.workloads == Workload.allCases ? "" : " WORK=\(names)")"
-            + (self.previous.map { " FROM=\($0)" } ?? "")
+        let stores = store.map { [$0] } ?? (self.goal == .soak ? self.stores : StoreKind.allCases)
+        let words: [String?] = [
+            "make \(self.goal)", store == .own ? "STORE=URL" : Self.argument("ONLY", choosing: stores),
+            "SEED=\(self.seed)", "DURATION=\(self.duration)", Self.argument("WORK", choosing: self.workloads),
+            self.previous.map { "FROM=\($0)" } ?? Self.argument("PRESSURE", choosing: self.pressures)
+                ?? Self.argument("DAYS", choosing: days.map { [$0] } ?? self.days),
+        ]
+        return words.compactMap { $0 }.joined(separator: " ")
+    }
+
+    /// Returns the argument that makes a choice, or `nil` if everything is chosen.
+    private static func argument<Choice: RawRepresentable<String> & CaseIterable>(
+        _ name: String,
+        choosing chosen: [Choice]
+    ) -> String? {
+        chosen.count == Choice.allCases.count ? nil : "\(name)=\(chosen.map(\.rawValue).joined(separator: ","))"
     }
 
     private static func number<Number: FixedWidthInteger>(

@@ -11,23 +11,52 @@ enum Soak {
         let holdfast: String
     }
 
+    /// The parts of a soak; each has servers, replicas and a column of its own.
+    enum Days: String, CaseIterable, Sendable {
+        case faults, pressure
+    }
+
     /// Runs the days, and prints the violations.
     static func run(_ settings: Settings, programs: Programs) async throws -> Table {
         try Manual.verify()
         for program in [programs.service, programs.holdfast] where access(program, X_OK) != 0 {
             throw Failure("\(program) is no program")
         }
-        if !settings.isShort { note("\(settings.duration) s of traffic on each store, with seed \(settings.seed)") }
+        if !settings.isShort { note(settings.command(for: nil)) }
+        var reports: [Report] = []
+        if settings.days.contains(.faults) {
+            reports += try await self.live(.faults, on: settings.stores, settings: settings, programs: programs)
+        }
+        // A day of pressure needs the machine for itself.
+        for store in settings.stores where settings.days.contains(.pressure) {
+            reports += try await self.live(.pressure, on: [store], settings: settings, programs: programs)
+        }
+        return Table(
+            titles: [""] + reports.map(\.title),
+            rows: Report.rows(of: reports),
+            hasViolations: reports.contains { !$0.violations.isEmpty },
+            settings: settings
+        )
+    }
+
+    private static func live(
+        _ days: Days,
+        on stores: [StoreKind],
+        settings: Settings,
+        programs: Programs
+    ) async throws -> [Report] {
         var runs: [ServiceRun] = []
-        for store in settings.stores {
-            runs.append(try await ServiceRun(store, settings: settings, programs: programs))
+        for store in stores {
+            runs.append(try await ServiceRun(store, days: days, settings: settings, programs: programs))
         }
         for run in runs { try await run.start() }
         var reports: [Report] = []
         try await withThrowingDiscardingTaskGroup { monitors in
             for run in runs { monitors.addTask { [monitor = try run.startMonitor()] in await monitor.run() } }
             // The stores take turns, so that one waits for its TTLs while the other has the processor.
-            if settings.isShort {
+            if days == .pressure {
+                for run in runs { try await run.dayOfPressure() }
+            } else if settings.isShort {
                 for run in runs { try await run.shortDay() }
             } else if settings.previous != nil {
                 for run in runs { try await run.dayOfUpgrade() }
@@ -39,24 +68,17 @@ enum Soak {
             var histories: [History] = []
             for run in runs { histories.append(try await run.end()) }
             monitors.cancelAll()
-            reports = histories.map(Report.init)
+            reports = zip(runs, histories).map { Report($1, title: $0.title) }
         }
         for (run, report) in zip(runs, reports) { try self.tell(report, of: run, settings: settings) }
-        return Table(
-            titles: [""] + runs.map { $0.store == .redis ? "Redis, 2 ms away" : "PostgreSQL" },
-            rows: reports[0].cells.indices.map { row in
-                [reports[0].cells[row].title] + reports.map { $0.cells[row].text }
-            },
-            hasViolations: reports.contains { !$0.violations.isEmpty },
-            settings: settings
-        )
+        return reports
     }
 
     private static func tell(_ report: Report, of run: ServiceRun, settings: Settings) throws {
-        note("\n\(settings.command(for: run.store))")
+        note("\n\(settings.command(for: run.store, days: run.days))")
         for line in report.summary { note(line) }
         guard !report.violations.isEmpty else { return }
-        let folder = ".build-soak/\(run.store.rawValue)-\(settings.seed)"
+        let folder = ".build-soak/\(run.store.rawValue)-\(run.days.rawValue)-\(settings.seed)"
         TemporaryDirectory.remove(folder)
         try FileManager.default.createDirectory(atPath: ".build-soak", withIntermediateDirectories: true)
         try run.copyLogs(to: folder)

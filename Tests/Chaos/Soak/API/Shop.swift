@@ -44,6 +44,31 @@ public enum Shop {
         }
     }
 
+    /// The outcome of a job that starts many tasks.
+    public struct Batch: Codable, Sendable {
+        /// The number of its tasks.
+        public static let tasks = 1000
+        /// The number of tasks that work at a time.
+        public static let permits = 8
+        /// The seconds after which it cancels its tasks; without locks, they would take about 4 s.
+        public static let timeLimit = 45.0
+
+        /// The number of tasks that have done their work.
+        public var finished = 0
+        /// The number of tasks that have failed, for each code of an error.
+        public var errors: [String: Int] = [:]
+
+        /// Creates the outcome of no tasks.
+        public init() {}
+    }
+
+    /// The job that can leave its transaction open.
+    public static let exportJob = "shop/export"
+    /// The seconds between the runs of that job, and of the job of each replica.
+    public static let intervalOfBackOffice = 3.0
+    /// The seconds that the database takes to count the sales.
+    public static let timeOfSalesQuery = 0.5
+
     /// The tables whose rows a product's page shows.
     public static let tablesOfPage: [Table] = [.product, .brand, .review]
     /// The number of lines that each row has.
@@ -57,6 +82,9 @@ public enum Shop {
     public static let lease = 10.0
     /// The seconds for which sessions, idempotency keys and the ids of messages are kept.
     public static let retention = 45.0
+
+    /// Returns the name of a job that only one replica schedules.
+    public static func job(ofReplica number: Int) -> String { "shop/statistics/\(number)" }
 
     /// Returns the seconds between the runs of each job; every second release changes the schedules.
     public static func jobs(inRelease release: Int) -> [String: Int] {

@@ -2,29 +2,38 @@
 
 import Foundation
 import HoldfastTesting
+import ShopAPI
 
-/// A Redis at an address that is 2 ms away and follows a failover, like that of a managed service.
+/// Redis at addresses that are 2 ms away: one that follows a failover, like that of a managed service, or Redlock.
 final class DistantRedis {
-    private var master: RedisDeployment
-    private let address: FaultProxy
+    let network: StoreNetwork
+    private var masters: any RedisServers
 
-    init() async throws {
-        self.master = try await RedisDeployment()
-        self.address = try FaultProxy(to: self.master.ports[0], isFramed: false)
-        self.connect()
+    init(isRedlock: Bool) async throws {
+        self.masters =
+            isRedlock ? try await MajorityDeployment(restartGuard: .seconds(Shop.lease)) : try await RedisDeployment()
+        self.network = try StoreNetwork(to: self.masters.ports, roundTrip: .milliseconds(2))
     }
 
-    var url: String { "redis://127.0.0.1:\(self.address.port)" }
+    var url: String? { self.masters.url(through: self.network.ports) }
+    var redlock: MajorityDeployment? { self.masters as? MajorityDeployment }
 
-    /// The faults of one server that lose nothing, and a failover.
+    /// The faults of one server that lose nothing, and a failover; Redlock must also bear the loss of a server.
     var faults: [ServerFault] {
-        let ofMaster = self.master.faults.enumerated().filter { $0.element.loss == nil }.map { index, fault in
-            ServerFault(name: fault.name) { try await self.master.faults[index].cause($0, $1) }
+        if let redlock = self.redlock {
+            // The outage stays below the 10 s that would excuse a repeated payment.
+            let stop = ServerFault(name: "a server stops") { try await redlock.restart.cause($0 + .seconds(5), $1) }
+            return redlock.pauses + [stop, redlock.replacement]
+        }
+        let ofMaster = self.masters.faults.enumerated().filter { $0.element.loss == nil }.map { index, fault in
+            ServerFault(name: fault.name) { try await self.masters.faults[index].cause($0, $1) }
         }
         return ofMaster + [
             ServerFault(name: "a replica takes over") { duration, _ in try await self.failOver(in: duration) }
         ]
     }
+
+    func settle() async throws { _ = try await self.masters.settle() }
 
     /// Returns the bytes of the keys, of which those count together that differ only in their cache and numbers.
     func sizes() throws -> [String: Int] {
@@ -36,24 +45,23 @@ final class DistantRedis {
             end
             return cjson.encode(sizes)
             """
-        let reply = try self.master.servers[0].execute("EVAL", script, "0")
-        return try JSONDecoder().decode([String: Int].self, from: Data(reply.utf8))
+        return try self.masters.servers.reduce(into: [:]) { sizes, server in
+            let reply = try server.execute("EVAL", script, "0")
+            try sizes.merge(JSONDecoder().decode([String: Int].self, from: Data(reply.utf8)), uniquingKeysWith: +)
+        }
     }
 
-    func commands() throws -> Int { try Self.figure("total_commands_processed", of: self.master.servers[0]) }
-
-    private func connect() {
-        self.address.pass()
-        self.address.slow(by: .milliseconds(1) ... .milliseconds(1))
+    func commands() throws -> Int {
+        try self.masters.servers.map { try Self.figure("total_commands_processed", of: $0) }.reduce(0, +)
     }
 
     private func failOver(in duration: Duration) async throws {
         let successor = try await RedisDeployment()
-        let (old, new) = (self.master.servers[0], successor.servers[0])
+        let (old, new) = (self.masters.servers[0], successor.servers[0])
         try old.execute("CONFIG", "SET", "repl-diskless-sync-delay", "0")
         try new.execute("REPLICAOF", "127.0.0.1", "\(old.port)")
         try await successor.require("the replica is linked") { new.isLinked }
-        self.address.refuse()
+        self.network.proxies[0].refuse()
         try await Task.sleep(for: duration)
         let offset = try Self.figure("master_repl_offset", of: old)
         try await successor.require("the replica has all writes") {
@@ -61,9 +69,9 @@ final class DistantRedis {
         }
         old.kill()
         try new.execute("REPLICAOF", "NO", "ONE")
-        self.master = successor
-        self.address.redirect(to: new.port)
-        self.connect()
+        self.masters = successor
+        self.network.proxies[0].redirect(to: new.port)
+        self.network.setLatency(adding: .zero)
     }
 
     private static func figure(_ name: String, of server: RedisServer) throws -> Int {

@@ -17,12 +17,15 @@ final class Fleet: Sendable {
     static let size = 3
     /// The seconds for which a patient client waits; that is longer than each limit of the service.
     static let patience = 6.0
+    /// The reads of the catalogue that a replica gets at a time; the load balancer refuses further ones.
+    static let maximumReads = 64
 
     let history = Mutex(History())
     private let program: String
     private let directory: String
     private let ports: [ReservedPort]
     private let replicas = Mutex<[Int: Replica]>([:])
+    private let openReads = Mutex(Array(repeating: 0, count: size))
     private let lastCall = Atomic(0)
 
     init(program: String, directory: String) throws {
@@ -30,6 +33,9 @@ final class Fleet: Sendable {
         self.directory = directory
         self.ports = try (0..<Self.size).map { _ in try ReservedPort() }
     }
+
+    /// Whether the latest verdict is well.
+    var isWell: Bool { self.history.withLock { $0.verdicts.last?.status == "well" } }
 
     // MARK: - Processes
 
@@ -41,10 +47,11 @@ final class Fleet: Sendable {
         }
         let (name, port) = ("replica-\(number).\(process)", self.ports[number].number)
         let program = commit.map { ".build-soak/SoakShop-\($0)" } ?? self.program
+        let variables = ["PORT=\(port)", "REPLICA=\(number)", "RELEASE=\(release)"]
         // Redis and its proxy have one thread each. At the priority of the replicas, a crowd would be their outage.
         let child = try ChildProcess(
             "/usr/bin/env",
-            arguments: servers.environment(of: name) + ["PORT=\(port)", "RELEASE=\(release)", "nice", program],
+            arguments: servers.environment(of: name) + variables + ["nice", program],
             log: "\(self.directory)/\(name).log"
         )
         self.replicas.withLock { $0[number] = Replica(child: child, process: process) }
@@ -78,20 +85,6 @@ final class Fleet: Sendable {
         return sum
     }
 
-    /// Returns the times of the runs whose failure is in a log; `holdfast jobs` shows one only until the next run.
-    func failedRuns() throws -> [String: Set<Double>] {
-        var runs: [String: Set<Double>] = [:]
-        for log in try FileManager.default.contentsOfDirectory(atPath: self.directory) {
-            for line in try lines(of: "\(self.directory)/\(log)") where line.contains("scheduled job") {
-                let pattern = /job.outcome=(?:failed|timedOut) job.time=(\S+) lock.resource=(\S+)/
-                guard let match = line.firstMatch(of: pattern) else { continue }
-                let time = try Date(String(match.1), strategy: .iso8601)
-                runs[String(match.2), default: []].insert(time.timeIntervalSince1970)
-            }
-        }
-        return runs
-    }
-
     private func end(_ replica: Replica, isAsTold: Bool) {
         // The report goes on with the end of the log.
         let outcome = "process \(replica.process): \(replica.child.report.prefix { $0 != ";" })"
@@ -113,6 +106,15 @@ final class Fleet: Sendable {
             Array(0..<Self.size).pick(Self.size, by: preferred).first { replicas[$0]?.takesCalls == true } ?? 0
         }
         let (id, start) = (self.lastCall.add(1, ordering: .relaxed).newValue, History.now)
+        let reads = request.rows.isEmpty ? 0 : 1
+        guard self.admit(reads: reads, to: replica) else {
+            self.history.withLock { $0.refusals.append(start) }
+            let refusal = History.Call.Outcome.failed(status: 503, text: "", asksForRetry: true)
+            return (
+                History.Call(id: id, request: request, replica: replica, time: start...start, outcome: refusal), nil
+            )
+        }
+        defer { self.openReads.withLock { $0[replica] -= reads } }
         let answer = await HTTPAnswer.to(request.text(id: id), port: self.ports[replica].number, within: seconds)
         let time = start...max(start, History.now)
         let outcome: History.Call.Outcome =
@@ -121,10 +123,21 @@ final class Fleet: Sendable {
             case let answer?: .failed(status: answer.status, text: answer.text, asksForRetry: answer.asksForRetry)
             case nil: seconds < Self.patience && time.length > seconds - 0.002 ? .left : .unanswered
             }
-        let page =
-            request.rows.isEmpty ? nil : answer.flatMap { try? JSONDecoder().decode(Shop.Page.self, from: $0.body) }
-        let call = History.Call(id: id, request: request, replica: replica, time: time, outcome: outcome, page: page)
+        var call = History.Call(id: id, request: request, replica: replica, time: time, outcome: outcome)
+        if request.rows.isEmpty {
+            call.number = answer.flatMap { Int($0.text) }
+        } else {
+            call.page = answer.flatMap { try? JSONDecoder().decode(Shop.Page.self, from: $0.body) }
+        }
         self.history.withLock { $0.calls.append(call) }
         return (call, answer)
+    }
+
+    private func admit(reads: Int, to replica: Int) -> Bool {
+        self.openReads.withLock { open in
+            guard open[replica] + reads <= Self.maximumReads else { return false }
+            open[replica] += reads
+            return true
+        }
     }
 }

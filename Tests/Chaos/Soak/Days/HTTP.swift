@@ -16,6 +16,22 @@ struct ShopRequest: Sendable {
     var key: String?
     /// The account that a payment charges.
     var account: Int?
+    /// Whether it needs something that was made to hang or to fail.
+    var mayFail = false
+
+    /// The name of the requests whose times can be compared with each other.
+    var kind: String { self.rows.isEmpty ? "calls of /\(self.path.dropFirst().prefix { $0 != "/" })" : "reads" }
+    /// Whether it waits for the tasks of a job, which can rightly take long.
+    var belongsToBatch: Bool { ["/restocking", "/floor-plan"].contains(self.path) }
+
+    static func payment(_ number: Int, from account: Int) -> ShopRequest {
+        let key = "payment-\(number)"
+        return ShopRequest(method: "POST", path: "/payments/\(account)/\(key)", key: key, account: account)
+    }
+
+    static func message(_ number: Int) -> ShopRequest {
+        ShopRequest(method: "POST", path: "/messages/message-\(number)", key: "message-\(number)")
+    }
 
     func text(id: Int) -> String {
         let headers = [

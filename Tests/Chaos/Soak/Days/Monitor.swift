@@ -29,14 +29,15 @@ struct Monitor: Sendable {
     private let fleet: Fleet
     private let database: Administrator
 
-    init(program: String, beside fleet: Fleet, on servers: Servers, log: String) throws {
+    init(program: String, beside fleet: Fleet, on servers: Servers, directory: String) throws {
         self.port = try ReservedPort()
         self.fleet = fleet
         self.database = servers.database
-        let command = [program, "serve", "--listen", "127.0.0.1:\(self.port.number)"]
+        let alerts = try Logs(directory: directory).makeAlertCommand()
+        let command = [program, "serve", "--listen", "127.0.0.1:\(self.port.number)", "--alerts-command", alerts]
         // The replicas install and migrate the tables.
         let environment = servers.environment(of: "serve", installs: false)
-        self.server = try ChildProcess("/usr/bin/env", arguments: environment + command, log: log)
+        self.server = try ChildProcess("/usr/bin/env", arguments: environment + command, log: "\(directory)/serve.log")
     }
 
     /// Records verdicts and connections until it is cancelled.

@@ -2,15 +2,13 @@
 
 import Foundation
 import HoldfastCore
-import HoldfastPostgresClient
 import HoldfastTesting
 import PostgresTestSupport
 import ShopAPI
-import Synchronization
 
 /// The servers of `make chaos` under the service: PostgreSQL with its tables, and Redis if that is the store.
 ///
-/// No fault loses what a server has written to its log, or the judge could not tell whose loss it is.
+/// No fault loses what the store as a whole has logged, or the judge could not tell whose loss it is.
 final class Servers {
     /// A fault of some of the shop's tables, which leaves Holdfast's alone.
     enum SourceFault: String, CaseIterable {
@@ -23,29 +21,39 @@ final class Servers {
     static let rows = 20_000
     static let readRows = 2000
     static let accounts = 24
+    /// The further rows that the clients of a rush read; their lists begin after the rows that other programs change.
+    static let longTail = rows + 8...2 * rows
+    /// A further account, which the usual payers do not use.
+    static let lockedAccount = accounts + 1
 
     let database: Administrator
+    /// The way to the store; PostgreSQL is behind proxies only on the day of pressure.
+    let network: StoreNetwork
+    private let days: Soak.Days
     private let postgres: PostgresDeployment
     private let redis: DistantRedis?
 
-    init(for store: StoreKind) async throws {
+    init(for store: StoreKind, days: Soak.Days) async throws {
         let settings = [
             "shared_preload_libraries=pg_stat_statements", "log_line_prefix=%n ", "log_parameter_max_length=0",
-            "pg_stat_statements.max=100000",
+            "pg_stat_statements.max=100000", "max_connections=150",
         ]
         self.postgres = try await PostgresDeployment(isPooled: false, settings: settings)
-        self.redis = store == .redis ? try await DistantRedis() : nil
+        self.redis = store == .postgres ? nil : try await DistantRedis(isRedlock: store == .majority)
+        let proxied = days == .pressure ? self.postgres.ports : []
+        self.network = try self.redis?.network ?? StoreNetwork(to: proxied, roundTrip: .zero)
+        self.days = days
         self.database = Administrator(url: Self.url(of: self.postgres, as: "postgres") + "&timeout=60s")
-        _ = try await self.postgres.settle()
-        try await self.database.run(Self.schema)
+        try await self.settle()
+        try await self.database.run(Self.schema(rows: days == .pressure ? Self.longTail.upperBound : Self.rows))
     }
 
     /// The shop's tables, and its role as Docs/Operations/Production.md advises; the log has all of its queries.
-    private static var schema: String {
+    private static func schema(rows: Int) -> String {
         let catalogue = Shop.Table.allCases.map { table in
             """
             CREATE TABLE \(table) AS SELECT id, 0::bigint AS version,
-                array_fill('\(table)/' || id, ARRAY[\(Shop.linesOfRow)]) AS lines FROM generate_series(1, \(Self.rows)) AS id;
+                array_fill('\(table)/' || id, ARRAY[\(Shop.linesOfRow)]) AS lines FROM generate_series(1, \(rows)) AS id;
             ALTER TABLE \(table) ADD PRIMARY KEY (id);
             """
         }
@@ -61,12 +69,16 @@ final class Servers {
             ALTER DEFAULT PRIVILEGES IN SCHEMA public, holdfast GRANT ALL ON TABLES TO shop;
             \(catalogue.joined())
             CREATE TABLE account (id int PRIMARY KEY, paid int NOT NULL DEFAULT 0);
-            INSERT INTO account SELECT generate_series(1, \(Self.accounts));
+            INSERT INTO account SELECT generate_series(1, \(Self.lockedAccount));
             CREATE TABLE booking (key text, request bigint, at timestamptz DEFAULT clock_timestamp());
-            CREATE TABLE result (job text, time bigint);
+            CREATE TABLE result (job text, time bigint, at timestamptz DEFAULT clock_timestamp());
             CREATE TABLE repeat (job text, time bigint);
             CREATE TABLE heartbeat (token bigint, at timestamptz DEFAULT clock_timestamp());
             CREATE TABLE fence (name text PRIMARY KEY, token bigint);
+            CREATE TABLE sale (id serial PRIMARY KEY);
+            CREATE TABLE cart (id int PRIMARY KEY);
+            CREATE TABLE delivery (at timestamptz DEFAULT clock_timestamp());
+            CREATE TABLE lost_connection (has_happened boolean DEFAULT false);
             """
     }
 
@@ -76,17 +88,19 @@ final class Servers {
 
     /// Returns the variables of a process, whose name its connections to PostgreSQL show.
     func environment(of process: String, installs: Bool = true) -> [String] {
+        let ports = self.hasLocksInDatabase && self.days == .pressure ? self.network.ports : self.postgres.ports
         let feed =
-            "postgres://app:app-secret@\(self.postgres.hosts(self.postgres.ports))/shop?application_name=\(process)"
+            "postgres://app:app-secret@\(self.postgres.hosts(ports))/shop?application_name=\(process)"
             + (installs ? "" : "&install=no")
         return [
-            "HOLDFAST_STORE=\(self.redis?.url ?? feed)", "FEED=\(feed)",
+            "HOLDFAST_STORE=\(self.redis?.url ?? feed)", "FEED=\(feed)", "DAYS=\(self.days.rawValue)",
             "DATABASE=\(Self.url(of: self.postgres, as: "shop"))",
         ]
     }
 
     /// Whether the locks are in the database of the shop.
     var hasLocksInDatabase: Bool { self.redis == nil }
+    var redlock: MajorityDeployment? { self.redis?.redlock }
     var logs: [String] { self.postgres.logs }
 
     var faultsOfStore: [ServerFault] {
@@ -99,7 +113,7 @@ final class Servers {
         let names = half.map(\.rawValue).joined(separator: ", ")
         switch fault {
         case .catalogueHangs:
-            try await self.database.run("LOCK \(names); SELECT pg_sleep(\(duration.inSeconds))")
+            try await self.database.hold("LOCK \(names)", forSeconds: duration.inSeconds)
             // The queries that wait take all connections of the catalogue.
             return Shop.Table.allCases
         case .catalogueFails:
@@ -108,12 +122,15 @@ final class Servers {
             try await self.database.run("GRANT SELECT ON \(names) TO shop")
             return half
         case .accountsHang:
-            try await self.database.run("LOCK account; SELECT pg_sleep(\(duration.inSeconds))")
+            try await self.database.hold("LOCK account", forSeconds: duration.inSeconds)
             return []
         }
     }
 
-    func settle() async throws { _ = try await self.postgres.settle() }
+    func settle() async throws {
+        _ = try await self.postgres.settle()
+        try await self.redis?.settle()
+    }
 
     /// Returns the bytes of each kind of key in Redis, or of the rows in each of Holdfast's tables.
     func sizesInStore() async throws -> [String: Int] {
@@ -125,18 +142,34 @@ final class Servers {
         return sizes
     }
 
-    /// Returns how many statements Holdfast has sent to PostgreSQL, without the settings that go with each.
-    func statements() async throws -> Int {
-        try await self.database.number(
-            """
-            SELECT sum(calls) FROM pg_stat_statements
-            WHERE userid = 'app'::regrole AND query !~ '^(/[^/]*/ )?(SET |SELECT pg_catalog.set_config)'
-            """
-        )
+    /// Returns the time of some work, and what Holdfast has asked of the servers meanwhile.
+    func measure(_ work: () async throws -> Void) async throws -> History.Period {
+        let before = try await self.workOfPostgres()
+        let commands = try self.redisCommands()
+        let start = History.now
+        try await work()
+        var period = History.Period(time: start...History.now)
+        period.redisCommands = try self.redisCommands() - commands
+        let after = try await self.workOfPostgres()
+        period.statements = after.statements - before.statements
+        period.pages = after.pages - before.pages
+        return period
+    }
+
+    /// Returns Holdfast's statements, without the settings that go with each, and the pages that they have read.
+    private func workOfPostgres() async throws -> (statements: Int, pages: Int) {
+        let sums = try await self.database.rows(
+            "coalesce(sum(calls), 0), coalesce(sum(shared_blks_hit + shared_blks_read), 0)",
+            from: """
+                pg_stat_statements
+                WHERE userid = 'app'::regrole AND query !~ '^(/[^/]*/ )?(SET |SELECT pg_catalog.set_config)'
+                """
+        )[0].map { Int($0) ?? 0 }
+        return (sums[0], sums[1])
     }
 
     /// Returns how many commands Redis has run, including those within scripts.
-    func redisCommands() throws -> Int { try self.redis?.commands() ?? 0 }
+    private func redisCommands() throws -> Int { try self.redis?.commands() ?? 0 }
 
     /// Reads the shop's tables, and the queries of its loaders from the logs.
     func addTablesAndLoads(to history: inout History) async throws {
@@ -147,8 +180,10 @@ final class Servers {
         history.heartbeats = try await self.database.rows("token, \(time)", from: "heartbeat ORDER BY at").map {
             History.Heartbeat(token: Double($0[0]) ?? 0, time: Double($0[1]) ?? 0)
         }
-        for row in try await self.database.rows("job, time", from: "result") {
-            history.results[row[0], default: []].append(Double(row[1]) ?? 0)
+        for row in try await self.database.rows("job, time, \(time)", from: "result") {
+            let due = Double(row[1]) ?? 0
+            history.results[row[0], default: []].append(due)
+            history.commits[row[0], default: [:]][due] = Double(row[2])
         }
         for row in try await self.database.rows("job, time", from: "repeat") {
             history.repeatedRuns[row[0], default: []].append(Double(row[1]) ?? 0)
@@ -169,40 +204,5 @@ final class Servers {
         else { return nil }
         let ids = words[words.count - 1].split { !$0.isNumber }.compactMap { Int($0) }
         return History.Load(time: time, rows: ids.map { History.RowID(table: table, id: $0) })
-    }
-}
-
-/// Returns the lines of a log.
-func lines(of path: String) throws -> [String] {
-    try Data(contentsOf: URL(filePath: path)).split(separator: UInt8(ascii: "\n")).map {
-        String(decoding: $0, as: UTF8.self)
-    }
-}
-
-/// The superuser's connections to the primary.
-final class Administrator: Sendable {
-    private let url: String
-    private let idle = Mutex<[LibpqSession]>([])
-
-    init(url: String) { self.url = url }
-
-    deinit { for session in self.idle.withLock({ $0 }) { session.close() } }
-
-    /// Runs statements in one transaction, and returns the first column of the last one.
-    @discardableResult
-    func run(_ statements: String) async throws -> [String] {
-        let known = self.idle.withLock { idle in
-            idle.removeAll(where: \.isClosed)
-            return idle.popLast()
-        }
-        let session = if let known { known } else { try await LibpqSession(PostgresURL(self.url)) }
-        defer { self.idle.withLock { $0.append(session) } }
-        return try await session.send(statements)
-    }
-
-    func number(_ query: String) async throws -> Int { try await self.run(query).first.flatMap { Int($0) } ?? 0 }
-
-    func rows(_ columns: String, from source: String) async throws -> [[String]] {
-        try await self.run("SELECT concat_ws(' ', \(columns)) FROM \(source)").map { $0.components(separatedBy: " ") }
     }
 }

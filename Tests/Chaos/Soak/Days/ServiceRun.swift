@@ -7,6 +7,8 @@ import ShopAPI
 import Synchronization
 
 /// The days of the service on one store: a short one, a calm one with ten times its traffic, and one with incidents.
+///
+/// The day of pressure, the upgrade and the short day each take the place of those.
 final class ServiceRun {
     private enum Event {
         case deployment
@@ -14,18 +16,20 @@ final class ServiceRun {
         case kill
         case source(Servers.SourceFault)
         case store(ServerFault)
+        case rollingRestart(MajorityDeployment)
 
         /// About how long it takes with its pause; a seed has the same events however slow the service is.
         var seconds: Double {
             switch self {
             case .kill, .store: 9
             case .deployment: 14
-            case .bulkImport, .source: 23
+            case .bulkImport, .source, .rollingRestart: 23
             }
         }
     }
 
     let store: StoreKind
+    let days: Soak.Days
     private let programs: Soak.Programs
     private let settings: Settings
     private let directory: String
@@ -36,18 +40,25 @@ final class ServiceRun {
     private var release = 0
     private var lastCall = History.now
 
-    init(_ store: StoreKind, settings: Settings, programs: Soak.Programs) async throws {
+    init(_ store: StoreKind, days: Soak.Days, settings: Settings, programs: Soak.Programs) async throws {
         self.store = store
+        self.days = days
         self.programs = programs
         self.settings = settings
         self.random = SeededGenerator(seed: settings.seed ^ FNV1a.hash(store.rawValue.utf8))
         self.directory = try TemporaryDirectory.make(prefix: "holdfast-soak-")
-        self.servers = try await Servers(for: store)
+        self.servers = try await Servers(for: store, days: days)
         self.fleet = try Fleet(program: programs.service, directory: self.directory)
         self.traffic = Traffic(to: self.fleet, database: self.servers.database)
     }
 
     deinit { TemporaryDirectory.remove(self.directory) }
+
+    /// The title of its column in the table.
+    var title: String {
+        let store = self.store == .postgres ? "PostgreSQL" : self.store == .redis ? "Redis" : "Redlock"
+        return store + (self.days == .pressure ? " under pressure" : self.store == .postgres ? "" : ", 2 ms away")
+    }
 
     private var calmSeconds: Double { Double(self.settings.duration) / 5 }
 
@@ -73,8 +84,7 @@ final class ServiceRun {
     }
 
     func startMonitor() throws -> Monitor {
-        let log = "\(self.directory)/serve.log"
-        return try Monitor(program: self.programs.holdfast, beside: self.fleet, on: self.servers, log: log)
+        try Monitor(program: self.programs.holdfast, beside: self.fleet, on: self.servers, directory: self.directory)
     }
 
     func firstDay() async throws {
@@ -83,19 +93,29 @@ final class ServiceRun {
 
     func calmDay() async throws {
         try await self.recordSize()
-        let (statements, commands) = (try await self.servers.statements(), try self.servers.redisCommands())
-        let start = History.now
-        try await self.withTraffic { try await Task.sleep(for: .seconds(self.calmSeconds)) }
-        let calm = (
-            start...self.lastCall, try await self.servers.statements() - statements,
-            try self.servers.redisCommands() - commands
-        )
+        let calm = try await self.servers.measure {
+            try await self.withTraffic { try await Task.sleep(for: .seconds(self.calmSeconds)) }
+        }
         self.fleet.history.withLock { $0.calm = calm }
     }
 
     func dayOfIncidents() async throws {
         try await self.recordSize()
         try await self.causeEvents(forSeconds: 4 * self.calmSeconds)
+    }
+
+    func dayOfPressure() async throws {
+        let mixes = max(Pressure.slowdowns.count, self.settings.duration / 120)
+        let plan = Pressure.plan(of: self.settings.pressures, mixes: mixes, using: &self.random)
+        let causes = PressureCauses(
+            fleet: self.fleet,
+            traffic: self.traffic,
+            database: self.servers.database,
+            network: self.servers.network,
+            hasSessionsInDatabase: self.servers.hasLocksInDatabase
+        )
+        let day = PressureDay(servers: self.servers, fleet: self.fleet, causes: causes)
+        try await self.withTraffic(PressureDay.mix) { try await day.run(plan, seed: self.random.next()) }
     }
 
     /// Upgrades the replicas, rolls one back and upgrades it again; then come incidents.
@@ -149,9 +169,10 @@ final class ServiceRun {
 
     /// Begins with a deployment; then each kind of event has its turn before one is repeated.
     private func causeEvents(forSeconds seconds: Double) async throws {
-        let all: [Event] =
+        var all: [Event] =
             [.deployment, .bulkImport, .kill] + Servers.SourceFault.allCases.map(Event.source)
             + self.servers.faultsOfStore.map(Event.store)
+        if let redlock = self.servers.redlock { all.append(.rollingRestart(redlock)) }
         var next = all.shuffled(using: &self.random) + [.deployment]
         var secondsLeft = seconds
         try await self.withTraffic {
@@ -169,16 +190,17 @@ final class ServiceRun {
     /// Waits for the verdict to recover, stops the replicas, and returns all that was seen.
     func end() async throws -> History {
         try await wait(atMost: .seconds(self.lastCall + Judge.timeToBeWell + 3 - History.now)) {
-            self.settings.isShort || self.fleet.history.withLock { $0.verdicts.last?.status == "well" }
+            self.settings.isShort || self.fleet.isWell
         }
         let end = History.now
         for number in 0..<Fleet.size { try await self.fleet.stop(number) }
         var history = self.fleet.history.withLock { $0 }
         history.isTimed = !self.settings.isShort
         history.commitsRecords = self.servers.hasLocksInDatabase
+        history.isFair = self.store != .majority
         history.time = history.time.lowerBound...end
         history.verdicts.removeAll { $0.time > end }
-        history.failedRuns = try self.fleet.failedRuns()
+        try Logs(directory: self.directory).addEvents(to: &history)
         try await self.servers.addTablesAndLoads(to: &history)
         return history
     }
@@ -238,15 +260,22 @@ final class ServiceRun {
                 let duration = .seconds(Judge.timeToNotice + 2) + outage
                 return .source(failing: try await self.servers.cause(fault, for: duration, choice: choice))
             }
-        case .store(let fault):
-            let (database, uptime) = (self.servers.database, "SELECT pg_postmaster_start_time()")
-            let before = try await database.run(uptime)
-            try await self.record(fault.name) {
-                try await fault.cause(outage, choice)
-                return .store(restartsSource: try await database.run(uptime) != before)
+        case .store(let fault): try await self.cause(fault, for: outage, choice: choice)
+        case .rollingRestart(let redlock):
+            for server in redlock.servers.indices {
+                try await self.cause(redlock.restart, for: outage, choice: choice + server)
             }
-            try await self.servers.settle()
         }
+    }
+
+    private func cause(_ fault: ServerFault, for outage: Duration, choice: Int) async throws {
+        let uptime = "SELECT pg_postmaster_start_time()"
+        let before = try await self.servers.database.run(uptime)
+        try await self.record(fault.name) {
+            try await fault.cause(outage, choice)
+            return .store(restartsSource: try await self.servers.database.run(uptime) != before)
+        }
+        try await self.servers.settle()
     }
 
     private func record(_ name: String, _ work: () async throws -> History.Incident.Kind) async throws {

@@ -9,7 +9,12 @@ import Synchronization
 final class Traffic: Sendable {
     /// How hard the clients are on the service.
     struct Mix {
+        /// The visitors at a time; the next one comes when one goes.
         var visitors = 16
+        var newVisitorsPerSecond = 0.0
+        /// The mean time between two payments or messages.
+        var bookingInterval = Duration.milliseconds(60)
+        var editors = 2
         var hasBursts = true
         /// Whether some clients close the connection before the answer.
         var hasImpatientClients = true
@@ -30,7 +35,7 @@ final class Traffic: Sendable {
     func run(_ mix: Mix, seed: UInt64, during work: () async throws -> Void) async throws {
         var seeds = SeededGenerator(seed: seed)
         try await withThrowingDiscardingTaskGroup { group in
-            func start(_ count: Int, _ client: @escaping @Sendable (inout SeededGenerator) async throws -> Void) {
+            func start(_ count: Int, _ client: @escaping Arrivals.Client) {
                 for _ in 0..<count {
                     group.addTask { [generator = seeds.fork()] in
                         var generator = generator
@@ -40,14 +45,22 @@ final class Traffic: Sendable {
                 }
             }
             start(mix.visitors) { try await self.visit(mayLeave: mix.hasImpatientClients, &$0) }
+            start(mix.newVisitorsPerSecond > 0 ? 1 : 0) { random in
+                await Arrivals(perSecond: mix.newVisitorsPerSecond, seed: random.next()).run {
+                    try await self.visit(mayLeave: mix.hasImpatientClients, &$0)
+                }
+            }
             start(mix.hasBursts ? 1 : 0, self.burst)
-            start(1) { try await self.submitPaymentsAndMessages(mayLeave: mix.hasImpatientClients, &$0) }
-            start(2, self.edit)
+            start(1) { try await self.submitPaymentsAndMessages(of: mix, &$0) }
+            start(mix.editors, self.edit)
             start(1) { try await self.changeOtherRows(3, every: .milliseconds(200), &$0) }
             try await work()
             group.cancelAll()
         }
     }
+
+    /// Returns a number that no other key or version has.
+    func nextNumber() -> Int { self.lastNumber.add(1, ordering: .relaxed).newValue }
 
     // MARK: - Reads
 
@@ -81,25 +94,33 @@ final class Traffic: Sendable {
     /// A crowd reads the whole catalogue without a pause, as after a newsletter.
     private func burst(_ random: inout SeededGenerator) async throws {
         try await Task.sleep(for: random.duration(in: .seconds(2) ... .seconds(4)))
-        let end = History.now + 2
+        await self.crowd(of: 32, until: History.now + 2, using: &random) { $0.number(in: 1...Servers.readRows) }
+        try await Task.sleep(for: .seconds(10))
+    }
+
+    /// Runs clients that send their next read as soon as they have an answer.
+    func crowd(
+        of clients: Int,
+        until end: Double,
+        using random: inout SeededGenerator,
+        reading row: @escaping @Sendable (inout SeededGenerator) -> Int
+    ) async {
         await withDiscardingTaskGroup { group in
-            for replica in 0..<32 {
+            for replica in 0..<clients {
                 group.addTask { [generator = random.fork()] in
                     var random = generator
                     while History.now < end, !Task.isCancelled {
-                        await self.fleet.call(
-                            self.read(around: random.number(in: 1...Servers.readRows), &random),
-                            at: replica
-                        )
+                        let call = await self.fleet.call(self.read(around: row(&random), &random), at: replica).call
+                        // A refusal of the load balancer takes no time, and must not make this a busy loop.
+                        if call.time.length == 0 { try? await Task.sleep(for: .milliseconds(100)) }
                     }
                 }
             }
         }
-        try await Task.sleep(for: .seconds(10))
     }
 
     /// Returns a request for a page, a list or one row.
-    private func read(around id: Int, _ random: inout SeededGenerator) -> ShopRequest {
+    func read(around id: Int, _ random: inout SeededGenerator) -> ShopRequest {
         if random.chance(0.3) {
             return ShopRequest(path: "/pages/\(id)", rows: Shop.tablesOfPage.map { RowID(table: $0, id: id) })
         }
@@ -118,18 +139,16 @@ final class Traffic: Sendable {
     // MARK: - Payments and messages
 
     /// They arrive at their own pace, however slow the service is.
-    private func submitPaymentsAndMessages(mayLeave: Bool, _ random: inout SeededGenerator) async throws {
+    private func submitPaymentsAndMessages(of mix: Mix, _ random: inout SeededGenerator) async throws {
         try await withThrowingDiscardingTaskGroup { group in
             while true {
-                try await Task.sleep(for: random.duration(in: .zero ... .milliseconds(120)))
-                let number = self.lastNumber.add(1, ordering: .relaxed).newValue
-                let (account, isPayment) = (random.number(in: 1...Servers.accounts), random.chance(0.8))
-                let key = isPayment ? "payment-\(number)" : "message-\(number)"
-                let path = isPayment ? "/payments/\(account)/\(key)" : "/messages/\(key)"
-                let request = ShopRequest(method: "POST", path: path, key: key, account: isPayment ? account : nil)
+                try await Task.sleep(for: random.duration(in: .zero...mix.bookingInterval * 2))
+                let number = self.nextNumber()
+                let account = random.number(in: 1...Servers.accounts)
+                let request: ShopRequest = random.chance(0.8) ? .payment(number, from: account) : .message(number)
                 group.addTask { [generator = random.fork()] in
                     var random = generator
-                    try await self.submit(request, mayLeave: mayLeave, &random)
+                    try await self.submit(request, mayLeave: mix.hasImpatientClients, &random)
                 }
             }
         }
@@ -175,7 +194,7 @@ final class Traffic: Sendable {
 
     /// Gives a row a new version, in the database or through the service, and repeats that until it is acknowledged.
     private func change(_ row: RowID, at replica: Int) async throws -> Int {
-        var change = History.Change(version: self.lastNumber.add(1, ordering: .relaxed).newValue, sent: History.now)
+        var change = History.Change(version: self.nextNumber(), sent: History.now)
         defer { self.fleet.history.withLock { $0.changes[row, default: []].append(change) } }
         while true {
             if row.table.isWatched {
@@ -218,7 +237,7 @@ extension SeededGenerator {
     mutating func number(in range: ClosedRange<Int>) -> Int { Int.random(in: range, using: &self) }
 
     /// Returns an id whose chance is inverse to its value, as by Zipf's law.
-    fileprivate mutating func popularRow() -> Int { Int(self.logarithmic(in: 1...Double(Servers.readRows))) }
+    mutating func popularRow() -> Int { Int(self.logarithmic(in: 1...Double(Servers.readRows))) }
 
     /// Returns the seconds after which an impatient client leaves.
     fileprivate mutating func shortPatience() -> Double { self.logarithmic(in: 0.002...0.2) }

@@ -37,7 +37,19 @@ extension Judge {
     }
 
     /// No answer has a row that was changed more than the delay before the request, or by the same replica.
-    func fresh() -> [Finding] {
+    func fresh() -> [Finding] { self.staleRows() + self.staleSales() }
+
+    private func staleSales() -> [Finding] {
+        self.history.calls.filter { $0.request.path == "/sales" }.compactMap { call in
+            guard let count = call.number, let commit = self.history.sales.dropFirst(count).first,
+                call.time.lowerBound - commit > Self.delay
+            else { return nil }
+            let events = [Event("sale \(count + 1) is committed", at: commit), Event(call)]
+            return Finding("a change of a busy table is seen late; \(Manual.delay.citation)", events)
+        }
+    }
+
+    private func staleRows() -> [Finding] {
         self.outdatedAnswers().compactMap { answer in
             let commit = answer.change.acknowledged ?? answer.change.sent
             let events = [Event("\(answer.row) gets version \(answer.change.version)", at: commit), Event(answer.call)]
@@ -91,8 +103,14 @@ extension Judge {
         let processes = self.history.processes.compactMap { process in
             process.failure.map { Finding("a replica has not ended as told", [Event($0, at: process.ended)]) }
         }
-        let calls = self.history.calls.filter { $0.hasFailed && self.faults(during: $0.time).isEmpty }
+        let calls = self.history.calls.filter {
+            $0.hasFailed && !$0.request.mayFail && self.faults(during: $0.time).isEmpty
+        }
+        let refusals = self.history.refusals.filter {
+            !self.isAllSlow(during: $0...$0) && self.faults(during: $0...$0).isEmpty
+        }
         return processes + calls.compactMap(self.failure)
+            + refusals.map { Finding("a read is refused without a rush", [Event("a replica is full", at: $0)]) }
     }
 
     private func failure(of call: History.Call) -> Finding? {

@@ -99,11 +99,16 @@ extension Judge {
         }
     }
 
-    private func missingResults(of job: String) -> [Finding] {
-        let settled = Set(self.history.results[job] ?? []).union(self.history.failedRuns[job] ?? [])
+    /// Returns the times of a job that all replicas had scheduled, and for which none has committed.
+    func timesWithoutResult(of job: String) -> [Double] {
+        let results = Set(self.history.results[job] ?? [])
         let first = (self.history.time.lowerBound + Self.timeToRecover).rounded(.up)
         let times = stride(from: first, to: self.history.time.upperBound - Shop.lease, by: 1)
-        return times.filter { Set(self.isScheduled(job, at: $0)) == [true] && !settled.contains($0) }.map { time in
+        return times.filter { Set(self.isScheduled(job, at: $0)) == [true] && !results.contains($0) }
+    }
+
+    private func missingResults(of job: String) -> [Finding] {
+        self.timesWithoutResult(of: job).filter { self.history.failedRuns[job]?.contains($0) != true }.map { time in
             let wasBusy = self.history.verdicts.contains {
                 $0.time > time && $0.runsInProgress[job] ?? .infinity < time
             }

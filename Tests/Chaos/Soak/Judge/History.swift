@@ -30,7 +30,9 @@ struct History: Sendable {
         let time: ClosedRange<Double>
         let outcome: Outcome
         /// The content of a successful read.
-        let page: Shop.Page?
+        var page: Shop.Page?
+        /// The content of an answer that is a count.
+        var number: Int?
 
         var hasFailed: Bool { self.outcome != .succeeded && self.outcome != .left }
     }
@@ -118,13 +120,45 @@ struct History: Sendable {
         var store: Int { self.partsOfStore.values.reduce(0, +) }
     }
 
+    /// A time, and what Holdfast asked of the servers in it.
+    struct Period: Sendable {
+        var time = 0.0...0.0
+        var statements = 0
+        /// The pages that the statements have read; a statement can be a batch of any size.
+        var pages = 0
+        var redisCommands = 0
+    }
+
+    /// A time of pressure; unlike a fault, it excuses no failed call, late change or repeated effect.
+    struct Episode: Sendable {
+        let pressures: [Pressure]
+        let period: Period
+
+        var time: ClosedRange<Double> { self.period.time }
+    }
+
+    /// The time of a rush, and the most answers a second that the service gave just before it or in it.
+    struct Rush: Sendable {
+        let time: ClosedRange<Double>
+        let bestRate: Double
+    }
+
+    /// A loss that a replica has logged.
+    struct LostLock: Sendable {
+        let resource: String
+        let reason: String
+        let time: Double
+    }
+
     /// The time from the start of the replicas to the last call.
     var time = 0.0...0.0
     /// The part of the run that has usual traffic and no incident, and the statements of Holdfast in it.
-    var calm = (time: 0.0...0.0, statements: 0, redisCommands: 0)
+    var calm = Period()
     /// Whether the machine is expected to keep up, so that times can be judged.
     var isTimed = true
     var calls: [Call] = []
+    /// The times of the reads that the load balancer has refused, which are not among the calls.
+    var refusals: [Double] = []
     /// The changes of the rows that clients read.
     var changes: [RowID: [Change]] = [:]
     var loads: [Load] = []
@@ -146,9 +180,49 @@ struct History: Sendable {
     /// The times for which a replica has logged that a job failed or timed out.
     var failedRuns: [String: Set<Double>] = [:]
     var heartbeats: [Heartbeat] = []
+    /// When each job committed the result for each of its times.
+    var commits: [String: [Double: Double]] = [:]
+    var episodes: [Episode] = []
+    var rushes: [Rush] = []
+    /// The jobs with many tasks, and their outcomes unless they have failed as a whole.
+    var batches: [(call: Call, outcome: Shop.Batch?)] = []
+    /// When each sale was committed.
+    var sales: [Double] = []
+    var lostLocks: [LostLock] = []
+    var alerts: [(summary: String, time: Double)] = []
+    /// Whether the store grants a lock in the order of the requests.
+    var isFair = true
 
     /// The present time.
     static var now: Double { Date.now.timeIntervalSince1970 }
+
+    func calls(begunDuring time: ClosedRange<Double>) -> [Call] {
+        self.calls.filter { time.contains($0.time.lowerBound) }
+    }
+
+    func answersPerSecond(during time: ClosedRange<Double>) -> Double {
+        Double(self.calls.count { time.contains($0.time.upperBound) && $0.outcome == .succeeded }) / time.length
+    }
+
+    /// Returns the store's work for a request in an episode, as a multiple of that in the calm.
+    ///
+    /// Each finished task of a job counts as a request. During a hang, PostgreSQL is measured by its statements: any open
+    /// transaction keeps old versions of rows, which multiply the pages and cost little.
+    func relativeWork(in episode: Episode) -> Double {
+        func work(in period: Period) -> Double {
+            let batches = self.batches.filter { period.time.contains($0.call.time.lowerBound) }
+            let tasks = batches.compactMap(\.outcome?.finished).reduce(0, +)
+            let ofPostgres = episode.pressures.hasHang ? period.statements : period.pages
+            let total = period.redisCommands > 0 ? period.redisCommands : ofPostgres
+            return Double(total) / Double(max(1, self.calls(begunDuring: period.time).count + tasks))
+        }
+        return work(in: episode.period) / work(in: self.calm)
+    }
+}
+
+extension [Double] {
+    /// Returns the value that a share of the values does not exceed, or 0 if there are none.
+    func percentile(_ share: Double) -> Double { self.isEmpty ? 0 : self.sorted()[Int(share * Double(self.count - 1))] }
 }
 
 extension ClosedRange<Double> {

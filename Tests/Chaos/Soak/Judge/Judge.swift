@@ -45,6 +45,7 @@ struct Judge {
                 ?? []
             let user = call.page?.user.map { ["for user \($0)"] } ?? []
             var outcome = (["\(call.outcome)"] + user + rows).joined(separator: ", ")
+            if let number = call.number { outcome += ", \(number)" }
             if case .failed(let status, let text, _) = call.outcome { outcome = "\(status) \(text)" }
             let request = "call \(call.id) to replica \(call.replica), \(call.request.method) \(call.request.path)"
             self.init("\(request), after \(Int(call.time.length * 1000)) ms: \(outcome)", at: call.time.lowerBound)
@@ -83,10 +84,16 @@ struct Judge {
                 ("fresh in the replica that removes", self.fresh()), ("no job twice, and one leader", self.jobs()),
             ].map { name, findings in (name, findings.filter { !$0.dependsOnSpeed }) }
         }
-        return [
+        let usual = [
             ("paid once", self.paidOnce()), ("whole, and one's own", self.wholeAndOwn()), ("fresh", self.fresh()),
             ("shields the source", self.shieldsSource()), ("available", self.available()), ("jobs", self.jobs()),
             ("bounded", self.bounded()), ("honest", self.honest()),
+        ]
+        guard !self.history.episodes.isEmpty else { return usual }
+        return usual + [
+            ("keeps working", self.keepsWorking()), ("recovers", self.recovers()),
+            ("keeps its locks", self.keepsLocks()),
+            ("contained", self.contained()), ("proportionate", self.proportionate()), ("seen", self.seen()),
         ]
     }
 

@@ -7,7 +7,7 @@ enum Manual: CaseIterable, Sendable {
     case delay, ownRemoval, lostMessage, killedReader
     case crashAfterPayment, unrecordedMessage, failedMessage, keyInUse
     case jitter, cancelledLoad, loadsInOutage, emptiedTier, loadsAfterGap, errorBackoff, loadLease, mixedVersions
-    case deadHolder, recovery, skippedTime, restartedRun, pool, remainsOfLock, removedKey, lostLock
+    case deadHolder, recovery, skippedTime, restartedRun, pool, remainsOfLock, removedKey, lostLock, unfairQueue
 
     private var source: (page: String, sentence: String) {
         switch self {
@@ -43,6 +43,7 @@ enum Manual: CaseIterable, Sendable {
         case .pool: ("Stores/PostgreSQL.md", "in an outage a process has at most `pool_size` + 1 backends")
         case .remainsOfLock: ("Operations/Production.md", "a row for about 10 s, and one for a minute")
         case .removedKey: ("Operations/Production.md", "A removed key stays in the store for about an hour")
+        case .unfairQueue: ("Stores/RedisFailover.md", "Redlock has no fair queue")
         case .lostLock: ("Operations/Monitoring.md", "one has lost a lock in the last minute")
         }
     }

@@ -80,7 +80,10 @@ extension Judge {
 
     /// Finds the first verdict of each alarm that has no cause, or has outlasted it.
     private func falseAlarms(despite failures: [ClosedRange<Double>]) -> [Finding] {
-        let causes = (self.history.incidents.filter(\.isFault).map(\.time) + failures).map {
+        let pressure = self.history.episodes.filter { $0.pressures.hasHang || $0.pressures.slowsEverything }.map(\.time)
+        let singleFailures = self.history.calls.filter { $0.request.mayFail && $0.hasFailed }.map(\.time)
+        let faults = self.history.incidents.filter(\.isFault).map(\.time)
+        let causes = [faults, failures, pressure, singleFailures].joined().map {
             $0.extended(by: Self.timeToBeWell)
         }
         // The server has to see each part at work first.

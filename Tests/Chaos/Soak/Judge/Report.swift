@@ -4,34 +4,85 @@ import Foundation
 
 /// The outcome of the run on one store: a column of the table, and the text about its violations.
 struct Report: Sendable {
-    /// The cells of the column, with the titles of their rows.
-    let cells: [(title: String, text: String)]
-    /// The first example of each kind of violation, and how often the manual has allowed something.
+    /// A cell of the column, with the title of its row.
+    private typealias Cell = (title: String, text: String)
+
+    let title: String
+    private let promises: [Cell]
+    private let figures: [Cell]
+    /// The first example of each kind of violation in each episode, and how often the manual has allowed something.
     let summary: [String]
     /// All violations.
     let violations: [String]
     /// All calls, if there is a violation.
     let calls: [String]
 
-    init(_ history: History) {
+    init(_ history: History, title: String) {
         let judge = Judge(history)
-        var cells: [(title: String, text: String)] = []
+        var cells: [Cell] = []
         var summary: [String] = []
         var violations: [String] = []
         for (promise, findings) in judge.promises {
             let wrong = findings.filter { $0.allowedBy == nil }.sorted { $0.events[0].time < $1.events[0].time }
             cells.append((promise, wrong.isEmpty ? "kept" : "**broken**: \(wrong.count.withCommas)"))
             violations += wrong.map { "\(promise): \($0.kind)\n\(Self.text(of: $0.events, in: history))" }
-            for (kind, all) in Dictionary(grouping: wrong, by: \.kind).sorted(by: { $0.key < $1.key }) {
+            let kinds = Dictionary(grouping: wrong) { Self.episode(of: $0, in: history) + $0.kind }
+            for (kind, all) in kinds.sorted(by: { $0.key < $1.key }) {
                 summary.append("\(promise), \(all.count) ×: \(kind)\n\(Self.text(of: all[0].events, in: history))")
             }
             let allowed = Dictionary(grouping: findings.compactMap(\.allowedBy?.citation)) { $0 }
             summary += allowed.map { "\(promise), \($0.value.count) × allowed by \($0.key)" }.sorted()
         }
-        self.cells = cells + (history.sizes.isEmpty ? [] : Self.figures(of: judge)) + [Self.totals(of: history)]
+        self.title = title
+        self.promises = cells
+        self.figures =
+            (history.sizes.isEmpty ? [] : Self.figures(of: judge)) + Self.rushes(of: history) + [
+                Self.totals(of: history)
+            ]
         self.calls = violations.isEmpty ? [] : history.calls.map { Self.line(of: Judge.Event($0), in: history) }
-        self.summary = summary
+        self.summary = summary + Self.episodes(of: history)
         self.violations = violations
+    }
+
+    /// Returns the rows of the table; a cell is empty where a day lacks that promise or figure.
+    static func rows(of reports: [Report]) -> [[String]] {
+        var known: Set<String> = []
+        let titles = (reports.flatMap(\.promises) + reports.flatMap(\.figures)).map(\.title)
+        return titles.filter { known.insert($0).inserted }.map { title in
+            [title] + reports.map { ($0.promises + $0.figures).first { $0.title == title }?.text ?? "" }
+        }
+    }
+
+    /// Names the last episode that began before a finding.
+    private static func episode(of finding: Judge.Finding, in history: History) -> String {
+        let time = finding.events.map(\.time).max() ?? 0
+        return history.episodes.last { $0.time.lowerBound <= time }.map { "(\($0.pressures.name)) " } ?? ""
+    }
+
+    /// Returns a line of figures for the calm and for each episode.
+    private static func episodes(of history: History) -> [String] {
+        guard !history.episodes.isEmpty else { return [] }
+        let lines = ([History.Episode(pressures: [], period: history.calm)] + history.episodes).map { episode in
+            let calls = history.calls(begunDuring: episode.time)
+            let wait = calls.filter { $0.page != nil }.map(\.time.length).percentile(0.5)
+            let figures = [
+                "\(episode.pressures.name) for \(Int(episode.time.length)) s",
+                "\(Int(history.answersPerSecond(during: episode.time))) answers a second",
+                "median read \(Int(wait * 1000)) ms",
+                "\(calls.count(where: \.hasFailed)) failed",
+                "\(history.refusals.count(where: episode.time.contains)) refused",
+                "\(history.relativeWork(in: episode).withOneDecimal) × the store's work for a request",
+            ]
+            return Self.line(of: Judge.Event(figures.joined(separator: ", "), at: episode.time.lowerBound), in: history)
+        }
+        return ["the day:"] + lines
+    }
+
+    private static func rushes(of history: History) -> [Cell] {
+        history.rushes.prefix(1).map { rush in
+            let rates = [rush.bestRate, history.answersPerSecond(during: rush.time)].map { Int($0).withCommas }
+            return ("answers a second: at its best / in the first rush", rates.joined(separator: " / "))
+        }
     }
 
     /// Returns a line for each event, and for each incident up to 10 s from them.
@@ -49,12 +100,12 @@ struct Report: Sendable {
         String(format: "    %8.3f s  ", event.time - history.time.lowerBound) + event.text
     }
 
-    private static func totals(of history: History) -> (title: String, text: String) {
+    private static func totals(of history: History) -> Cell {
         let counts = [history.calls.count, history.bookings.count, history.incidents.count(where: \.isFault)]
         return ("requests / bookings / faults of the whole run", counts.map(\.withCommas).joined(separator: " / "))
     }
 
-    private static func figures(of judge: Judge) -> [(title: String, text: String)] {
+    private static func figures(of judge: Judge) -> [Cell] {
         let (history, calm) = (judge.history, judge.history.calm)
         let calls = history.calls.filter { calm.time.contains($0.time.upperBound) }
         let busiest = Dictionary(grouping: calls) { Int($0.time.upperBound) }.values.map(\.count).max() ?? 0
@@ -62,10 +113,7 @@ struct Report: Sendable {
         let loaded = history.loads.filter { calm.time.contains($0.time) }
         func share(_ count: Int, of all: Int) -> String { String(format: "%.2f", Double(count) / Double(max(1, all))) }
         func milliseconds(_ seconds: [Double], at shares: Double...) -> String {
-            let sorted = seconds.sorted()
-            return shares.map {
-                sorted.isEmpty ? "0" : Int(sorted[Int($0 * Double(sorted.count - 1))] * 1000).withCommas
-            }.joined(separator: " / ")
+            shares.map { Int(seconds.percentile($0) * 1000).withCommas }.joined(separator: " / ")
         }
         return [
             (
@@ -93,4 +141,8 @@ struct Report: Sendable {
             ),
         ]
     }
+}
+
+extension Double {
+    var withOneDecimal: String { String(format: "%.1f", self) }
 }

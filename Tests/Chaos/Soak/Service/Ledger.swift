@@ -69,6 +69,32 @@ struct Ledger {
         }
     }
 
+    /// Adds the replica's own job, and one that leaves its transaction open when `lost_connection` has a new row.
+    func addJobsOfBackOffice(replica: Int, databaseURL url: String) throws {
+        let schedule = try Schedule.interval(.seconds(Shop.intervalOfBackOffice))
+        try self.holdfast.schedule("\(Shop.job(ofReplica: replica))", schedule) { run in
+            try await self.transaction(checkedBy: self.completion(of: run.lease)) { sql in
+                let time = Int(run.time.timeIntervalSince1970)
+                try await sql.query("INSERT INTO result VALUES ($1, $2)", run.lease.resource.name, time)
+            }
+        }
+        try self.holdfast.schedule("\(Shop.exportJob)", schedule) { run in
+            let complete = self.completion(of: run.lease)
+            if try await self.database.query("SELECT 1 FROM lost_connection WHERE NOT has_happened").isEmpty {
+                return try await self.transaction(checkedBy: complete) { _ in }
+            }
+            // Nothing closes this connection, as when a firewall has dropped it.
+            let sql = Connection(url: url)
+            try await sql.open()
+            try await sql.query("BEGIN")
+            try await complete(sql)
+            try await sql.query("SET idle_in_transaction_session_timeout = 0")
+            try await sql.query("SET application_name = '\(Shop.exportJob)'")
+            _ = try await self.database.query("UPDATE lost_connection SET has_happened = true")
+            throw DatabaseError(state: "08006", message: "the connection was reset")
+        }
+    }
+
     /// Asks a provider, which takes 0.1 s, and books the payment; only the lock keeps updates of the account apart.
     private func pay(_ key: String, from account: Int, for request: Request) async throws {
         try await self.holdfast.locks.withLock("shop/accounts/\(account)", waitingAtMost: .seconds(2)) { lease in

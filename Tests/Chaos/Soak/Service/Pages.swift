@@ -25,6 +25,11 @@ struct Pages {
             try await self.sessions.create(key: "hbs.\(session)", value: user, expires: .seconds(Shop.retention))
             return session
         }
+        router.put("sessions/:user") { _, context in
+            let user = try context.parameters.require("user", as: Int.self)
+            try await self.sessions.set(key: "hbs.\(user)", value: user, expires: .seconds(Shop.retention))
+            return HTTPResponse.Status.ok
+        }
         router.group("pages")
             .add(middleware: ResponseCache(self.cache) { $0.sessionCookies = ["SESSION_ID"] })
             .get(":id") { request, context in

@@ -12,13 +12,14 @@ import ShopAPI
 
 /// One replica of the service that `make soak` judges; it uses only the public API, and as the manual advises.
 ///
-/// Its variables are `PORT`, `RELEASE`, `HOLDFAST_STORE`, `DATABASE` for its own connections, and `FEED` for Holdfast's
-/// connections to that database.
+/// Its variables are `PORT`, `REPLICA`, `RELEASE`, `HOLDFAST_STORE`, `DATABASE` for its own connections, and `FEED` for
+/// Holdfast's connections to that database. `DAYS=pressure` adds the parts that only that day uses.
 @main
 enum Replica {
     static func main() async throws {
         let environment = ProcessInfo.processInfo.environment
         guard let port = environment["PORT"].flatMap({ Int($0) }),
+            let number = environment["REPLICA"].flatMap({ Int($0) }),
             let release = environment["RELEASE"].flatMap({ Int($0) }),
             let store = environment["HOLDFAST_STORE"], let database = environment["DATABASE"],
             let feed = environment["FEED"]
@@ -38,20 +39,6 @@ enum Replica {
         )
         try ledger.addJobs(ofRelease: release)
 
-        let watched = Shop.Table.allCases.filter(\.isWatched)
-        let caches: [any TaggedCache] = watched.compactMap { catalogue.caches[$0] } + [pages.cache]
-        let changes = try PostgresChangeFeed(PostgresPool(url: feed), watching: watched.map(\.rawValue))
-        #if PreviousVersion
-        let services: [any Service] = [holdfast, ChangeFeedInvalidator(changes, invalidating: caches)]
-        #else
-        let services: [any Service] = [holdfast]
-        if store == feed {
-            try holdfast.follow(watched.map(\.rawValue), invalidating: caches)
-        } else {
-            try holdfast.follow(changes, invalidating: caches)
-        }
-        #endif
-
         let router = Router()
         router.addRoutes(HealthCheck(holdfast).routes(), atPath: "/health")
         router.get("memory") { _, _ in "\(mallinfo2().uordblks + mallinfo2().hblkhd)" }
@@ -59,6 +46,30 @@ enum Replica {
         catalogue.addRoutes(to: router)
         pages.addRoutes(to: router)
         try ledger.addRoutes(to: router)
+
+        let watched = Shop.Table.allCases.filter(\.isWatched)
+        var tables = watched.map(\.rawValue)
+        var caches: [any TaggedCache] = watched.compactMap { catalogue.caches[$0] } + [pages.cache]
+        if environment["DAYS"] == "pressure" {
+            let backOffice = try BackOffice(holdfast, databaseURL: database)
+            backOffice.addRoutes(to: router)
+            tables.append("sale")
+            caches.append(backOffice.sales)
+            try Restocking(locks: holdfast.locks).addRoutes(to: router)
+            try ledger.addJobsOfBackOffice(replica: number, databaseURL: database)
+        }
+
+        let changes = try PostgresChangeFeed(PostgresPool(url: feed), watching: tables)
+        #if PreviousVersion
+        let services: [any Service] = [holdfast, ChangeFeedInvalidator(changes, invalidating: caches)]
+        #else
+        let services: [any Service] = [holdfast]
+        if store == feed {
+            try holdfast.follow(tables, invalidating: caches)
+        } else {
+            try holdfast.follow(changes, invalidating: caches)
+        }
+        #endif
         try await Application(
             router: router,
             configuration: .init(address: .hostname("127.0.0.1", port: port)),

@@ -10,25 +10,8 @@ import Testing
 struct JudgeTests {
     private static let row = History.RowID(table: .product, id: 7)
 
-    /// 300 s in which the jobs run, a replica leads, and the verdict is well.
-    private var history: History = {
-        var history = History(time: 0...300, processes: [History.Process(release: 0, started: 0)])
-        history.sizes = Array(
-            repeating: History.Size(partsOfStore: ["entries": 100_000], replicas: 20_000_000),
-            count: 2
-        )
-        history.verdicts = (0...300).map { History.Verdict(time: Double($0), status: "well") }
-        history.heartbeats = (0..<300).map { History.Heartbeat(token: 1, time: Double($0)) }
-        history.results = Shop.jobs(inRelease: 0).mapValues { Array(stride(from: 0, to: 300, by: Double($0))) }
-        return history
-    }()
-
-    /// The promises that are broken, once for each violation.
-    private var broken: [String] {
-        Judge(self.history).promises.flatMap { name, findings in
-            findings.filter { $0.allowedBy == nil }.map { _ in name }
-        }
-    }
+    private var history = History.withoutViolations
+    private var broken: [String] { self.history.brokenPromises }
 
     @Test("A history without violations passes, and the manual has each sentence that the judge names")
     func clean() throws {
@@ -210,11 +193,11 @@ struct JudgeTests {
         self.call(ShopRequest(path: "/product/7"), at: 101, outcome: .unanswered)
         #expect(self.broken == [])
         self.call(ShopRequest(path: "/product/7"), at: 101, outcome: .unanswered)
-        self.warn(at: 117)
+        self.history.warn(at: 117)
         #expect(self.broken == ["honest"])
-        self.warn(at: 116)
+        self.history.warn(at: 116)
         #expect(self.broken == [])
-        self.warn(at: 190)
+        self.history.warn(at: 190)
         #expect(self.broken == ["honest"])
     }
 
@@ -239,9 +222,5 @@ struct JudgeTests {
 
     private mutating func incident(_ kind: History.Incident.Kind, during time: ClosedRange<Double>) {
         self.history.incidents.append(History.Incident(name: "\(kind)", kind: kind, time: time))
-    }
-
-    private mutating func warn(at second: Int) {
-        self.history.verdicts[second] = History.Verdict(time: Double(second), status: "warning")
     }
 }

@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastTesting
+
+/// The proxies between Holdfast and the servers of its store.
+struct StoreNetwork: Sendable {
+    let proxies: [FaultProxy]
+    private let roundTrip: Duration
+
+    init(to ports: [UInt16], roundTrip: Duration) throws {
+        self.proxies = try ports.map { try FaultProxy(to: $0, isFramed: false) }
+        self.roundTrip = roundTrip
+        self.setLatency(adding: .zero)
+    }
+
+    var ports: [UInt16] { self.proxies.map(\.port) }
+
+    /// Passes all messages, and lets each round trip take longer than usual.
+    func setLatency(adding delay: Duration) {
+        let oneWay = (self.roundTrip + delay) / 2
+        for proxy in self.proxies {
+            proxy.pass()
+            if oneWay > .zero { proxy.slow(by: oneWay...oneWay) }
+        }
+    }
+}
