@@ -47,10 +47,11 @@ struct Settings: Sendable {
             case "ONLY":
                 let names = value.lowercased().replacing("redlock", with: StoreKind.majority.rawValue)
                 self.stores = try Self.choice(names, among: self.stores, for: name)
-                namesStores = !value.isEmpty
+                namesStores = value.contains(where: \.isLetter)
             case "DAYS" where goal == .soak: self.days = try Self.choice(value, among: self.days, for: name)
             case "PRESSURE" where goal == .soak:
                 self.pressures = try Self.choice(value, among: self.pressures, for: name)
+                if !value.isEmpty { self.days.removeAll { $0 == .faults } }
             case "WORK" where goal == .chaos: self.workloads = try Self.choice(value, among: self.workloads, for: name)
             case "PAGE": self.page = value.isEmpty ? nil : value
             case "FROM" where goal == .soak: self.previous = value.isEmpty ? nil : value
@@ -77,7 +78,6 @@ struct Settings: Sendable {
 
     private mutating func chooseDays() throws {
         if self.isShort || self.previous != nil { self.days.removeAll { $0 == .pressure } }
-        if self.pressures != Pressure.allCases { self.days.removeAll { $0 == .faults } }
         guard !self.days.isEmpty else { throw Failure("DAYS=faults, FROM and SHORT have no day of pressure") }
     }
 

@@ -28,12 +28,13 @@ struct Arrivals: Sendable {
         }
     }
 
-    /// Starts clients during some work, and waits for the calls that they have begun.
-    func run(_ client: @escaping Client, during work: () async throws -> Void) async throws {
+    /// Starts clients during some work, waits for the calls that they have begun, and returns when the work ended.
+    func run(_ client: @escaping Client, during work: () async throws -> Void) async throws -> Double {
         try await withThrowingDiscardingTaskGroup { group in
             group.addTask { await self.run(client) }
             try await work()
             group.cancelAll()
+            return History.now
         }
     }
 }

@@ -14,43 +14,59 @@ struct PressureCauses: Sendable {
     let hasSessionsInDatabase: Bool
 
     /// Applies some pressures together, for long enough that the verdict can notice a hang.
-    func apply(_ pressures: [Pressure], using random: inout SeededGenerator) async throws {
+    ///
+    /// It returns when the pressure ended, which is before the last of its calls does.
+    func apply(_ pressures: [Pressure], using random: inout SeededGenerator) async throws -> Double {
         let seconds = pressures.contains(.rush) ? Rush.secondsWithTrials : Judge.timeOfHang + Judge.timeToNotice
-        try await withThrowingDiscardingTaskGroup { group in
+        return try await withThrowingTaskGroup(of: Double.self) { group in
             for pressure in pressures {
                 group.addTask { [seed = random.next()] in try await self.apply(pressure, for: seconds, seed: seed) }
             }
+            var end = 0.0
+            for try await time in group { end = max(end, time) }
+            return end
         }
     }
 
-    private func apply(_ pressure: Pressure, for seconds: Double, seed: UInt64) async throws {
+    private func apply(_ pressure: Pressure, for seconds: Double, seed: UInt64) async throws -> Double {
         let clients = Arrivals(perSecond: 2, seed: seed)
         let replica = Int(seed % UInt64(Fleet.size))
         switch pressure {
         case .holder:
-            try await clients.run { _ in
+            return try await clients.run { _ in
                 let request = ShopRequest(method: "POST", path: "/deliveries", mayFail: true)
                 await self.fleet.call(request, at: replica, leavingAfter: seconds + Fleet.patience)
             } during: {
                 try await self.database.hold("LOCK delivery", forSeconds: seconds)
             }
         case .writer:
-            try await clients.run { _ in
+            return try await clients.run { _ in
                 let request = ShopRequest(method: "PUT", path: "/carts/\(self.traffic.nextNumber())", mayFail: true)
                 await self.fleet.call(request, at: replica)
             } during: {
                 try await self.database.hold("LOCK cart", forSeconds: seconds)
             }
         case .transaction: try await self.leaveTransactionOpen(for: seconds)
-        case .row: try await self.lockRowsOfCustomer(for: seconds, clicks: clients)
-        case .table: try await self.keepTableBusy(for: seconds, seed: seed)
-        case .tasks: try await self.runTasks(at: replica, seed: seed)
-        case .rush: try await Rush(fleet: self.fleet, traffic: self.traffic).run(seed: seed)
+        case .row: return try await self.lockRowsOfCustomer(for: seconds, clicks: clients)
+        case .table: return try await self.keepTableBusy(for: seconds, seed: seed)
+        case .tasks: return try await self.runTasks(at: replica, seed: seed)
+        case .rush: return try await Rush(fleet: self.fleet, traffic: self.traffic).run(seed: seed)
         case .processor: try await self.takeProcessor(for: seconds)
         case .latency:
             self.network.setLatency(adding: .milliseconds(200))
             defer { self.network.setLatency(adding: .zero) }
             try await Task.sleep(for: .seconds(seconds))
+        }
+        return History.now
+    }
+
+    /// Calls what can have hung, in each replica; these calls must succeed.
+    func callWhatHung() async {
+        for replica in 0..<Fleet.size {
+            let number = self.traffic.nextNumber()
+            await self.fleet.call(ShopRequest(method: "POST", path: "/deliveries"), at: replica)
+            await self.fleet.call(ShopRequest(method: "PUT", path: "/carts/\(number)"), at: replica)
+            await self.fleet.call(.payment(number, from: Servers.lockedAccount), at: replica)
         }
     }
 
@@ -67,7 +83,7 @@ struct PressureCauses: Sendable {
     }
 
     /// Locks the account of a customer, and the session if it is a row, while that customer goes on clicking.
-    private func lockRowsOfCustomer(for seconds: Double, clicks: Arrivals) async throws {
+    private func lockRowsOfCustomer(for seconds: Double, clicks: Arrivals) async throws -> Double {
         let user = 1_000_000_000 + self.traffic.nextNumber()
         let save = ShopRequest(method: "PUT", path: "/sessions/\(user)", mayFail: true)
         var rows = ["account WHERE id = \(Servers.lockedAccount)"]
@@ -80,7 +96,7 @@ struct PressureCauses: Sendable {
             guard exists else { throw Failure("the session of user \(user) has no row after two minutes") }
             rows.append(session)
         }
-        try await clicks.run { random in
+        return try await clicks.run { random in
             var payment = ShopRequest.payment(self.traffic.nextNumber(), from: Servers.lockedAccount)
             payment.mayFail = true
             await self.fleet.call(random.chance(0.75) ? save : payment, at: random.number(in: 1...Fleet.size))
@@ -91,9 +107,9 @@ struct PressureCauses: Sendable {
     }
 
     /// Commits ten sales a second, while as many clients ask for their number.
-    private func keepTableBusy(for seconds: Double, seed: UInt64) async throws {
+    private func keepTableBusy(for seconds: Double, seed: UInt64) async throws -> Double {
         let end = History.now + seconds
-        try await Arrivals(perSecond: 10, seed: seed).run { random in
+        return try await Arrivals(perSecond: 10, seed: seed).run { random in
             await self.fleet.call(ShopRequest(path: "/sales"), at: random.number(in: 1...Fleet.size))
         } during: {
             while History.now < end { try await self.sell(thenWait: .milliseconds(100)) }
@@ -115,9 +131,9 @@ struct PressureCauses: Sendable {
     }
 
     /// Runs the job in one replica, where requests want to write what its tasks read.
-    private func runTasks(at replica: Int, seed: UInt64) async throws {
+    private func runTasks(at replica: Int, seed: UInt64) async throws -> Double {
         let patience = Shop.Batch.timeLimit + Shop.lease
-        try await Arrivals(perSecond: 0.4, seed: seed).run { _ in
+        return try await Arrivals(perSecond: 0.4, seed: seed).run { _ in
             await self.fleet.call(ShopRequest(method: "PUT", path: "/floor-plan"), at: replica, leavingAfter: patience)
         } during: {
             let request = ShopRequest(method: "POST", path: "/restocking")

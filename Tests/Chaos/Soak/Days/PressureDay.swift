@@ -5,18 +5,21 @@ import Synchronization
 
 /// The day of pressure: a calm morning, and then episodes after each of which the service can recover.
 struct PressureDay {
-    /// Traffic that leaves processor time to spare, and keeps its pace and its mix when the service is slow.
-    static let mix = Traffic.Mix(
-        visitors: 0,
-        newVisitorsPerSecond: 1.5,
-        bookingInterval: .milliseconds(250),
-        editors: 1,
-        hasBursts: false
-    )
-
     let servers: Servers
     let fleet: Fleet
     let causes: PressureCauses
+
+    /// Light traffic that keeps its pace and its mix when the service is slow; Redlock's three servers get half of it.
+    var mix: Traffic.Mix {
+        let share = self.servers.redlock == nil ? 1 : 0.5
+        return Traffic.Mix(
+            visitors: 0,
+            newVisitorsPerSecond: 1.5 * share,
+            bookingInterval: .milliseconds(250) / share,
+            editors: 1,
+            hasBursts: false
+        )
+    }
 
     func run(_ plan: [[Pressure]], seed: UInt64) async throws {
         var random = SeededGenerator(seed: seed)
@@ -24,11 +27,24 @@ struct PressureDay {
         for pressures in plan {
             if pressures == [.holder] || pressures == [.writer] { try await self.awaitWellVerdict() }
             note("pressure: \(pressures.name)")
-            let period = try await self.servers.measure { try await self.causes.apply(pressures, using: &random) }
-            self.fleet.history.withLock { $0.episodes.append(History.Episode(pressures: pressures, period: period)) }
-            if pressures.contains(.table) { try await self.causes.loadSalesInEachReplica() }
-            let end = period.time.upperBound + Judge.afterPressure.upperBound
-            try await Task.sleep(for: .seconds(max(0, end - History.now)))
+            var end = 0.0
+            let period = try await self.servers.measure { end = try await self.causes.apply(pressures, using: &random) }
+            let episode = History.Episode(pressures: pressures, period: period, end: end)
+            self.fleet.history.withLock { $0.episodes.append(episode) }
+            try await self.recover(from: episode)
+        }
+    }
+
+    /// Waits until the judge has its time of recovery, and up to 30 s more, so that no trouble spoils the next episode.
+    private func recover(from episode: History.Episode) async throws {
+        if episode.pressures.contains(.table) { try await self.causes.loadSalesInEachReplica() }
+        try await Task.sleep(for: .seconds(max(0, episode.recovery.lowerBound - History.now)))
+        if episode.pressures.hasHang { await self.causes.callWhatHung() }
+        try await Task.sleep(for: .seconds(max(0, episode.recovery.upperBound - History.now)))
+        for _ in 0..<6 {
+            let recent = History.now - 5...History.now
+            if Judge(self.fleet.history.withLock { $0 }).callsWorseThanInCalm(during: recent).isEmpty { return }
+            try await Task.sleep(for: .seconds(5))
         }
     }
 

@@ -13,17 +13,24 @@ struct Rush: Sendable {
     let fleet: Fleet
     let traffic: Traffic
 
-    func run(seed: UInt64) async throws {
+    /// Returns when the last client arrived.
+    func run(seed: UInt64) async throws -> Double {
         var random = SeededGenerator(seed: seed)
         var best = 1.0
         for clients in Self.clientsOfTrials {
             // The queues fill in the first second.
             let trial = History.now + 1...History.now + Self.secondsOfTrial
-            await self.traffic.crowd(of: clients, until: trial.upperBound, using: &random, reading: Self.row)
+            await self.traffic.crowd(
+                of: clients,
+                until: trial.upperBound,
+                leavingAfter: 4,
+                using: &random,
+                reading: Self.row
+            )
             best = max(best, self.rate(during: trial))
         }
         let start = History.now
-        try await Arrivals(perSecond: 3 * best, seed: random.next()).run(self.visit) {
+        let end = try await Arrivals(perSecond: 3 * best, seed: random.next()).run(self.visit) {
             try await Task.sleep(for: .seconds(Self.seconds))
         }
         // The service can be at its best in a part of the rush.
@@ -33,6 +40,7 @@ struct Rush: Sendable {
         self.fleet.history.withLock {
             $0.rushes.append(History.Rush(time: start...start + Self.seconds, bestRate: best))
         }
+        return end
     }
 
     private func rate(during time: ClosedRange<Double>) -> Double {

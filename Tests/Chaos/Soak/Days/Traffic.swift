@@ -102,6 +102,7 @@ final class Traffic: Sendable {
     func crowd(
         of clients: Int,
         until end: Double,
+        leavingAfter patience: Double = Fleet.patience,
         using random: inout SeededGenerator,
         reading row: @escaping @Sendable (inout SeededGenerator) -> Int
     ) async {
@@ -110,7 +111,8 @@ final class Traffic: Sendable {
                 group.addTask { [generator = random.fork()] in
                     var random = generator
                     while History.now < end, !Task.isCancelled {
-                        let call = await self.fleet.call(self.read(around: row(&random), &random), at: replica).call
+                        let request = self.read(around: row(&random), &random)
+                        let call = await self.fleet.call(request, at: replica, leavingAfter: patience).call
                         // A refusal of the load balancer takes no time, and must not make this a busy loop.
                         if call.time.length == 0 { try? await Task.sleep(for: .milliseconds(100)) }
                     }

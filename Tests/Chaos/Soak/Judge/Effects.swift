@@ -58,9 +58,9 @@ extension Judge {
     /// Each time of a schedule has one result or a reported reason, no other time has a result, and one replica leads.
     func jobs() -> [Finding] {
         Shop.jobs(inRelease: 0).keys.flatMap {
-            self.wrongResults(of: $0) + self.missingResults(of: $0) + self.repeats(of: $0)
+            self.wrongResults(of: $0) + self.missingResults(of: $0)
         }
-            + self.leaders()
+            + self.history.repeatedRuns.keys.flatMap(self.repeats) + self.leaders()
     }
 
     /// Returns for each replica that ran at a time whether its schedule has that time.

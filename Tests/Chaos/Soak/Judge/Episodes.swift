@@ -4,14 +4,14 @@ import ShopAPI
 
 /// The promises of the day of pressure.
 extension Judge {
-    /// The seconds after a pressure in which the service must be as it was in the calm.
-    static let afterPressure = 10.0...15.0
     /// The seconds after which a call hangs.
     static let timeOfHang = 5.0
     /// The seconds until `holdfast serve` has sent the alert for a problem that lasts.
     static let timeToAlert = 60.0
     /// The share of a rate that the service must keep.
     private static let leastShareOfRate = 0.7
+    /// The jobs that show a stalled replica, for which others would stand in at the shared ones.
+    private static let jobsOfReplicas = (0..<Fleet.size).map(Shop.job(ofReplica:))
 
     /// A rush leaves most of the best rate, and a busy page and a job with many tasks get their work done.
     func keepsWorking() -> [Finding] {
@@ -29,7 +29,8 @@ extension Judge {
     private func unfinishedBatches() -> [Finding] {
         self.history.batches.compactMap { call, batch in
             guard let batch else { return Finding("a job with many tasks fails", [Event(call)]) }
-            let isInTime = batch.finished == Shop.Batch.tasks || self.isAllSlow(during: call.time)
+            let isInTime =
+                batch.finished == Shop.Batch.tasks || (batch.finished > 0 && self.isAllSlow(during: call.time))
             guard !isInTime || !batch.errors.isEmpty else { return nil }
             let text = "\(batch.finished) of \(Shop.Batch.tasks) tasks have finished; errors: \(batch.errors)"
             return Finding("tasks of a job do not do their work", [Event(call), Event(text, at: call.time.upperBound)])
@@ -47,10 +48,10 @@ extension Judge {
     func recovers() -> [Finding] {
         let calmRate = self.history.answersPerSecond(during: self.history.calm.time)
         return self.history.episodes.flatMap { episode in
-            let end = episode.time.upperBound
-            let time = end + Self.afterPressure.lowerBound...end + Self.afterPressure.upperBound
+            let time = episode.recovery
             let rate = self.shortfall(during: time, from: calmRate).map { [Finding("the rate stays low", [$0])] }
             return (rate ?? []) + self.callsWorseThanInCalm(during: time)
+                + self.lateRuns(of: Self.jobsOfReplicas + [Shop.exportJob], during: time)
         }
     }
 
@@ -73,18 +74,18 @@ extension Judge {
     /// While one thing hangs or is busy, the other requests and jobs are served as in the calm.
     func contained() -> [Finding] {
         self.history.episodes.filter { !$0.pressures.slowsEverything }.flatMap { episode in
-            self.callsWorseThanInCalm(during: episode.time) + self.delayedJobs(during: episode.time)
+            self.callsWorseThanInCalm(during: episode.time)
+                + self.lateRuns(of: Self.jobsOfReplicas, during: episode.time)
         }
     }
 
-    /// Looks at the job that each replica has for itself, because other replicas stand in for the shared ones.
-    private func delayedJobs(during period: ClosedRange<Double>) -> [Finding] {
+    private func lateRuns(of jobs: [String], during period: ClosedRange<Double>) -> [Finding] {
         let interval = Shop.intervalOfBackOffice
         let first = (period.lowerBound / interval).rounded(.up) * interval
-        return (0..<Fleet.size).map(Shop.job(ofReplica:)).flatMap { job in
+        return jobs.flatMap { job in
             stride(from: first, to: period.upperBound, by: interval)
                 .filter { self.history.commits[job]?[$0] ?? .infinity > $0 + Self.timeToReact }
-                .map { Finding("another job is late or does not run", [Event("\(job) is due", at: $0)]) }
+                .map { Finding("a job is late or does not run", [Event("\(job) is due", at: $0)]) }
         }
     }
 
@@ -114,8 +115,9 @@ extension Judge {
         guard let third = hanging.dropFirst(2).first else { return nil }
         let start = third.time.lowerBound + Self.timeOfHang
         let verdicts = self.history.verdicts.filter { (start...start + Self.timeToNotice).contains($0.time) }
-        guard verdicts.allSatisfy({ $0.status == "well" }) else { return nil }
-        let text = "\(hanging.count) calls hang, and all \(verdicts.count) verdicts of the next 15 s are well"
+        guard verdicts.allSatisfy({ ["well", "missing"].contains($0.status) }) else { return nil }
+        let text =
+            "\(hanging.count) calls hang, and none of the \(verdicts.count) verdicts of the next 15 s has a problem"
         return Finding("the verdict is well while callers hang", [Event(third), Event(text, at: start)])
     }
 
@@ -133,7 +135,7 @@ extension Judge {
     }
 
     /// Finds the kinds of calls of which over a fifth, and at least three, fail or take much longer than in the calm.
-    private func callsWorseThanInCalm(during time: ClosedRange<Double>) -> [Finding] {
+    func callsWorseThanInCalm(during time: ClosedRange<Double>) -> [Finding] {
         let calm = self.history.calls(begunDuring: self.history.calm.time).filter { $0.outcome == .succeeded }
         let present = self.history.calls(begunDuring: time).filter { !$0.request.mayFail }
         return Dictionary(grouping: calm, by: \.request.kind).compactMap { kind, before in

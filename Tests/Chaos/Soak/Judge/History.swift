@@ -132,9 +132,14 @@ struct History: Sendable {
     /// A time of pressure; unlike a fault, it excuses no failed call, late change or repeated effect.
     struct Episode: Sendable {
         let pressures: [Pressure]
+        /// The time until the last of its calls has ended.
         let period: Period
+        /// When the pressure itself ended.
+        let end: Double
 
         var time: ClosedRange<Double> { self.period.time }
+        /// The time in which the service must be as it was in the calm.
+        var recovery: ClosedRange<Double> { self.end + 10...self.end + 15 }
     }
 
     /// The time of a rush, and the most answers a second that the service gave just before it or in it.

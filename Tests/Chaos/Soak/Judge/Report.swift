@@ -62,7 +62,8 @@ struct Report: Sendable {
     /// Returns a line of figures for the calm and for each episode.
     private static func episodes(of history: History) -> [String] {
         guard !history.episodes.isEmpty else { return [] }
-        let lines = ([History.Episode(pressures: [], period: history.calm)] + history.episodes).map { episode in
+        let calm = History.Episode(pressures: [], period: history.calm, end: history.calm.time.upperBound)
+        let lines = ([calm] + history.episodes).map { episode in
             let calls = history.calls(begunDuring: episode.time)
             let wait = calls.filter { $0.page != nil }.map(\.time.length).percentile(0.5)
             let figures = [

@@ -50,13 +50,8 @@ struct Ledger {
         for (job, interval) in Shop.jobs(inRelease: release) {
             try self.holdfast.schedule("\(job)", .interval(.seconds(interval)), missed: .runLast, atMost: .seconds(8)) {
                 run in
-                let time = Int(run.time.timeIntervalSince1970)
                 try await Task.sleep(for: .milliseconds(500))
-                try await self.transaction(checkedBy: self.completion(of: run.lease)) { sql in
-                    let isDone = try await !sql.query("SELECT 1 FROM result WHERE job = $1 AND time = $2", job, time)
-                        .isEmpty
-                    try await sql.query("INSERT INTO \(isDone ? "repeat" : "result") VALUES ($1, $2)", job, time)
-                }
+                try await self.commit(run)
             }
         }
         try self.holdfast.lead("shop/indexer") { term in
@@ -72,26 +67,30 @@ struct Ledger {
     /// Adds the replica's own job, and one that leaves its transaction open when `lost_connection` has a new row.
     func addJobsOfBackOffice(replica: Int, databaseURL url: String) throws {
         let schedule = try Schedule.interval(.seconds(Shop.intervalOfBackOffice))
-        try self.holdfast.schedule("\(Shop.job(ofReplica: replica))", schedule) { run in
-            try await self.transaction(checkedBy: self.completion(of: run.lease)) { sql in
-                let time = Int(run.time.timeIntervalSince1970)
-                try await sql.query("INSERT INTO result VALUES ($1, $2)", run.lease.resource.name, time)
-            }
-        }
+        try self.holdfast.schedule("\(Shop.job(ofReplica: replica))", schedule) { try await self.commit($0) }
         try self.holdfast.schedule("\(Shop.exportJob)", schedule) { run in
-            let complete = self.completion(of: run.lease)
             if try await self.database.query("SELECT 1 FROM lost_connection WHERE NOT has_happened").isEmpty {
-                return try await self.transaction(checkedBy: complete) { _ in }
+                return try await self.commit(run)
             }
             // Nothing closes this connection, as when a firewall has dropped it.
             let sql = Connection(url: url)
             try await sql.open()
             try await sql.query("BEGIN")
-            try await complete(sql)
+            try await self.completion(of: run.lease)(sql)
             try await sql.query("SET idle_in_transaction_session_timeout = 0")
             try await sql.query("SET application_name = '\(Shop.exportJob)'")
             _ = try await self.database.query("UPDATE lost_connection SET has_happened = true")
             throw DatabaseError(state: "08006", message: "the connection was reset")
+        }
+    }
+
+    /// Writes the result of a run, or notes that it had one already.
+    private func commit(_ run: ScheduledRun) async throws {
+        let job = run.lease.resource.name
+        let time = Int(run.time.timeIntervalSince1970)
+        try await self.transaction(checkedBy: self.completion(of: run.lease)) { sql in
+            let isDone = try await !sql.query("SELECT 1 FROM result WHERE job = $1 AND time = $2", job, time).isEmpty
+            try await sql.query("INSERT INTO \(isDone ? "repeat" : "result") VALUES ($1, $2)", job, time)
         }
     }
 

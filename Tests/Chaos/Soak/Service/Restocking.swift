@@ -48,10 +48,10 @@ final class Restocking: Sendable {
                 do {
                     try await group.next()
                     batch.finished += 1
-                } catch let error as LockError {
-                    batch.errors["\(error.code)", default: 0] += 1
-                } catch {
+                } catch is CancellationError {
                     break
+                } catch {
+                    batch.errors[(error as? LockError).map { "\($0.code)" } ?? "\(error)", default: 0] += 1
                 }
             }
             return batch

@@ -17,7 +17,7 @@ struct PressureTests {
     init() {
         self.history.calm = History.Period(time: 30...60, statements: 60, pages: 300)
         for time in stride(from: 0.25, to: 300, by: 0.5) { self.call(Self.login, at: time) }
-        for job in (0..<Fleet.size).map(Shop.job(ofReplica:)) {
+        for job in (0..<Fleet.size).map(Shop.job(ofReplica:)) + [Shop.exportJob] {
             for time in stride(from: 0, to: 300, by: Shop.intervalOfBackOffice) {
                 self.history.commits[job, default: [:]][time] = time + 0.1
             }
@@ -69,6 +69,8 @@ struct PressureTests {
         #expect(self.broken == [])
         self.history.batches[0].outcome?.errors = ["storeUnavailable": 1]
         #expect(self.broken == ["keeps working"])
+        self.history.batches[0].outcome = Shop.Batch()
+        #expect(self.broken == ["keeps working"], "no task has finished")
         self.history.batches[0].outcome = nil
         #expect(self.broken == ["keeps working"])
     }
@@ -91,6 +93,8 @@ struct PressureTests {
         #expect(self.broken == ["recovers"])
         self.history.calls.removeAll { (130...132).contains($0.time.lowerBound) }
         #expect(self.broken == ["recovers"], "6 of 10 answers are left")
+        self.history.commits[Shop.exportJob]?[132] = nil
+        #expect(self.broken == ["recovers", "recovers"])
     }
 
     @Test("Only the job whose transaction is open may lose its lock, and a logged failure is a missed time")
@@ -139,6 +143,7 @@ struct PressureTests {
         #expect(self.broken == [])
         self.call(request, at: 101, taking: 19)
         self.history.warn(at: 122)
+        self.history.verdicts[110] = History.Verdict(time: 110, status: "missing")
         #expect(self.broken == ["seen"])
         self.history.warn(at: 121)
         #expect(self.broken == [])
@@ -157,7 +162,7 @@ struct PressureTests {
 
     private mutating func apply(_ pressures: [Pressure], statements: Int = 40, pages: Int = 200) {
         let period = History.Period(time: 100...120, statements: statements, pages: pages)
-        self.history.episodes = [History.Episode(pressures: pressures, period: period)]
+        self.history.episodes = [History.Episode(pressures: pressures, period: period, end: 120)]
     }
 
     @discardableResult
