@@ -121,9 +121,17 @@ struct LeftoverTests {
         let store = try await SharedRoot().store()
         let request = Fixture.request("unknown")
         try #require(try await store.acquire(request).token != nil)
+        try await eventually("the node is not watched") {
+            store.machine.withLock { $0[request.id]?.hold?.watch } != nil
+        }
         // A path that the client library does not take.
         let name = LockName(guid: "no//path", mode: .exclusive, standing: .held, sequence: 0, layout: .curator)
-        store.machine.withLock { $0.entries[request.id]?.node = QueueMachine.Node(name: name, created: 1) }
+        store.machine.withLock { machine in
+            machine.entries[request.id]?.node = QueueMachine.Node(name: name, created: 1)
+            // A renewal does not read a node with a watch.
+            if let watch = machine[request.id]?.hold?.watch { CallbackTable.shared.removeWatch(watch) }
+            machine.entries[request.id]?.hold?.watch = nil
+        }
         #expect(try await store.renew([Renewal(key: request.key, lease: .seconds(1))]) == [.unknown])
     }
 
