@@ -116,3 +116,14 @@ extension LockMode: LosslessStringConvertible {
         try container.encode(self.description)
     }
 }
+
+extension LockMode {
+    /// Returns whether a holder of this mode has all the rights of a holder of the other mode.
+    package func covers(_ other: LockMode) -> Bool {
+        switch (self, other) {
+        case (.exclusive, .exclusive), (.exclusive, .update), (.exclusive, .shared): true
+        case (.update, .update), (.update, .shared), (.shared, .shared): true
+        case (_, _): false
+        }
+    }
+}

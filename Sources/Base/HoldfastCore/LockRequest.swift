@@ -171,6 +171,8 @@ public struct Conversion: Sendable, Hashable {
     public let contention: LockRequest.Contention
     /// The references of the other grants that are held meanwhile; see ``LockRequest/holding``.
     public let holding: [String]
+    /// The fencing token that a downgrade means, so that a late copy cannot undo a later upgrade.
+    package var fencingToken: FencingToken?
 
     /// Creates a conversion.
     ///

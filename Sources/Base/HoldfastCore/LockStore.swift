@@ -31,6 +31,8 @@ public protocol LockStore: Sendable {
 
     /// Renews grants, with one round trip for each node of the store at most.
     ///
+    /// A grant that fails ``Renewal/isCovered(by:fencingToken:)`` is reported as lost, and is not renewed.
+    ///
     /// - Parameter renewals: The grants, at most ``Limits/maximumRenewalBatch``.
     /// - Returns: A reply for each grant, in the same order.
     /// - Throws: ``LockError`` when the state of all grants is unknown.

@@ -23,6 +23,7 @@
 ///   Its lease then starts again. Without a claim, the grant ends without a lock delay.
 /// - A hold ends with its own lease, whatever other holders do. If a claimed hold ends without a release, the
 ///   resource stays blocked for the lock delay of that hold.
+/// - A renewal fails if the hold has a weaker mode or an older token than the renewal states.
 /// - Each grant gets a fencing token that is higher than all previous tokens of the table.
 /// - A request that has ended (released, withdrawn or taken away by force) is remembered for a while. A late copy of
 ///   it gets the reply ``AcquireReply/finished``.
@@ -133,8 +134,9 @@ public struct LockTable: Sendable {
     ) -> RenewReply {
         var entry = self.settled(renewal.key.resource, at: now, signals: &signals)
         defer { self.store(entry, for: renewal.key.resource) }
-        let end = now.advanced(by: renewal.lease)
-        guard let hold = entry.holders.renew(renewal.key.id, until: end) else { return .lost(.expired) }
+        guard let known = entry.holders[renewal.key.id], renewal.isCovered(by: known.mode, fencingToken: known.token),
+            let hold = entry.holders.renew(renewal.key.id, until: now.advanced(by: renewal.lease))
+        else { return .lost(.expired) }
         return .renewed(revokeRequested: hold.revokeRequested)
     }
 
@@ -203,6 +205,7 @@ public struct LockTable: Sendable {
         let (grant, mode) = (conversion.key, conversion.mode)
         var entry = self.settled(grant.resource, at: now, signals: &signals)
         defer { self.store(entry, for: grant.resource) }
+        if let token = conversion.fencingToken, entry.holders[grant.id]?.token != token { return .lost }
         // The grant is removed first, so that the entry contains only the other holders.
         guard var hold = entry.holders.take(grant.id) else { return .lost }
         if hold.mode != mode {

@@ -76,11 +76,28 @@ public struct Renewal: Sendable, Hashable {
     public let key: GrantKey
     /// The new lease, counted from the time at which the store handles the renewal.
     public let lease: Duration
+    /// The mode on which the holder relies; `nil` if it does not say.
+    public let mode: LockMode?
+    /// The fencing token on which the holder relies; `nil` if it does not say.
+    public let fencingToken: FencingToken?
 
-    /// Creates a renewal.
-    public init(key: GrantKey, lease: Duration) {
+    /// Creates a renewal of a grant in any mode.
+    public init(key: GrantKey, lease: Duration) { self.init(key: key, lease: lease, mode: nil, fencingToken: nil) }
+
+    /// Creates a renewal that says what the holder relies on.
+    public init(key: GrantKey, lease: Duration, mode: LockMode?, fencingToken: FencingToken?) {
         self.key = key
         self.lease = lease
+        self.mode = mode
+        self.fencingToken = fencingToken
+    }
+
+    /// Returns whether a grant in the store gives what the holder relies on; if not, the reply is `lost`.
+    ///
+    /// A stronger mode and a newer token do: they belong to a conversion whose reply has not reached the holder.
+    public func isCovered(by mode: LockMode, fencingToken: FencingToken) -> Bool {
+        let expected = self.mode ?? mode
+        return (mode == expected || mode.covers(expected)) && fencingToken >= self.fencingToken ?? fencingToken
     }
 }
 

@@ -17,7 +17,8 @@ enum LockCommand {
     }
 
     static func renew(_ renewal: Renewal) -> String {
-        "renew\t\(renewal.key.resource.name)\t\(renewal.key.id.secret)\t\(Self.text(renewal.lease))"
+        "renew\t\(renewal.key.resource.name)\t\(renewal.key.id.secret)\t\(Self.text(renewal.lease))\t"
+            + "\(renewal.mode?.description ?? "")\t\(Self.text(renewal.fencingToken))"
     }
 
     static func release(_ key: GrantKey) -> String { "release\t\(key.resource.name)\t\(key.id.secret)" }
@@ -26,7 +27,8 @@ enum LockCommand {
 
     static func convert(_ conversion: Conversion) -> String {
         "convert\t\(conversion.key.resource.name)\t\(conversion.key.id.secret)\t\(conversion.mode)\t"
-            + "\(Self.text(conversion.contention == .queue))\t\(Self.text(conversion.holding))"
+            + "\(Self.text(conversion.contention == .queue))\t\(Self.text(conversion.holding))\t"
+            + Self.text(conversion.fencingToken)
     }
 
     static func revoke(_ resource: Resource) -> String { "revoke\t\(resource.name)" }
@@ -55,6 +57,8 @@ enum LockCommand {
     private static func text(_ duration: Duration) -> String {
         String((min(max(duration, .zero), Limits.maximumWait).nanoseconds + 999) / 1000)
     }
+
+    private static func text(_ token: FencingToken?) -> String { token.map { "\(Int64(clamping: $0.rawValue))" } ?? "" }
 
     private static func text(_ flag: Bool) -> String { flag ? "t" : "f" }
 

@@ -65,7 +65,9 @@ final class LockTransaction {
         let resource = renewal.key.resource.name
         if let revoked = try self.renewUncontended(renewal) { return .renewed(revokeRequested: revoked) }
         let entry = try self.settled(resource)
-        guard let grant = try self.grant(renewal.key.id, in: entry) else { return .lost(.expired) }
+        guard let grant = try self.grant(renewal.key.id, in: entry),
+            renewal.isCovered(by: grant.mode, fencingToken: grant.fencingToken)
+        else { return .lost(.expired) }
         try self.extend(grant, of: resource, by: renewal.lease)
         return .renewed(revokeRequested: grant.revokeRequested)
     }
@@ -170,19 +172,21 @@ final class LockTransaction {
     ///
     /// - Returns: Whether the holder was asked to release the lock, or `nil` if the statement did not apply.
     private func renewUncontended(_ renewal: Renewal) throws -> Bool? {
-        try self.database.integer(
+        let mode = renewal.mode?.description ?? ""
+        let token = Int64(clamping: renewal.fencingToken?.rawValue ?? 0)
+        return try self.database.integer(
             """
             UPDATE grants SET expires = ?1, accepted = 1, pid = ?2, started = ?3,
                 namespace = iif(namespace = '', '', ?4), channel = ?5
             WHERE resource = ?6 AND token = \(ContentionIndexes.token(resource: "?6", high: "?7", low: "?8"))
-                AND expires > ?9 AND upgrade IS NULL
+                AND expires > ?9 AND upgrade IS NULL AND ?10 IN ('', mode) AND +token >= ?11
                 AND NOT EXISTS (SELECT 1 FROM waiters WHERE resource = ?6)
             RETURNING revoked
             """,
             binding: [
                 self.now.advanced(by: renewal.lease).nanoseconds, self.process.pid, self.process.started,
                 self.process.namespace, self.channel, renewal.key.resource.name,
-            ] + Self.words(of: renewal.key.id) + [self.now.nanoseconds]
+            ] + Self.words(of: renewal.key.id) + [self.now.nanoseconds, mode, token]
         ).map { $0 != 0 }
     }
 

@@ -17,6 +17,8 @@ package final class ScriptedStore: ConnectingStore, JobStore {
         package var beforeRenew: (@Sendable ([Renewal]) async throws -> Void)?
         package var afterRenew: (@Sendable ([Renewal]) async throws -> Void)?
         package var beforeRelease: (@Sendable (GrantKey) async throws -> Void)?
+        package var beforeConvert: (@Sendable (Conversion) async throws -> Void)?
+        package var afterConvert: (@Sendable (Conversion) async throws -> Void)?
         /// Runs before permits of a rate limit are taken.
         package var beforePermits: (@Sendable () async throws -> Void)?
         /// Changes what somebody who looks for deadlocks is told.
@@ -128,8 +130,12 @@ package final class ScriptedStore: ConnectingStore, JobStore {
     }
 
     package func convert(_ conversion: Conversion) async throws -> ConvertReply {
-        _ = self.note("convert")
-        return await self.base.convert(conversion)
+        let script = self.note("convert")
+        try self.checkReached()
+        try await script.beforeConvert?(conversion)
+        let reply = await self.base.convert(conversion)
+        try await script.afterConvert?(conversion)
+        return reply
     }
 
     package func waits(of owner: OwnerID, for resource: Resource) async throws -> [ResourceStatus] {

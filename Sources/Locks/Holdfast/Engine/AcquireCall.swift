@@ -20,4 +20,5 @@ struct AcquireResult {
     let lease: LeaseCore?
     /// How the lock was obtained.
     let path: LockEvent.Acquisition.Path
+    var handle = HandleModes.first
 }

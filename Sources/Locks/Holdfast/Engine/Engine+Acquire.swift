@@ -14,7 +14,12 @@ extension Engine {
             if self.isObserved { self.report(result, of: call, since: started) }
             guard let core = result.lease else { return nil }
             if !call.options.isExpendable { self.acquisitions.succeed(on: call.resource) }
-            let lease = Lease(core: core, engine: self, awaitsRelease: call.options.awaitsRelease)
+            let lease = Lease(
+                core: core,
+                handle: result.handle,
+                engine: self,
+                awaitsRelease: call.options.awaitsRelease
+            )
             if let limit = call.options.atMost, call.startsLimit { self.limit(lease, to: limit) }
             return lease
         } catch {
@@ -39,7 +44,7 @@ extension Engine {
         let deadline = try Self.deadline(of: call.options.waitLimit, from: started)
 
         // Re-enter the lock if this owner already holds it.
-        if let held = try self.reenter(call, in: context) { return AcquireResult(lease: held, path: .reentered) }
+        if let reentry = try self.reenter(call, in: context) { return reentry }
         try Task.checkCancellation()
 
         // A request that cannot wait in the store must not fail because of a release that this service has not finished.
@@ -215,20 +220,15 @@ extension Engine {
     }
 
     /// Re-enters a lock that the owner already holds, if there is one.
-    private func reenter(_ call: AcquireCall, in context: OwnerContext?) throws -> LeaseCore? {
+    private func reenter(_ call: AcquireCall, in context: OwnerContext?) throws -> AcquireResult? {
         guard let held = context?.held(call.resource, of: self) else { return nil }
         guard self.configuration.isReentrant else {
             throw LockError(.deadlock, "\(call.resource) is already held by this owner, and re-entry is disabled")
         }
         if call.mode.isPermit { return nil }
-        guard held.mode.covers(call.mode) else {
-            throw LockError(
-                .deadlock,
-                "this owner holds \(call.resource) as \(held.mode) and would wait for itself to acquire it as "
-                    + "\(call.mode); acquire the stronger mode first"
-            )
+        if let handle = try held.reenter(as: call.mode, at: self.now) {
+            return AcquireResult(lease: held, path: .reentered, handle: handle)
         }
-        if held.reenter(at: self.now) { return held }
         // The enclosing scope has ended before this work and has released the lock, so the lock is acquired as usual.
         guard held.isHeld else { return nil }
         throw self.lossError(of: held)
@@ -240,16 +240,5 @@ extension LockRequest {
     @inline(never)
     mutating func limitWait(to deadline: Engine.Instant?, from now: Engine.Instant) {
         if let deadline { self.waitLimit = min(max(.zero, now.duration(to: deadline)), Engine.queueTimeout) }
-    }
-}
-
-extension LockMode {
-    /// Returns whether a holder of this mode has all the rights of a holder of the other mode.
-    package func covers(_ other: LockMode) -> Bool {
-        switch (self, other) {
-        case (.exclusive, .exclusive), (.exclusive, .update), (.exclusive, .shared): true
-        case (.update, .update), (.update, .shared), (.shared, .shared): true
-        case (_, _): false
-        }
     }
 }

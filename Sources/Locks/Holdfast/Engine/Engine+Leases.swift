@@ -33,7 +33,8 @@ extension Engine {
     private func releaseInStore(_ core: LeaseCore) async -> ReleaseReply {
         switch core.loss {
         case .expired, .forced:
-            // The store itself reported the loss.
+            // The store itself reported the loss. After a conversion, it can still have the grant in a weaker mode.
+            if core.wasConverted { self.cleanUpLater(core.key, until: self.now.advanced(by: core.lease)) }
             return .alreadyLost
         case .deadline, .stopped, nil:
             let span = self.profiler.begin(.store, of: core.key.resource)
@@ -72,15 +73,17 @@ extension Engine {
     /// Detaches a lock from this process, which stops renewing it.
     ///
     /// Until the store has agreed, the lock is held and renewed as before.
-    func detach(_ core: LeaseCore, hold: borrowing HoldFlag) async throws -> Grant {
+    func detach(_ lease: Lease) async throws -> Grant {
+        let core = lease.core
         try self.checkDetaching()
         guard core.isValid(at: self.now) else { throw self.lossError(of: core) }
-        guard core.isHeldOnce, !hold.hasEnded else {
+        guard core.isHeldOnce, !lease.hold.hasEnded else {
             throw LockError(.invalidArgument, "\(core.key.resource) is also used by an outer scope, which releases it")
         }
+        try await self.confirmMode(of: core)
         try await self.detach(core.key)
         let grant = core.grant
-        guard hold.end(), core.leave() else {
+        guard lease.hold.end(), core.leave(lease.handle) else {
             throw LockError(.invalidArgument, "\(core.key.resource) was released or re-entered at the same time")
         }
         self.remove(core)
@@ -89,7 +92,8 @@ extension Engine {
     }
 
     /// Detaches a lock from this process and sets how long it stays held.
-    func release(_ core: LeaseCore, hold: borrowing HoldFlag, after delay: Duration) async throws {
+    func release(_ lease: Lease, after delay: Duration) async throws {
+        let core = lease.core
         let range = self.recordLifetimes
         guard delay <= range.upperBound else {
             throw LockError(
@@ -97,7 +101,7 @@ extension Engine {
                 "a lock can be kept for \(range.upperBound.brief) at most, not \(delay.brief)"
             )
         }
-        let grant = try await self.detach(core, hold: hold)
+        let grant = try await self.detach(lease)
         let end = self.now.advanced(by: delay)
         while true {
             var failure = LockError(
@@ -183,15 +187,28 @@ extension Engine {
     func renewNow(_ core: LeaseCore) async throws {
         guard core.isValid(at: self.now) else { throw self.lossError(of: core) }
         let sentAt = self.now
-        let replies = try await self.store.renew([Renewal(key: core.key, lease: core.lease)])
-        self.renewalEnded(core, reply: replies.first ?? .unknown, sentAt: sentAt)
-        switch replies.first ?? .unknown {
+        let reply = try await self.renewInStore([core])[0]
+        self.renewalEnded(core, reply: reply, sentAt: sentAt)
+        switch reply {
         case .renewed:
             // A reply that arrives after the safety margin does not extend the lease.
             guard core.isValid(at: self.now) else { throw self.lossError(of: core) }
         case .lost: throw self.lossError(of: core)
         case .unknown: throw LockError(.storeUnavailable, "the renewal of \(core.key.resource) was not confirmed")
         }
+    }
+
+    /// Sends renewals, and returns a reply for each.
+    func renewInStore(_ cores: [LeaseCore]) async throws -> [RenewReply] {
+        let renewals = cores.map(\.renewal)
+        var replies = try await self.store.renew(renewals)
+        replies += repeatElement(.unknown, count: max(0, cores.count - replies.count))
+        for (index, core) in cores.enumerated() {
+            // A downgrade has overtaken the renewal, so the reply is about a mode on which nobody relies any more.
+            guard case .lost = replies[index], core.renewal != renewals[index] else { continue }
+            replies[index] = (try? await self.renewInStore([core])[0]) ?? .unknown
+        }
+        return replies
     }
 
     /// Handles the reply to a renewal.

@@ -117,6 +117,8 @@ extension Engine {
         for event in next { event.wake(.admitted) }
     }
 
+    func changeInLocalQueue(_ core: LeaseCore) { self.changeInLocalQueue(core.localKey, to: core.mode) }
+
     private func localHolders(of resource: Resource) -> [Holder] {
         let now = self.now
         return self.state.withLock { state in

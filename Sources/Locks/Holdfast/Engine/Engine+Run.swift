@@ -180,6 +180,8 @@ extension Engine {
                 switch key {
                 case .lease(let id): if let core = state.leases[id] { leases.append(core) }
                 case .limit(let id): if let core = state.limited[id] { limited.append(core) }
+                case .mode(let id):
+                    if let core = state.leases[id] { work.calls.append { try? await self.confirmMode(of: core) } }
                 case .wait(let id): if let waiting = state.waiting[id] { work.sleepers.append(waiting.event) }
                 case .call(let id): if let caller = state.callers[id] { work.sleepers.append(caller) }
                 case .cleanUp(let id): if let cleanUp = state.cleanUps[id] { work.cleanUps.append(cleanUp) }
@@ -211,15 +213,14 @@ extension Engine {
 
     private func renew(_ cores: [LeaseCore]) async {
         let sentAt = self.now
-        var replies: [RenewReply]
+        let replies: [RenewReply]
         do {
-            replies = try await self.store.renew(cores.map { Renewal(key: $0.key, lease: $0.lease) })
+            replies = try await self.renewInStore(cores)
         } catch {
             // After an error, the state of the leases is unknown; they are not lost.
             replies = Array(repeating: .unknown, count: cores.count)
             for core in cores { core.renewalFailed(error) }
         }
-        replies += repeatElement(.unknown, count: max(0, cores.count - replies.count))
         for (core, reply) in zip(cores, replies) { self.renewalEnded(core, reply: reply, sentAt: sentAt) }
         for case (let core, .unknown) in zip(cores, replies) { self.note(.renewalUnanswered, with: core.key.resource) }
         self.observe(.renewed(.init(replies, duration: sentAt.duration(to: self.now))))

@@ -17,10 +17,11 @@ final class Engine: Sendable {
         case cleanUp(RequestID)
         case call(RequestID)
         case limit(RequestID)
+        case mode(RequestID)
 
         private var id: RequestID {
             switch self {
-            case .lease(let id), .wait(let id), .cleanUp(let id), .call(let id), .limit(let id): id
+            case .lease(let id), .wait(let id), .cleanUp(let id), .call(let id), .limit(let id), .mode(let id): id
             }
         }
 

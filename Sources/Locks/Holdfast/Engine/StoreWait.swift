@@ -170,7 +170,7 @@ struct StoreWait {
     private mutating func reply(from first: StoreAnswer) async throws -> Reply {
         guard self.caller == .task else { return Reply(content: try first.reply.get(), sentAt: first.sentAt) }
         var answer = first
-        var schedule = RetrySchedule(base: .milliseconds(20), cap: .milliseconds(500))
+        var retry = OutageRetry(since: first.sentAt, until: self.deadline, in: self.engine)
         var outage: TimeProfiler.Span?
         defer { outage?.end() }
         while true {
@@ -188,30 +188,18 @@ struct StoreWait {
                 self.engine.noteSilence()
                 self.queueSpan.take()?.end()
                 outage = outage ?? self.engine.profiler.begin(.store, of: self.request.resource)
-                let pause = self.engine.identifiers.pause(&schedule)
-                try await self.pause(for: pause, inOutageSince: first.sentAt, because: error)
+                guard !Task.isCancelled, let pause = retry.nextPause() else {
+                    if self.mayBeKnown { await self.engine.giveUp(self.request, until: self.deadline) }
+                    try Task.checkCancellation()
+                    throw error
+                }
+                try await self.pause(for: pause)
             } catch {
                 if self.mayBeKnown || answer.mayHold { await self.engine.giveUp(self.request) }
                 throw error
             }
             answer = await self.engine.ask(self.request, at: self.engine.now, until: self.deadline)
         }
-    }
-
-    /// Pauses before the next attempt, or gives up when the outage timeout or the wait limit is exceeded.
-    private mutating func pause(
-        for pause: Duration,
-        inOutageSince began: Instant,
-        because error: LockError
-    ) async throws {
-        let limit = began.advanced(by: self.engine.configuration.outageTimeout)
-        let end = self.deadline.map { min($0, limit) } ?? limit
-        guard !Task.isCancelled, self.engine.now.advanced(by: pause) < end else {
-            if self.mayBeKnown { await self.engine.giveUp(self.request, until: self.deadline) }
-            if Task.isCancelled { throw CancellationError() }
-            throw error
-        }
-        try await self.pause(for: pause)
     }
 
     private mutating func pause(for pause: Duration) async throws {

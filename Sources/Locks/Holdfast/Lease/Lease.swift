@@ -17,9 +17,11 @@ public final class Lease: Sendable {
     /// Whether the end of a scope waits for the release.
     let awaitsRelease: Bool
     /// Whether this handle has released its hold.
-    private let hold = HoldFlag()
+    let hold = HoldFlag()
+    let handle: HandleModes.Handle
 
-    init(core: LeaseCore, engine: Engine, awaitsRelease: Bool = true) {
+    init(core: LeaseCore, handle: HandleModes.Handle = HandleModes.first, engine: Engine, awaitsRelease: Bool = true) {
+        self.handle = handle
         self.awaitsRelease = awaitsRelease
         self.core = core
         self.engine = engine
@@ -33,14 +35,15 @@ public final class Lease: Sendable {
     ///
     /// - Returns: Whether it was the last hold.
     private func leave() -> Bool {
-        if self.core.leave() { return true }
+        if self.core.leave(self.handle) { return true }
         self.core.liftLimit(of: ObjectIdentifier(self))
+        if self.engine.weaken(self.core) { self.engine.confirmModeLater(of: self.core, after: .zero) }
         return false
     }
 
     /// The locked resource.
     public var resource: Resource { self.core.key.resource }
-    /// The current lock mode.
+    /// The current mode of the lock, which is the same for all handles of a re-entered lock.
     public var mode: LockMode { self.core.mode }
     /// The fencing token, a number that the protected resource can check.
     ///
@@ -86,8 +89,7 @@ public final class Lease: Sendable {
     /// already exclusive.
     ///
     /// If the call throws any error other than `lost`, the lock is held as `update` again, and the requests that waited
-    /// for it can proceed. If the store does not answer at that moment either, the lock can become exclusive without
-    /// this process knowing, until ``release()``.
+    /// for it can proceed. A store that does not answer is asked again for the outage timeout, as for any request.
     ///
     /// - Parameter waitingAtMost: The longest time to wait for the readers, or `nil` for no limit.
     /// - Throws: ``LockError`` with code ``LockError/Code/upgradeConflict`` at once when the lock is held as `shared`
@@ -95,7 +97,7 @@ public final class Lease: Sendable {
     ///   ``LockError/Code/deadlock`` or ``LockError/Code/lost``; with code ``LockError/Code/unsupported`` when the
     ///   store cannot change lock modes; or `CancellationError`.
     public func upgrade(waitingAtMost: Duration? = nil) async throws {
-        try await self.engine.upgrade(self.core, waitingAtMost: waitingAtMost)
+        try await self.engine.upgrade(self, waitingAtMost: waitingAtMost)
     }
 
     /// Downgrades the lock to a weaker mode without releasing it.
@@ -103,12 +105,14 @@ public final class Lease: Sendable {
     /// No conflicting request is granted in between. The fencing token stays the same. The downgrade takes one round
     /// trip and is completed even if the task is cancelled.
     ///
+    /// A re-entered lock keeps the strongest mode of its handles, until those are downgraded or released too.
+    ///
     /// - Parameter mode: `shared`, or `update` to be able to upgrade again later.
     /// - Throws: ``LockError`` with code ``LockError/Code/invalidArgument`` when the present mode is weaker than the
     ///   new one, with code ``LockError/Code/lost`` when the lock is no longer held, or with another code when the
-    ///   store fails; it is then unknown which of the two modes the lock has.
+    ///   store fails; the lease then has the new mode, and the service tells the store in the background.
     public func downgrade(to mode: LockMode = .shared) async throws {
-        try await self.engine.downgrade(self.core, to: mode)
+        try await self.engine.downgrade(self, to: mode)
     }
 
     /// Releases the lock.
@@ -137,7 +141,7 @@ public final class Lease: Sendable {
     /// - Throws: The errors of ``detach()``, with the lock held and renewed as before; or the error of the store when
     ///   it did not confirm the delay, in which case the lock ends with its lease.
     public func release(after delay: Duration) async throws {
-        try await self.engine.release(self.core, hold: self.hold, after: delay)
+        try await self.engine.release(self, after: delay)
     }
 
     /// Whether another user has asked the holders to release the lock.
@@ -159,7 +163,7 @@ public final class Lease: Sendable {
                 "\(self.resource) cannot be detached, because nobody would enforce atMost"
             )
         }
-        return try await self.engine.detach(self.core, hold: self.hold)
+        return try await self.engine.detach(self)
     }
 
     /// Detaches a lock that serves as a record and that nobody renews or releases.

@@ -11,14 +11,16 @@ final class LeaseCore: Sendable {
 
     struct State {
         var timeline: LeaseTimeline
-        /// The number of handles that have not been released.
-        ///
-        /// It is above one after a re-entry, and zero when the lock is released.
-        var holds = 1
+        var handles: HandleModes
         var mode: LockMode
         var token: FencingToken
         var revokeRequested = false
-        var isConverting = false
+        var change: Change?
+        var wasConverted = false
+        /// Whether a handle has asked for a downgrade since the last upgrade.
+        var wantsDowngrade = false
+        var isModeUnconfirmed = false
+        var isTokenUnconfirmed = false
         var reply: ReleaseReply?
         var watchers: [any LeaseWatcher] = []
         var listeners: [Int: LeaseListener] = [:]
@@ -33,13 +35,14 @@ final class LeaseCore: Sendable {
         /// The last error of a renewal since the last confirmed one.
         var renewalError: (any Error)?
 
+        var isHeld: Bool { !self.handles.isEmpty }
         /// The limit that is reached first.
         var limit: HoldLimit? { self.limits.min { $0.stop < $1.stop } }
         /// The deadline until which the holder can rely on the lock.
         var end: Instant { self.limit.map { min($0.end, self.timeline.end) } ?? self.timeline.end }
 
         func isValid(at now: Instant) -> Bool {
-            self.holds > 0 && self.timeline.isValid(at: now) && self.limits.allSatisfy { now < $0.stop }
+            self.isHeld && self.timeline.isValid(at: now) && self.limits.allSatisfy { now < $0.stop }
         }
 
         /// Removes and returns all listeners.
@@ -58,7 +61,7 @@ final class LeaseCore: Sendable {
     let owner: OwnerID
     let lease: Duration
     let acquiredAt: Instant
-    private let state: Mutex<State>
+    let state: Mutex<State>
 
     init(
         request: LockRequest,
@@ -72,7 +75,8 @@ final class LeaseCore: Sendable {
         self.owner = request.owner
         self.lease = request.lease
         self.acquiredAt = acquiredAt
-        self.state = Mutex(State(timeline: timeline, mode: request.mode, token: token))
+        let handles = HandleModes(first: request.mode)
+        self.state = Mutex(State(timeline: timeline, handles: handles, mode: request.mode, token: token))
     }
 
     /// The key of the lock in the local wait queue.
@@ -97,9 +101,9 @@ final class LeaseCore: Sendable {
     var token: FencingToken { self.state.withLock { $0.token } }
     var validUntil: Instant { self.state.withLock { $0.end } }
     var loss: LossReason? { self.state.withLock { $0.timeline.loss } }
-    var isHeld: Bool { self.state.withLock { $0.holds > 0 } }
+    var isHeld: Bool { self.state.withLock { $0.isHeld } }
     /// Whether a single handle holds the lock.
-    var isHeldOnce: Bool { self.state.withLock { $0.holds == 1 } }
+    var isHeldOnce: Bool { self.state.withLock { $0.handles.count == 1 } }
     var releaseReply: ReleaseReply? { self.state.withLock { $0.reply } }
 
     /// Returns whether the holder can rely on the lock at an instant.
@@ -107,23 +111,27 @@ final class LeaseCore: Sendable {
         self.state.withLock { $0.isValid(at: now) }
     }
 
-    /// Adds a hold for the same owner, unless the lock was released or lost.
-    func reenter(at now: Instant) -> Bool {
-        self.state.withLock { state in
-            guard state.isValid(at: now) else { return false }
-            state.holds += 1
-            return true
+    /// Adds a handle for the same owner, unless the lock was released or lost.
+    func reenter(as mode: LockMode, at now: Instant) throws(LockError) -> HandleModes.Handle? {
+        try self.state.withLock { state throws(LockError) in
+            guard state.mode.covers(mode) else {
+                throw LockError(
+                    .deadlock,
+                    "this owner holds \(self.key.resource) as \(state.mode) and would wait for itself to acquire it as "
+                        + "\(mode); acquire the stronger mode first"
+                )
+            }
+            return state.isValid(at: now) ? state.handles.add(mode) : nil
         }
     }
 
-    /// Removes a hold.
+    /// Removes a handle.
     ///
-    /// - Returns: Whether it was the last hold, so that the lock has to be released now.
-    func leave() -> Bool {
+    /// - Returns: Whether it was the last one, so that the lock has to be released now.
+    func leave(_ handle: HandleModes.Handle) -> Bool {
         self.state.withLock { state in
-            guard state.holds > 0 else { return false }
-            state.holds -= 1
-            return state.holds == 0
+            state.handles[handle] = nil
+            return state.handles.isEmpty
         }
     }
 
@@ -167,7 +175,7 @@ final class LeaseCore: Sendable {
     /// - Returns: The reason of the loss if this reply ended the lease.
     func renewalEnded(_ reply: RenewReply, sentAt: Instant, at now: Instant) -> LossReason? {
         let (loss, news) = self.state.withLock { state -> (LossReason?, News) in
-            guard state.holds > 0, state.timeline.loss == nil else { return (nil, News()) }
+            guard state.isHeld, state.timeline.loss == nil else { return (nil, News()) }
             state.timeline.renewalEnded(reply, sentAt: sentAt.clockInstant, at: now.clockInstant)
             if let reason = state.timeline.loss { return (reason, Self.lossNews(reason, in: &state)) }
             var events: [LeaseEvent] = []
@@ -191,7 +199,7 @@ final class LeaseCore: Sendable {
     /// The lease ends only after a reply of the store or at its deadline.
     func doubt() {
         let news = self.state.withLock { state -> News in
-            guard state.holds > 0, state.timeline.loss == nil else { return News() }
+            guard state.isHeld, state.timeline.loss == nil else { return News() }
             let event = LeaseEvent.jeopardy(deadline: state.end.clockInstant)
             return News(events: [event], listeners: Array(state.listeners.values))
         }
@@ -203,7 +211,7 @@ final class LeaseCore: Sendable {
     /// - Returns: Whether the lease was valid until now.
     func end(_ reason: LossReason) -> Bool {
         let news = self.state.withLock { state -> News? in
-            guard state.holds > 0, state.timeline.loss == nil else { return nil }
+            guard state.isHeld, state.timeline.loss == nil else { return nil }
             state.timeline.end(reason)
             return Self.lossNews(reason, in: &state)
         }
@@ -219,35 +227,12 @@ final class LeaseCore: Sendable {
     /// - Returns: Whether this is the first such request.
     func askToRelease() -> Bool {
         let news = self.state.withLock { state -> News? in
-            guard state.holds > 0, !state.revokeRequested else { return nil }
+            guard state.isHeld, !state.revokeRequested else { return nil }
             state.revokeRequested = true
             return News(events: [.revokeRequested], listeners: Array(state.listeners.values))
         }
         news?.deliver()
         return news != nil
-    }
-
-    /// Starts a change of mode.
-    ///
-    /// - Returns: Whether no other change is in progress.
-    func beginConversion() -> Bool {
-        self.state.withLock { state in
-            defer { state.isConverting = true }
-            return !state.isConverting
-        }
-    }
-
-    /// Ends a change of mode.
-    func endConversion() { self.state.withLock { $0.isConverting = false } }
-
-    /// Records the mode and the fencing token that the store reported.
-    func converted(to mode: LockMode, _ token: FencingToken) {
-        let news = self.state.withLock { state -> News in
-            guard state.mode != mode || state.token != token else { return News() }
-            (state.mode, state.token) = (mode, token)
-            return News(events: [.converted(mode, token)], listeners: Array(state.listeners.values))
-        }
-        news.deliver()
     }
 
     /// Records the result of the release and ends all event streams.
@@ -280,7 +265,7 @@ final class LeaseCore: Sendable {
     }
 
     /// When the work is cancelled because of a limit, and after that when the lock is released; `nil` without a limit.
-    var limitDue: Instant? { self.state.withLock { $0.holds > 0 ? $0.releaseAt ?? $0.limit?.stop : nil } }
+    var limitDue: Instant? { self.state.withLock { $0.isHeld ? $0.releaseAt ?? $0.limit?.stop : nil } }
     /// Whether a limit was reached.
     var isPastLimit: Bool { self.state.withLock { $0.releaseAt != nil } }
     /// The limit that ended the lease, if one did.
@@ -291,7 +276,7 @@ final class LeaseCore: Sendable {
     /// - Returns: Whether this call ended it.
     func endAtLimit(at now: Instant) -> Bool {
         let news = self.state.withLock { state -> News? in
-            guard state.holds > 0, state.releaseAt == nil, let limit = state.limit, now >= limit.stop else {
+            guard state.isHeld, state.releaseAt == nil, let limit = state.limit, now >= limit.stop else {
                 return nil
             }
             // Counted from now, so that the work has the whole margin even if the timer is late.
@@ -356,7 +341,7 @@ final class LeaseCore: Sendable {
     func unlisten(_ key: Int) { self.state.withLock { _ = $0.listeners.removeValue(forKey: key) } }
 
     /// Events for listeners and watchers, which are delivered after the mutex is unlocked.
-    private struct News {
+    struct News {
         var events: [LeaseEvent] = []
         var listeners: [LeaseListener] = []
         var watchers: [any LeaseWatcher] = []

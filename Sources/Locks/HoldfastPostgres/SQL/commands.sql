@@ -124,7 +124,7 @@ DECLARE
     q holdfast.lock_requests;
 BEGIN
     SELECT * INTO q FROM holdfast.lock_requests
-    WHERE name = r.name AND id = c.id AND token IS NOT NULL AND expires > r.now;
+    WHERE name = r.name AND id = c.id AND token = coalesce(c.wanted, token) AND expires > r.now;
     IF NOT FOUND THEN
         reply := 'lost';
         RETURN;
@@ -210,7 +210,8 @@ BEGIN
     WHEN 'renew' THEN
         UPDATE holdfast.lock_requests
         SET expires = r.now + c.lease, claimed = true, client = sender
-        WHERE name = r.name AND id = c.id AND token IS NOT NULL AND expires > r.now
+        WHERE name = r.name AND id = c.id AND token >= coalesce(c.wanted, 0) AND expires > r.now
+            AND (mode IN (coalesce(c.mode, mode), 'exclusive') OR mode = 'update' AND c.mode = 'shared')
         RETURNING CASE WHEN revoked THEN 'revoked' ELSE 'renewed' END INTO reply;
         IF FOUND THEN r.due := least(r.due, r.now + c.lease); ELSE reply := 'lost'; END IF;
     WHEN 'permits' THEN

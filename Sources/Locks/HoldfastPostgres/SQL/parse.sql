@@ -2,10 +2,11 @@
 -- Names the fields of a command. Times are microseconds.
 --   acquire NAME ID MODE LEASE QUEUES WAIT-LIMIT CLAIM-TIMEOUT LOCK-DELAY PRIORITY BARGING HOLDING OWNER-ID OWNER...
 --   release NAME ID, withdraw NAME ID
---   renew NAME ID LEASE
---   convert NAME ID MODE QUEUES HOLDING
+--   renew NAME ID LEASE [MODE TOKEN]
+--   convert NAME ID MODE QUEUES HOLDING [TOKEN]
 --   revoke NAME, force NAME
 --   permits NAME WANTED CAPACITY, as the nanoseconds in which they become free
+-- The field `wanted` has the TOKEN that a command means.
 CREATE OR REPLACE FUNCTION holdfast.lock_parse_v2(command text) RETURNS holdfast.lock_command LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
     f text[] := string_to_array(command, E'\t');
@@ -23,11 +24,14 @@ BEGIN
     ELSIF c.verb = 'renew' THEN
         c.id := f[3]::uuid;
         c.lease := holdfast.lock_interval_v1(f[4]);
+        c.mode := nullif(f[5], '');
+        c.wanted := nullif(f[6], '')::bigint;
     ELSIF c.verb = 'convert' THEN
         c.id := f[3]::uuid;
         c.mode := f[4];
         c.queues := f[5]::boolean;
         c.holding := f[6];
+        c.wanted := nullif(f[7], '')::bigint;
     ELSIF c.verb = 'permits' THEN
         c.wanted := f[3]::bigint;
         c.capacity := f[4]::bigint;

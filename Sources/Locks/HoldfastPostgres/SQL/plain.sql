@@ -72,7 +72,7 @@ BEGIN
         lease_end := moment + holdfast.lock_interval_v1(split_part(command, E'\t', 4));
         UPDATE holdfast.lock_resources
         SET due = lease_end, client = sender, sweep_at = least(sweep_at, lease_end + interval '10 seconds')
-        WHERE name = resource AND due > moment;
+        WHERE name = resource AND due > moment AND token >= ('0' || split_part(command, E'\t', 6))::bigint;
         IF FOUND THEN RETURN 'renewed'; END IF;
     END IF;
     RETURN NULL;

@@ -114,22 +114,45 @@ package struct LockCommands: Sendable {
 
     /// Renews grants, on a cluster of a single slot.
     package func renew(_ renewals: [Renewal], minimumToken: Int64? = nil) -> RedisCommand<[RenewReply]> {
+        self.renew(renewals, minimumToken: minimumToken) { answer throws(LockError) in
+            try ScriptReplies.renewals(answer.reply, count: renewals.count)
+        }
+    }
+
+    /// Renews grants on one server of a majority, which need not know their tokens.
+    func renewOnNode(_ renewals: [Renewal]) -> RedisCommand<[RenewVote]> {
+        let anyToken = renewals.map { Renewal(key: $0.key, lease: $0.lease, mode: $0.mode, fencingToken: nil) }
+        return self.renew(anyToken, minimumToken: nil) { answer throws(LockError) in
+            let replies = try ScriptReplies.renewals(answer.reply, count: renewals.count)
+            return zip(replies, try ScriptReplies.elements(answer.reply)).map { reply, code in
+                RenewVote(reply: reply, isExclusive: code.number == 1 || code.number == 2)
+            }
+        }
+    }
+
+    private func renew<Reply>(
+        _ renewals: [Renewal],
+        minimumToken: Int64?,
+        read: @escaping @Sendable (RedisClient.Answer) throws(LockError) -> Reply
+    ) -> RedisCommand<Reply> {
         let keys = renewals.map { self.keys(of: $0.key.resource) }
         return RedisCommand(destination: self.destination(of: keys)) { encoder, isKnown in
             LockScripts.renew.begin(
                 &encoder,
                 keys: keys.reduce(0) { $0 + $1.count(encoder.keyEncoding) },
-                arguments: 2 * renewals.count + (minimumToken == nil ? 0 : 1),
+                arguments: 4 * renewals.count + (minimumToken == nil ? 0 : 1),
                 isKnown: isKnown
             )
             for key in keys { key.encode(&encoder) }
             for renewal in renewals {
                 encoder.part(renewal.key.id)
                 encoder.part(max(1, renewal.lease.millisecondsRoundedUp))
+                encoder.part(renewal.mode.map(LockModeText.text) ?? "")
+                encoder.part(Int64(clamping: renewal.fencingToken?.rawValue ?? 0))
             }
             if let minimumToken { encoder.part(minimumToken) }
         } read: { answer throws(LockError) in
-            try ScriptReplies.renewals(answer.reply, count: renewals.count)
+            try read(answer)
         }
     }
 

@@ -26,7 +26,7 @@ package enum LockScripts {
     package static let release = batched(PackageResources.release_lua, arguments: 1, goesFirst: true)
     package static let handOver = single(PackageResources.hand_over_lua, arguments: 2)
     package static let withdraw = single(PackageResources.withdraw_lua, arguments: 1)
-    package static let renew = single(PackageResources.renew_lua, with: describe, arguments: 2)
+    package static let renew = single(PackageResources.renew_lua, with: describe, arguments: 4)
     package static let convert = single(PackageResources.convert_lua, arguments: 5)
     package static let revoke = single(PackageResources.revoke_lua, arguments: 0)
     package static let force = single(PackageResources.force_release_lua, arguments: 0)

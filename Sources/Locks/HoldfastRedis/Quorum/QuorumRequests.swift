@@ -21,6 +21,8 @@ package struct QuorumRequests: Sendable {
         package var validUntil: Instant
         /// The servers that are being asked to grant the lock too.
         package var repairing: Set<Int> = []
+        /// Whether the mode has changed since the grant, so that servers can disagree on it.
+        package var wasConverted = false
     }
 
     private var entries: [RequestID: Entry] = [:]

@@ -303,7 +303,26 @@ extension RedisQuorumLockStore {
             // The lock was released in the meantime, so the late grant must be withdrawn.
             if !self.requests.withLock({ $0.repaired(id, on: number, isTaken: isTaken) }) {
                 node.withdraw(key, within: lease)
+            } else if isTaken {
+                self.repairUpgrade(of: key, on: node)
             }
+        }
+    }
+
+    /// Makes a grant exclusive on a server that may have missed its upgrade.
+    private func repairUpgrade(of grant: GrantKey, on node: QuorumNode) {
+        // Taken before the mode is read, so that a downgrade that begins later has a higher number.
+        let number = self.conversions.next()
+        guard let entry = self.requests.withLock({ $0[grant.id] }), entry.wasConverted, entry.request.mode == .exclusive
+        else { return }
+        let upgrade = node.commands.convert(
+            Conversion(grant, to: .exclusive),
+            number: number,
+            waiting: .none,
+            minimumToken: Int64(clamping: entry.token.rawValue)
+        )
+        node.run(upgrade) { outcome in
+            if case .success(.outdated(let last)) = outcome { self.conversions.raise(to: last) }
         }
     }
 }

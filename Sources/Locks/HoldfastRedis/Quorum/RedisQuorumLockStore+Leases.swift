@@ -8,8 +8,8 @@ extension RedisQuorumLockStore {
     /// Renews grants; see ``LockStore/renew(_:)``.
     ///
     /// Takes one round trip to all servers at the same time. A grant is renewed if a majority renews it. It is lost if
-    /// so many servers have lost it that no majority is left. A server that has lost a grant while a majority holds it
-    /// is asked to grant it again.
+    /// so many servers have lost it that no majority is left. A server that has lost a grant or missed its upgrade
+    /// does not count, and is asked to grant it again.
     ///
     /// - Parameter renewals: The renewals, at most ``Limits/maximumRenewalBatch``.
     /// - Returns: A reply for each renewal, in order.
@@ -29,14 +29,14 @@ extension RedisQuorumLockStore {
         let total = self.nodes.count
         let commands = self.nodes[0].commands
         let outcome = await FanOut.run(total) { number, done in
-            self.nodes[number].run(for: renewals, command: { commands.renew($0) }, done: done)
-        } decide: { (answers: [Result<[RenewReply], LockError>?]) -> RenewVoteCount? in
-            let tally = RenewVoteCount(answers, count: renewals.count)
+            self.nodes[number].run(for: renewals, command: { commands.renewOnNode($0) }, done: done)
+        } decide: { (answers: [Result<[RenewVote], LockError>?]) -> RenewVoteCount? in
+            let tally = RenewVoteCount(answers, for: renewals)
             return tally.isSettled || !answers.contains { $0 == nil } ? tally : nil
         } afterwards: { number, answer, tally in
-            guard case .success(let replies) = answer else { return }
-            for (index, reply) in replies.enumerated() {
-                guard case .lost = reply, case .renewed = tally.replies[index] else { continue }
+            guard case .success(let votes) = answer else { return }
+            for (index, vote) in votes.enumerated() {
+                guard case .lost = vote.reply, case .renewed = tally.replies[index] else { continue }
                 self.repair(renewals[index].key.id, on: number)
             }
         }
@@ -46,7 +46,11 @@ extension RedisQuorumLockStore {
                 switch reply {
                 case .renewed:
                     requests.update(renewal.key.id) { $0.validUntil = sent.advanced(by: renewal.lease) }
-                case .lost: _ = requests.remove(renewal.key.id)
+                case .lost:
+                    // A downgrade can have overtaken the renewal, so a converted grant stays until its release.
+                    if renewal.mode == nil || requests[renewal.key.id]?.wasConverted != true {
+                        requests.forget(renewal.key.id)
+                    }
                 case .unknown: break
                 }
             }
@@ -136,61 +140,5 @@ extension RedisQuorumLockStore {
             ).passing(if: error.isPassing)
         }
         return ScriptReplies.unreadable
-    }
-}
-
-/// Counts the replies of several servers to renewals.
-///
-/// The type is a pure value without side effects.
-package struct RenewVoteCount: Sendable {
-    /// The combined reply for each renewal.
-    package let replies: [RenewReply]
-    /// Whether missing replies can no longer change the result.
-    package let isSettled: Bool
-    private let answers: [Result<[RenewReply], LockError>?]
-
-    /// Counts replies.
-    ///
-    /// - Parameters:
-    ///   - answers: The reply of each server; `nil` for those that have not replied.
-    ///   - count: The number of renewals in each reply.
-    package init(_ answers: [Result<[RenewReply], LockError>?], count: Int) {
-        self.answers = answers
-        let needed = AcquireVoteCount.majority(of: answers.count)
-        let known = answers.compactMap { try? $0?.get() }.filter { $0.count >= count }
-        var replies: [RenewReply] = []
-        replies.reserveCapacity(count)
-        var isSettled = known.count >= needed
-        for index in 0..<count {
-            var renewed = 0
-            var lost = 0
-            var isAsked = false
-            for answer in known {
-                switch answer[index] {
-                case .renewed(let revoke):
-                    renewed += 1
-                    isAsked = isAsked || revoke
-                case .lost: lost += 1
-                case .unknown: break
-                }
-            }
-            if renewed >= needed {
-                replies.append(.renewed(revokeRequested: isAsked))
-            } else if lost > answers.count - needed {
-                replies.append(.lost(.expired))
-            } else {
-                replies.append(.unknown)
-                isSettled = false
-            }
-        }
-        self.replies = replies
-        self.isSettled = isSettled
-    }
-
-    /// Returns an error if no majority answered.
-    func failure(needed: Int) -> LockError? {
-        let answered = self.answers.count { if case .success? = $0 { true } else { false } }
-        return answered >= needed
-            ? nil : RedisQuorumLockStore.silence(self.answers, answered: answered, needed: needed)
     }
 }

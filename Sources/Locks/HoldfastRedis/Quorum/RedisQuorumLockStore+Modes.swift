@@ -39,8 +39,8 @@ extension RedisQuorumLockStore {
 
     /// Changes the mode of a held lock; see ``LockStore/convert(_:)``.
     ///
-    /// Sends the conversion to all servers at the same time. This usually takes one round trip, and a second one if the
-    /// new tokens differ. A wait to become exclusive ends when a majority has converted the lock. Servers that convert
+    /// Sends the conversion to all servers at the same time. A downgrade takes one round trip. An upgrade also renews the
+    /// lease, and takes two, or three if the new tokens differ. A wait to become exclusive ends when a majority has converted the lock. Servers that convert
     /// it earlier keep other requests out until then. A conversion that does not wait and wins no majority is undone.
     ///
     /// - Parameter conversion: The grant and its new mode.
@@ -48,12 +48,18 @@ extension RedisQuorumLockStore {
     /// - Throws: ``LockError``; the mode is then unknown unless the message says so.
     public func convert(_ conversion: Conversion) async throws -> ConvertReply {
         if conversion.mode.isPermit { throw Self.noPermits }
+        let id = conversion.key.id
+        self.requests.withLock { requests in
+            requests.update(id) { entry in
+                entry.wasConverted = true
+                if entry.request.mode.covers(conversion.mode) { entry.request.mode = conversion.mode }
+            }
+        }
         var outcome = await self.ask(conversion)
         for _ in 1..<ConversionCounter.mostAttempts {
             guard case .outdated = outcome else { break }
             outcome = await self.ask(conversion)
         }
-        let id = conversion.key.id
         switch outcome {
         case .lost:
             _ = self.requests.withLock { $0.remove(id) }
@@ -85,7 +91,18 @@ extension RedisQuorumLockStore {
                     entry.nodes.formUnion(given.keys)
                 }
             }
+            if conversion.mode == .exclusive { try await self.renewAfterUpgrade(conversion.key) }
             return .converted(token)
+        }
+    }
+
+    /// Gives the rest of the lease to the servers of an upgrade, one of which may have missed the last renewal.
+    private func renewAfterUpgrade(_ grant: GrantKey) async throws {
+        guard let entry = self.requests.withLock({ $0[grant.id] }) else { return }
+        let lease = max(entry.request.lease, ContinuousClock.now.duration(to: entry.validUntil))
+        let renewal = Renewal(key: grant, lease: lease, mode: .exclusive, fencingToken: nil)
+        guard case .renewed? = try await self.renewUnguarded([renewal]).first else {
+            throw LockError(.storeUnavailable, "no majority of the Redis servers confirmed the upgrade")
         }
     }
 

@@ -547,7 +547,8 @@ struct QueueMachine: Sendable {
         self.hasChanged = true
         return renewals.map { renewal in
             let id = renewal.key.id
-            guard let entry = self.entries[id], entry.attempt.epoch == epoch, let hold = entry.hold, hold.expires > now
+            guard let entry = self.entries[id], entry.attempt.epoch == epoch, let hold = entry.hold, hold.expires > now,
+                renewal.isCovered(by: hold.mode, fencingToken: hold.token)
             else { return .lost(.expired) }
             guard !unknown.contains(id) else { return .unknown }
             self.entries[id]?.hold?.isAccepted = true
