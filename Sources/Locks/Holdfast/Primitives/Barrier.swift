@@ -14,8 +14,8 @@ public import HoldfastCore
 /// party that returns early joins the next round and does not disturb the parties that are still leaving.
 ///
 /// Each party holds a lease. A party that dies while it waits for the others has not arrived. A party that dies during
-/// its work has left when its lease expires. A cancelled party withdraws at once. If parties fail after all have
-/// arrived, a party that has not yet seen the round complete can continue to wait for replacements.
+/// its work has left when its lease expires. A cancelled party withdraws at once. A party starts only when the
+/// others have seen the round complete, so work that fails at once leaves nobody behind.
 ///
 /// The store does not signal arrivals and departures, so the parties poll: first after 10 ms, then with growing pauses
 /// of up to 250 ms. Parties do not start at exactly the same moment. Additional parties beyond ``parties`` wait for a
@@ -104,7 +104,7 @@ public final class Barrier: Sendable {
 
     /// Waits until all parties have arrived.
     ///
-    /// The last party to arrive takes six round trips. Each other party takes two for each poll. If the call throws,
+    /// The last party to arrive takes six round trips. Each party takes two for each poll. If the call throws,
     /// this party has not arrived and holds nothing.
     ///
     /// - Parameter waitingAtMost: The longest time to wait for the others, or `nil` for no limit.
@@ -125,7 +125,9 @@ public final class Barrier: Sendable {
                             options: LockOptions(lease: self.lease, label: hold.owner.label)
                         )
                     )
-                    return BarrierPass(hold: hold, passMarker: passMarker, on: self.locks)
+                    let pass = BarrierPass(hold: hold, passMarker: passMarker, on: self.locks)
+                    try await pass.awaitOthers(within: polling)
+                    return pass
                 case .elsewhere:
                     await hold.release()
                     hold = try await self.come(within: polling)

@@ -66,6 +66,23 @@ public final class BarrierPass: Sendable {
     /// Takes one or two round trips and is completed even if the task is cancelled. A second call does nothing.
     public func abandon() async { await self.leases.release() }
 
+    /// Waits until the other parties have their markers, so that they no longer need this one to see the round complete.
+    ///
+    /// The end of the wait limit is no error, because all have arrived. If the call throws, this party has left.
+    func awaitOthers(within polling: Polling) async throws {
+        do {
+            _ = try await polling.wait {
+                try self.checkValid()
+                let parties = try await Self.rounds(of: self.hold.resource, self.locks).count { $0 == self.round }
+                let markers = try await Self.rounds(of: self.passMarker.resource, self.locks).count { $0 == self.round }
+                return markers >= parties ? true : nil
+            }
+        } catch {
+            await self.abandon()
+            throw error
+        }
+    }
+
     /// Returns the round of each holder of a resource, the holder with the longest hold first.
     static func rounds(of resource: Resource, _ locks: LockService) async throws -> [String] {
         try await locks.holders(of: resource).compactMap { $0.isAccepting ? nil : $0.owner?.label }

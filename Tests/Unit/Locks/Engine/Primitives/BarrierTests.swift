@@ -179,6 +179,21 @@ struct BarrierTests {
         }
     }
 
+    @Test func `a last party whose work fails at once lets the others through`() throws {
+        try Bench.run { bench in
+            let barrier = try Barrier("b", parties: 3, on: bench.locks)
+            let others = (0..<2).map { _ in
+                bench.start { try await barrier.withBarrier(waitingAtMost: .seconds(60)) { _ in true } }
+            }
+            try await bench.sleep(.seconds(3))
+            await #expect(throws: LockError.self) {
+                try await barrier.withBarrier { _ in throw LockError(.invalidArgument, "no file") }
+            }
+            for other in others { #expect(try await other.value) }
+            #expect(try await bench.isAllFree())
+        }
+    }
+
     @Test("A number of parties out of range and a name too long are refused")
     func limits() throws {
         try Bench.run { bench in
