@@ -61,6 +61,20 @@ MUTANTS = [
         "call('ZADD', lock.ends_key, ends, id)", "& lock.remove_holder(id)",
     ),
     Mutant(
+        "handles", "an inner downgrade weakens the outer scope", "sqlite", "Locks/Holdfast/Lease/LeaseCore+Modes.swift",
+        "state.handles.strongest", ".shared", work="conversion",
+    ),
+    Mutant(
+        "upgrade", "an upgrade counts although the servers do not have it", "majority",
+        "Locks/HoldfastRedis/Quorum/RedisQuorumLockStore+Modes.swift",
+        "var outcome = await self.ask(conversion)",
+        "let conversion = Conversion(conversion.key, to: .update); &", work="conversion",
+    ),
+    Mutant(
+        "lane", "a request that has given up keeps its place in its process", "sqlite",
+        "Locks/Holdfast/LocalQueue/LocalWait.swift", "self.engine.leaveLocalQueue(self.request.key)", "", work="fan-out",
+    ),
+    Mutant(
         "removal", "a removal from a cache does not reach the server", "redis", "Cache/HoldfastRedisCache/Scripts/remove.lua",
         "local version, ttl =", "do return now end &",
     ),

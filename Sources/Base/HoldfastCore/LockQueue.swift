@@ -2,7 +2,7 @@
 
 /// A request that waits in a ``LockTable``.
 struct Wait: Sendable {
-    let request: LockRequest
+    var request: LockRequest
     let since: Timestamp
     var until: Timestamp
     let sortKey: LockQueue.SortKey
@@ -76,7 +76,7 @@ struct LockQueue: Sendable {
 
     /// Returns the sort key that a new request would get: after all requests of the same rank.
     func sortKey(for request: LockRequest, at now: Timestamp) -> SortKey {
-        let rank = now.nanoseconds - Limits.priorityHeadStart.nanoseconds * Int64(request.priority)
+        let rank = now.nanoseconds - request.headStart.nanoseconds
         return SortKey(rank: rank, number: self.lists?.arrivals ?? 0, id: request.id)
     }
 
@@ -105,6 +105,11 @@ struct LockQueue: Sendable {
         wait.until = time
         self.lists?.limits.insert(Limit(wait))
         self.lists?.waits[id] = wait
+    }
+
+    /// Takes over how many requests wait in the process of a request that was sent again.
+    mutating func recount(_ request: LockRequest) {
+        self.lists?.waits[request.id]?.request.waitersInProcess = request.waitersInProcess
     }
 
     /// Removes and returns a request whose wait limit has been reached, if there is one.

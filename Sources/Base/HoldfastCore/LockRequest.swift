@@ -76,6 +76,10 @@ public struct LockRequest: Sendable, Hashable, Identifiable {
     package var isExpendable = false
     /// A command that follows the request.
     package var companion: RequestCompanion?
+    /// How long the request has waited in its process. It is queued as if it had arrived that much earlier.
+    package var waited = Duration.zero
+    /// The value for ``Waiter/waitersInProcess``, which changes whenever the request is sent again.
+    package var waitersInProcess: Int?
 
     /// Creates a request.
     ///
@@ -263,6 +267,9 @@ public struct Grant: Sendable, Hashable, Codable, Identifiable {
 }
 
 extension LockRequest {
+    /// How much earlier than its arrival in the store the request is queued.
+    package var headStart: Duration { self.waited + Limits.priorityHeadStart * self.priority }
+
     /// Returns the same request with another id.
     package func renamed(_ id: RequestID) -> LockRequest {
         var request = self

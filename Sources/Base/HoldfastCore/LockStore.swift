@@ -114,6 +114,14 @@ public protocol LockStore: Sendable {
     /// - Throws: ``LockError``.
     func waits(of owner: OwnerID, for resource: Resource) async throws -> [ResourceStatus]
 
+    /// Makes a wait known to ``waits(of:for:)`` of other owners, without reading anything.
+    ///
+    /// - Parameters:
+    ///   - owner: The owner.
+    ///   - resource: A resource that the owner waits for.
+    /// - Throws: ``LockError``.
+    func recordWait(of owner: OwnerID, for resource: Resource) async throws
+
     /// Returns a number that identifies the server of a resource.
     ///
     /// Resources with the same number are kept by the same server, as far as the store currently knows. Renewals are
@@ -159,6 +167,13 @@ extension LockStore {
 
     /// Returns no resources, for stores without ``StoreCapabilities/showsWaits``.
     public func waits(of owner: OwnerID, for resource: Resource) async throws -> [ResourceStatus] { [] }
+
+    /// Calls ``waits(of:for:)``, which has the same effect.
+    ///
+    /// - Throws: ``LockError``.
+    public func recordWait(of owner: OwnerID, for resource: Resource) async throws {
+        _ = try await self.waits(of: owner, for: resource)
+    }
 
     /// Throws an error, for stores that cannot reach the holders of a lock.
     ///
@@ -244,6 +259,15 @@ public struct StoreCapabilities: Sendable, Hashable, Codable {
     package private(set) var hasTimesAsTokens: Bool?
     /// Whether each grant is a durable commit of a database server; `nil` if the store does not say.
     package private(set) var commitsEachGrant: Bool?
+    /// Whether the queue takes ``LockRequest/waited`` into account; `nil` if the store does not say.
+    package private(set) var backdates: Bool?
+
+    /// The same description, of a store that queues requests by when they began to wait in their processes.
+    package var backdating: StoreCapabilities {
+        var capabilities = self
+        capabilities.backdates = true
+        return capabilities
+    }
 
     /// The same description, of a store that commits each grant.
     package var committingEachGrant: StoreCapabilities {

@@ -13,6 +13,7 @@
 ///   compatible with the holders and no request waits before it. A waiting writer therefore blocks new readers.
 /// - The queue is ordered by arrival and priority. When the holders or the queue change, waiters are granted from the
 ///   front of the queue until the first one that is incompatible.
+/// - A request has arrived when it began to wait in its process.
 /// - A barging request does not keep its position in the queue. It is granted whenever it asks and its mode is
 ///   compatible with the holders, even if others wait. Other requests can overtake it. When it reaches the front of the
 ///   queue, it is notified to ask again, and leaves the queue unless it does so within its claim timeout.
@@ -101,6 +102,7 @@ public struct LockTable: Sendable {
         if let wait = entry.queue[request.id] {
             guard entry.admits(wait.request, at: wait.sortKey) else {
                 entry.queue.limit(request.id, to: Self.end(of: request, from: now))
+                entry.queue.recount(request)
                 return .waiting(Self.waiting(at: entry.queue.position(of: wait.sortKey), in: entry, at: now))
             }
             entry.queue.remove(request.id)
@@ -114,8 +116,9 @@ public struct LockTable: Sendable {
         guard entry.queue.count < Limits.maximumWaiters else {
             throw LockError(.limitReached, "\(entry.queue.count) requests wait for \(request.resource) already")
         }
+        let since = now.advanced(by: .zero - request.waited)
         entry.queue.insert(
-            Wait(request: request, since: now, until: Self.end(of: request, from: now), sortKey: sortKey)
+            Wait(request: request, since: since, until: Self.end(of: request, from: now), sortKey: sortKey)
         )
         return .waiting(Self.waiting(at: entry.queue.position(of: sortKey), in: entry, at: now))
     }
@@ -459,7 +462,7 @@ public struct LockTable: Sendable {
             priority: wait.request.priority,
             fairness: wait.request.fairness,
             holding: wait.request.holding
-        )
+        ).standing(for: wait.request.waitersInProcess)
     }
 
     /// Returns the entry in the list of waiters for a holder that waits for an upgrade.

@@ -29,6 +29,19 @@ package struct ModeCount: Sendable {
         }
     }
 
+    /// Adds the holders of another count.
+    package func adding(_ other: ModeCount) -> ModeCount {
+        var sum = self
+        sum.total += other.total
+        sum.readers += other.readers
+        sum.updaters += other.updaters
+        sum.permits += other.permits
+        return sum
+    }
+
+    /// Whether all counted modes and a further reader can hold a lock together.
+    package var areReaders: Bool { self.admit(.shared) && self.updaters <= 1 }
+
     /// Returns whether a mode is compatible with all counted modes; see `LockMode.isCompatible(with:)`.
     package func admit(_ mode: LockMode) -> Bool {
         switch mode {

@@ -18,6 +18,9 @@ package struct SortedList<Element: Comparable & Sendable>: Sendable {
     /// The smallest value.
     package var first: Element? { self.elements.first }
 
+    /// The largest value.
+    package var last: Element? { self.elements.last }
+
     /// Returns the smallest values in ascending order.
     package func prefix(_ count: Int) -> [Element] { Array(self.elements.prefix(count)) }
 

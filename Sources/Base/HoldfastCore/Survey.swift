@@ -86,6 +86,10 @@ public struct Waiter: Sendable, Hashable, Codable {
     public var holding: [String]
     /// A description of a waiter that uses another library; see ``Holder/note``.
     public var note: String?
+    /// How many requests of the same process wait for the resource; `nil` if the store has them all.
+    ///
+    /// The number can be up to 10 s old.
+    public var waitersInProcess: Int?
 
     /// Creates a description of a waiter.
     ///
@@ -132,8 +136,8 @@ public struct ResourceStatus: Sendable, Hashable, Codable {
     public var holders: [Holder]
     /// The waiters, the next in line first.
     ///
-    /// A holder that waits for an upgrade comes first, with the reference of its grant. A process appears as one
-    /// waiter, even if several of its tasks wait for the resource.
+    /// A holder that waits for an upgrade comes first, with the reference of its grant. Of several tasks of a
+    /// process, only the next ones are listed; ``waiterCount`` includes the others.
     public var waiters: [Waiter]
     /// The remaining lock delay after a holder vanished; `nil` when there is none.
     public var restingFor: Duration?

@@ -75,7 +75,7 @@ public struct WaitForGraph: Sendable {
     /// All pairs of a waiting request and another one that it waits for.
     public var edges: [Edge] {
         self.nodes.indices.flatMap { index in
-            self.needs[index].edges(among: self.needs) { _ in true }.map { edge in
+            self.needs[index].edges(among: self.needs).map { edge in
                 Edge(from: self.nodes[index], to: self.nodes[edge.node], grant: edge.grant)
             }
         }
@@ -106,30 +106,49 @@ public struct WaitForGraph: Sendable {
     }
 
     /// All deadlocks.
-    public var deadlocks: [Deadlock] {
-        var seen: Set<Int> = []
-        var found: [Deadlock] = []
-        for start in self.nodes.indices where !seen.contains(start) {
-            let members = self.component(of: start)
-            seen.formUnion(members)
-            if let deadlock = self.deadlock(among: members) { found.append(deadlock) }
+    public var deadlocks: [Deadlock] { self.components.compactMap { self.deadlock(among: $0) } }
+
+    /// Returns ``deadlock(of:ignoringAges:)`` of all requests, by their references.
+    package func deadlocks(ignoringAges ignoresAges: Bool) -> [String: Deadlock] {
+        var found: [String: Deadlock] = [:]
+        for members in self.components {
+            let deadlock = self.deadlock(among: members, ignoringAges: ignoresAges)
+            for member in members { found[self.nodes[member].waiter.reference] = deadlock }
         }
         return found
     }
 
     // MARK: - Search
 
-    private func stuckEdges(of node: Int) -> [(node: Int, grant: Holder?)] {
-        self.stuck[node] ? self.needs[node].edges(among: self.needs) { self.stuck[$0] } : []
+    /// Returns enough of the stuck requests that one waits for to reach all of them.
+    private func successors(of node: Int) -> [Int] {
+        let need = self.needs[node]
+        return (need.keepers.map(\.node) + [need.predecessor(among: self.needs)].compactMap(\.self)).filter {
+            self.stuck[$0]
+        }
+    }
+
+    /// The members of each deadlock.
+    private var components: [Set<Int>] {
+        // Each cycle has a request that keeps a grant, so those who only queue behind a deadlock cost no search.
+        let keepers = Set(self.nodes.indices.filter { self.stuck[$0] }.flatMap { self.needs[$0].keepers.map(\.node) })
+        var seen: Set<Int> = []
+        var found: [Set<Int>] = []
+        for start in keepers.sorted() where !seen.contains(start) {
+            let members = self.component(of: start)
+            seen.formUnion(members)
+            if !members.isEmpty { found.append(members) }
+        }
+        return found
     }
 
     /// Returns all nodes of the cycles through a node; empty when there is no cycle.
     private func component(of start: Int) -> Set<Int> {
         guard self.stuck[start] else { return [] }
-        let forward = self.reach(from: start) { self.stuckEdges(of: $0).map(\.node) }
+        let forward = self.reach(from: start, next: self.successors)
         guard forward.contains(start) else { return [] }
         var back: [Int: [Int]] = [:]
-        for node in forward { for edge in self.stuckEdges(of: node) { back[edge.node, default: []].append(node) } }
+        for node in forward { for next in self.successors(of: node) { back[next, default: []].append(node) } }
         return forward.intersection(self.reach(from: start) { back[$0] ?? [] })
     }
 
@@ -147,11 +166,7 @@ public struct WaitForGraph: Sendable {
 
     private func deadlock(among members: Set<Int>, ignoringAges ignoresAges: Bool = false) -> Deadlock? {
         // Only a request that keeps a grant that another member waits for can resolve the deadlock by giving up.
-        let holdingWaiters = Set(
-            members.flatMap { self.stuckEdges(of: $0) }.filter { $0.grant != nil && members.contains($0.node) }.map(
-                \.node
-            )
-        )
+        let holdingWaiters = members.intersection(members.flatMap { self.needs[$0].keepers.map(\.node) })
         guard let victim = holdingWaiters.min(by: { self.givesUp($0, before: $1, ignoringAges: ignoresAges) }) else {
             return nil
         }
@@ -176,7 +191,8 @@ public struct WaitForGraph: Sendable {
         while index < queue.count, cameBy[start] == nil {
             let node = queue[index]
             index += 1
-            for edge in self.stuckEdges(of: node) where members.contains(edge.node) && cameBy[edge.node] == nil {
+            for edge in self.needs[node].edges(among: self.needs)
+            where members.contains(edge.node) && cameBy[edge.node] == nil {
                 cameBy[edge.node] = (node, edge.grant)
                 queue.append(edge.node)
             }

@@ -46,19 +46,18 @@ struct WaitNeed {
         self.before = first..<(self.isBarging ? first : first + index)
     }
 
-    /// Returns the requests that this one waits for.
-    ///
-    /// - Parameters:
-    ///   - needs: The conditions of all waiting requests.
-    ///   - isOfInterest: Selects the requests to return.
-    /// - Returns: The requests, each with the grant that it keeps, or `nil` when it is before this one in the queue.
-    func edges(among needs: [WaitNeed], _ isOfInterest: (Int) -> Bool) -> [(node: Int, grant: Holder?)] {
-        let holdingWaiters = self.obstacles.flatMap { obstacle in
-            obstacle.holdingWaiters.filter(isOfInterest).map { (node: $0, grant: Optional(obstacle.holder)) }
-        }
-        let before = self.before.filter { !needs[$0].isBarging && isOfInterest($0) }
-        return holdingWaiters + before.map { (node: $0, grant: nil) }
+    /// The requests that keep a grant for which this one waits, each with that grant.
+    var keepers: [(node: Int, grant: Holder?)] {
+        self.obstacles.flatMap { obstacle in obstacle.holdingWaiters.map { (node: $0, grant: obstacle.holder) } }
     }
+
+    /// Returns the ``keepers``, and without a grant the fair requests before this one in the queue.
+    func edges(among needs: [WaitNeed]) -> [(node: Int, grant: Holder?)] {
+        self.keepers + self.before.filter { !needs[$0].isBarging }.map { (node: $0, grant: nil) }
+    }
+
+    /// Returns the last fair request before this one, which proceeds only after all fair requests before it.
+    func predecessor(among needs: [WaitNeed]) -> Int? { self.before.last { !needs[$0].isBarging } }
 
     /// Removes requests that can proceed until no more can be removed.
     ///
@@ -78,8 +77,7 @@ struct WaitNeed {
     }
 
     private func canGoOn(among needs: [WaitNeed], _ stuck: [Bool]) -> Bool {
-        // It is enough to check the last fair request, which proceeds only after all fair requests before it.
-        if let last = self.before.last(where: { !needs[$0].isBarging }), stuck[last] { return false }
+        if let last = self.predecessor(among: needs), stuck[last] { return false }
         return self.obstacles.count { obstacle in obstacle.holdingWaiters.allSatisfy { !stuck[$0] } } >= self.goings
     }
 }

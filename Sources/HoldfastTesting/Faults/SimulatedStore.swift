@@ -80,6 +80,9 @@ public final class SimulatedStore: LockStore {
         try await self.call { table, now, _ in table.waits(of: owner, at: now) }
     }
 
+    /// Does nothing, because the store knows all waits.
+    public func recordWait(of owner: OwnerID, for resource: Resource) async {}
+
     /// See `LockStore`.
     public func revoke(_ resource: Resource) async throws -> RevokeReply {
         try await self.call { table, now, signals in

@@ -39,7 +39,7 @@ public final class MemoryStore: LockStore {
         modes: Set(LockMode.Kind.allCases),
         converts: true,
         showsWaits: true
-    )
+    ).backdating
 
     /// Requests a lock; see ``LockStore/acquire(_:)``.
     ///
@@ -163,6 +163,9 @@ public final class MemoryStore: LockStore {
     public func waits(of owner: OwnerID, for resource: Resource) async -> [ResourceStatus] {
         self.table.withLock { $0.waits(of: owner, at: self.now()) }
     }
+
+    /// Does nothing, because the store knows all waits.
+    public func recordWait(of owner: OwnerID, for resource: Resource) async {}
 
     /// Registers a handler for signals; see ``LockStore/subscribe(_:)``.
     ///

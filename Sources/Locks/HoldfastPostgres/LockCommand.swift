@@ -7,11 +7,12 @@ import HoldfastCore
 /// Names and owners have no control characters, so no field can end early.
 enum LockCommand {
     static func acquire(_ request: LockRequest) -> String {
+        let waited = request.waited > .zero ? " @" + Self.text(request.waited) : ""
         let fields = [
             "acquire", request.resource.name, request.id.secret, request.mode.description, Self.text(request.lease),
             Self.text(request.contention == .queue), Self.text(request.waitLimit ?? Limits.maximumWait),
             Self.text(request.claimTimeout), Self.text(request.lockDelay), String(request.priority),
-            Self.text(request.fairness == .barging), Self.text(request.holding), request.owner.line,
+            Self.text(request.fairness == .barging), Self.text(request.holdingAndCount) + waited, request.owner.line,
         ]
         return fields.joined(separator: "\t")
     }

@@ -153,6 +153,8 @@ struct LockReply {
         guard fields.count == 8, let mode = LockMode(fields[2]), let priority = Int(fields[4]) else {
             throw Self.unreadable
         }
+        // Functions of revision 1 store the time that a request has waited in its process.
+        let holding = fields[6].split(separator: " ").filter { !$0.hasPrefix("@") }.map(String.init)
         return Waiter(
             reference: fields[1],
             owner: OwnerID(line: fields[7]),
@@ -160,8 +162,8 @@ struct LockReply {
             waitingFor: try Self.duration(fields[3]),
             priority: priority,
             fairness: fields[5] == "t" ? .barging : .fair,
-            holding: (fields[0] == "upgrader" ? [fields[1]] : []) + fields[6].split(separator: " ").map(String.init)
-        )
+            holding: (fields[0] == "upgrader" ? [fields[1]] : []) + holding
+        ).separatingCount()
     }
 
     private static func number(_ text: String?) throws -> Int64 {

@@ -54,7 +54,7 @@ public final class PostgresLockStore: LockStore {
         modes: Set(LockMode.Kind.allCases),
         converts: true,
         showsWaits: true
-    ).withTimesAsTokens.committingEachGrant
+    ).backdating.withTimesAsTokens.committingEachGrant
     /// The connections.
     public let pool: PostgresPool
 
@@ -205,6 +205,9 @@ public final class PostgresLockStore: LockStore {
     public func waits(of owner: OwnerID, for resource: Resource) async throws -> [ResourceStatus] {
         try await self.read(LockCommand.waits(of: owner)).statuses()
     }
+
+    /// Does nothing, because the store knows all waits.
+    public func recordWait(of owner: OwnerID, for resource: Resource) async {}
 
     // MARK: - Signals
 

@@ -45,6 +45,7 @@ final class LockTransaction {
         if let waiter = try self.waiter(request.id, of: resource) {
             guard try self.admits(waiter, in: entry) else {
                 try self.limit(waiter, of: resource, to: WaiterRow.end(of: request, from: self.now))
+                try self.recount(waiter, as: request)
                 return .waiting(try self.waiting(of: waiter, in: entry))
             }
             try self.delete(waiter, of: resource)
@@ -246,6 +247,15 @@ final class LockTransaction {
         try self.database.run(
             "UPDATE waiters SET until = ? WHERE resource = ? AND high = ? AND low = ?",
             binding: [time.nanoseconds, resource] + Self.words(of: waiter.id)
+        )
+    }
+
+    /// Takes over how many requests wait in the process of a request that was sent again.
+    private func recount(_ waiter: WaiterRow, as request: LockRequest) throws {
+        guard waiter.holding != request.holdingAndCount else { return }
+        try self.database.run(
+            "UPDATE waiters SET holding = ? WHERE resource = ? AND rank = ? AND place = ?",
+            binding: [References.text(request.holdingAndCount), request.resource.name, waiter.rank, waiter.arrival]
         )
     }
 

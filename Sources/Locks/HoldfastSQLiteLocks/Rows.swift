@@ -228,9 +228,9 @@ struct WaiterRow: Sendable {
         self.client.bind(to: &parameters)
     }
 
-    /// Returns the rank of a new request: its arrival time minus the head start of its priority.
+    /// Returns the rank of a new request: its arrival time minus its head start.
     static func rank(of request: LockRequest, at now: Timestamp) -> Int64 {
-        now.nanoseconds - Limits.priorityHeadStart.nanoseconds * Int64(request.priority)
+        now.nanoseconds - request.headStart.nanoseconds
     }
 
     /// Returns when a request leaves the queue that is sent now.
@@ -243,13 +243,13 @@ struct WaiterRow: Sendable {
         self.arrival = arrival
         self.id = request.id
         self.mode = request.mode
-        self.since = now
+        self.since = now.advanced(by: .zero - request.waited)
         self.until = Self.end(of: request, from: now)
         self.claimTimeout = request.claimTimeout.nanoseconds
         self.lockDelay = request.lockDelay.nanoseconds
         self.priority = Int64(request.priority)
         self.isBarging = request.fairness == .barging
-        self.holding = request.holding
+        self.holding = request.holdingAndCount
         self.client = client
     }
 
@@ -282,7 +282,7 @@ struct WaiterRow: Sendable {
             priority: Int(self.priority),
             fairness: self.isBarging ? .barging : .fair,
             holding: self.holding
-        )
+        ).separatingCount()
     }
 }
 

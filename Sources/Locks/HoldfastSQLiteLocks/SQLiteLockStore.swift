@@ -49,7 +49,7 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
         modes: Set(LockMode.Kind.allCases),
         converts: true,
         showsWaits: true
-    ).withTimesAsTokens
+    ).backdating.withTimesAsTokens
 
     /// The interval at which the store checks whether the processes ahead of waiting requests are alive.
     ///
@@ -223,6 +223,9 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
     public func waits(of owner: OwnerID, for resource: Resource) async throws -> [ResourceStatus] {
         try await self.perform { try $0.reach(of: owner) }
     }
+
+    /// Does nothing, because the store knows all waits.
+    public func recordWait(of owner: OwnerID, for resource: Resource) async {}
 
     /// Registers a handler for signals, and lets other processes send signals to this one.
     ///

@@ -118,7 +118,7 @@ package struct LockRow: Sendable {
 
     var weight: Int {
         switch self.subject {
-        case .holder: self.status.waiters.count
+        case .holder: self.status.waiterCount
         case .waiter(_, let index): -index
         case .blocker(let blocker): blocker.blocked
         }
@@ -179,7 +179,7 @@ extension LockRow {
     private static func members(of holder: Holder, in status: ResourceStatus) -> JSONObject {
         var members = self.members(StatusView.json(holder))
         members["fencing_token"] = .optional(holder.fencingToken?.description)
-        members["waiters"] = .integer(Int64(status.waiters.count))
+        members["waiters"] = .integer(Int64(status.waiterCount))
         return members
     }
 

@@ -38,14 +38,14 @@ package enum StatusView {
             holder.heldFor.map(DurationText.short) ?? "-",
             holder.remaining.map(DurationText.short) ?? "no end",
             holder.fencingToken?.description ?? "-",
-            String(status.waiters.count),
+            String(status.waiterCount),
             [holder.owner?.label, holder.note].compactMap(\.self).joined(separator: "; "),
         ]
     }
 
     private static func row(withoutHolderOf status: ResourceStatus) -> [String] {
         let state = status.restingFor.map { "resting for \(DurationText.short($0))" } ?? "-"
-        return [status.resource.name, state, "-", "-", "-", "-", "-", "-", String(status.waiters.count), ""]
+        return [status.resource.name, state, "-", "-", "-", "-", "-", "-", String(status.waiterCount), ""]
     }
 
     /// A table of the waiters of a resource, in the order of the queue.
@@ -63,6 +63,7 @@ package enum StatusView {
     /// - Returns: The cells.
     package static func row(for waiter: Waiter, at index: Int) -> [String] {
         let process = waiter.owner?.process
+        let others = waiter.waitersInProcess.map { "\($0) wait in this process" }
         return [
             String(index + 1),
             process?.program ?? "(foreign)",
@@ -70,7 +71,7 @@ package enum StatusView {
             process.map { String($0.pid) } ?? "-",
             waiter.mode.description,
             waiter.waitingFor.map(DurationText.short) ?? "-",
-            waiter.owner?.label ?? waiter.note ?? "",
+            [waiter.owner?.label ?? waiter.note, others].compactMap(\.self).joined(separator: "; "),
         ]
     }
 
@@ -104,6 +105,7 @@ package enum StatusView {
             ["reference": .string(waiter.reference)] + Self.members(waiter.owner) + [
                 "mode": .string(waiter.mode.description),
                 "waiting_for_s": Self.seconds(waiter.waitingFor),
+                "waiters_in_process": waiter.waitersInProcess.map { .integer(Int64($0)) } ?? .null,
                 "note": .optional(waiter.note),
             ]
         )

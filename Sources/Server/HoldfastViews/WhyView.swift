@@ -80,8 +80,16 @@ package struct WhyView: Sendable {
             }
             return step.isRepeated ? "\(line) (see above)" : line
         }
+        if let status, !status.waiters.isEmpty { lines.append(Self.waiters(of: status)) }
         lines += self.advice(steps)
         return lines
+    }
+
+    private static func waiters(of status: ResourceStatus) -> String {
+        let count = status.waiterCount
+        let longest = status.longestWait.map { "; the longest wait is \(DurationText.short($0))" } ?? ""
+        return
+            "\(count) \(count == 1 ? "request waits" : "requests wait") for '\(Self.shown(status.resource))'\(longest)"
     }
 
     private func withoutHolder(_ status: ResourceStatus?) -> String {

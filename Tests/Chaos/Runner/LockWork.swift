@@ -48,6 +48,40 @@ struct LockWork: Sendable {
         }
     }
 
+    /// Runs tasks under a lock of this worker, which read and write under the common lock.
+    func fanOut() async -> Bool {
+        let job = Resource(escaping: "\(self.resource.name)/\(self.worker.order.name)")
+        return await LockWork(worker: self.worker, locks: self.locks, resource: job).withLock(.exclusive) {
+            attempt,
+            _ in
+            await withTaskGroup(of: Void.self) { group in
+                // Records the renewals of the outer lock.
+                group.addTask { try? await attempt.keep(for: Limits.maximumLease) }
+                await withDiscardingTaskGroup { tasks in
+                    for _ in 0..<12 { tasks.addTask { _ = await self.readWrite() } }
+                }
+                group.cancelAll()
+            }
+        }
+    }
+
+    /// Reads, or writes after an upgrade and a function that converts the same lock, sometimes beyond a lease.
+    func conversion() async -> Bool {
+        guard self.worker.random(2) == 0 else {
+            return await self.withLock(.shared) { attempt, _ in try await self.briefly(attempt) }
+        }
+        return await self.withLock(.update) { attempt, lease in
+            try await attempt.keep(for: self.worker.milliseconds(0...200))
+            try await lease.upgrade()
+            attempt.recordWhileHeld(.converted(.exclusive, lease.fencingToken))
+            try await self.locks.withLock(self.resource, mode: .update) { inner in
+                try await inner.upgrade()
+                try await inner.downgrade()
+            }
+            try await attempt.keep(for: self.longHold)
+        }
+    }
+
     func election() async -> Bool {
         await self.attempting(.exclusive) { attempt in
             try await LeaderElection(self.resource, on: self.locks).withLeadership { term in

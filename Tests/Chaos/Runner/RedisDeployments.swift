@@ -147,7 +147,9 @@ struct MajorityDeployment: RedisServers {
 
     var ports: [UInt16] { self.servers.map(\.port) }
 
-    var faults: [ServerFault] { self.pauses + [self.fullMemory, self.readOnly, self.restart, self.replacement] }
+    var faults: [ServerFault] {
+        self.pauses + [self.fullMemory, self.readOnly, self.restart, self.rollingRestart, self.replacement]
+    }
 
     var pauses: [ServerFault] {
         [1, 2].map { count in
@@ -160,6 +162,16 @@ struct MajorityDeployment: RedisServers {
     var restart: ServerFault {
         ServerFault(name: "a server restarts with its data") { duration, choice in
             try await self.servers.pick(1, by: choice).down { try await Task.sleep(for: duration) }
+        }
+    }
+
+    /// Each server is away for less than a lease, so it comes back with holders whose conversions it has missed.
+    var rollingRestart: ServerFault {
+        ServerFault(name: "the servers restart in turn") { duration, choice in
+            for server in self.servers.pick(3, by: choice) {
+                try await [server].down { try await Task.sleep(for: duration / 4) }
+                try await Task.sleep(for: duration / 4)
+            }
         }
     }
 

@@ -16,6 +16,10 @@ enum Workload: String, Sendable, Codable, CaseIterable {
     case readWrite = "read-write"
     /// Holds that last longer than a lease, in all modes.
     case long
+    /// Many tasks under one lock, which all want another one.
+    case fanOut = "fan-out"
+    /// Long holds after an upgrade, with conversions of a re-entry, beside readers.
+    case conversion
     /// Short holds on many names, which go on while other workers fail.
     case names
     /// Holds that several transactions of PostgreSQL check.
@@ -39,6 +43,7 @@ enum Workload: String, Sendable, Codable, CaseIterable {
         case .barging: store.barges
         case .semaphore: store.modes.contains(.permit)
         case .readWrite: store.modes.contains(.shared)
+        case .conversion: store.converts && store.modes.contains(.update)
         case .once: store.sessionLease == nil
         case .fence, .commit: store.name == "postgres"
         default: true
@@ -126,6 +131,8 @@ final class Worker: Sendable {
         case .readWrite: await self.repeating { await work.readWrite() }
         case .semaphore: await self.repeating { await work.semaphore() }
         case .long: await self.repeating { await work.long() }
+        case .fanOut: await self.repeating { await work.fanOut() }
+        case .conversion: await self.repeating { await work.conversion() }
         case .names:
             await self.repeating {
                 let one = Resource(escaping: "\(name.name)/\(self.random(32))")

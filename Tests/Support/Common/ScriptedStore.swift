@@ -144,6 +144,8 @@ package final class ScriptedStore: ConnectingStore, JobStore {
         return script.rewriteWaits?(owner, found) ?? found
     }
 
+    package func recordWait(of owner: OwnerID, for resource: Resource) async { _ = self.note("recordWait") }
+
     package func revoke(_ resource: Resource) async throws -> RevokeReply { await self.base.revoke(resource) }
     package func forceRelease(_ resource: Resource) async throws -> [Holder] { await self.base.forceRelease(resource) }
     package func status(of resource: Resource) async throws -> ResourceStatus {

@@ -30,7 +30,7 @@ extension Engine {
 
     /// The steps of an acquire in order.
     ///
-    /// A free lock needs only these steps. If the lock is held in this process, ``waitInProcess(for:after:until:)``
+    /// A free lock needs only these steps. If the lock is held in this process, ``waitInProcess(for:after:since:until:)``
     /// waits for it. If it is held by another process, ``StoreWait`` does.
     @inline(__always)
     private func acquire(_ call: AcquireCall, from started: Instant) async throws -> AcquireResult {
@@ -56,12 +56,16 @@ extension Engine {
 
         // Pass the local wait queue. Tasks of one process exclude each other there, without the store.
         var path = LockEvent.Acquisition.Path.free
-        let entrance = try self.enterLocalQueue(request, at: started, until: deadline)
+        let entrance = try self.enterLocalQueue(request, at: started)
         if !entrance.isAdmitted {
-            guard let way = try await self.waitInProcess(for: request, after: entrance, until: deadline) else {
+            guard let way = try await self.waitInProcess(for: request, after: entrance, since: started, until: deadline)
+            else {
                 return AcquireResult(lease: nil, path: .free)
             }
-            (path, asked) = (way, self.now)
+            path = way
+            asked = self.now
+            if way == .waited { request.waited = started.duration(to: asked) }
+            request.waitersInProcess = self.waitersInProcess(for: request.resource)
             request.limitWait(to: deadline, from: asked)
         }
 
@@ -88,7 +92,7 @@ extension Engine {
         let timeline = self.timeline(request.lease, from: answer.sentAt)
         guard now < timeline.stop else { return nil }
         let lease = LeaseCore(request: request, localID: request.id, token: token, timeline: timeline, acquiredAt: now)
-        return self.adopt(lease) ? lease : nil
+        return self.adopt(lease) == .adopted ? lease : nil
     }
 
     /// Continues with a request that the store did not grant with its first reply.

@@ -41,6 +41,9 @@ extension Engine {
     /// No store takes longer than this for a call.
     private static let longestCall: Duration = .seconds(10)
 
+    /// The error of a request that has had no reply at its deadline.
+    static let silence = LockError(.storeUnavailable, "the store did not answer within the wait limit")
+
     /// Sends an acquire request to the store.
     ///
     /// The call is usually made in the caller's own task, which is faster.
@@ -89,8 +92,11 @@ extension Engine {
         }
         if let answer { return answer }
         let hasStopped = self.state.withLock { $0.phase == .stopped }
-        let silence = LockError(.storeUnavailable, "the store did not answer within the wait limit")
-        return StoreAnswer(sentAt: now, reply: .failure(hasStopped ? self.stoppedError : silence), isAbandoned: true)
+        return StoreAnswer(
+            sentAt: now,
+            reply: .failure(hasStopped ? self.stoppedError : Self.silence),
+            isAbandoned: true
+        )
     }
 
     /// Records that the store has answered.

@@ -5,7 +5,7 @@ import Synchronization
 
 /// The enforcement of ``LockOptions/atMost``.
 ///
-/// A limit has a timer of its own, which outlasts a loss of the lease: hung work must also leave the local wait queue.
+/// A limit has a timer of its own, which outlasts a loss of the lease: the lock of hung work must still be released.
 extension Engine {
     /// Starts the limit of a hold now.
     func limit(_ lease: Lease, to duration: Duration) {

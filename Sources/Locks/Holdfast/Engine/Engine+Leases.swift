@@ -9,18 +9,20 @@ extension Engine {
     /// The next request of this process can be sent to the store at once. If it arrives before the release, it waits in
     /// the store's queue, and the release hands the lock over to it.
     func release(_ core: LeaseCore) async -> ReleaseReply {
-        self.beginRelease(core)
+        if self.beginRelease(core) { await self.awaitSuccessors(on: core.key.resource) }
         let reply = await self.releaseInStore(core)
         self.endRelease(of: core, reply: reply)
         return reply
     }
 
+    /// - Returns: ``LocalEffects/isJoining``.
     @inline(never)
-    private func beginRelease(_ core: LeaseCore) {
-        self.remove(core)
-        guard self.isObserved else { return }
+    private func beginRelease(_ core: LeaseCore) -> Bool {
+        let isJoining = self.remove(core)
+        guard self.isObserved else { return isJoining }
         let excess = core.validUntil.duration(to: self.now)
         if excess > .zero { self.warn(.outlived(core.grant, by: excess)) }
+        return isJoining
     }
 
     @inline(never)
@@ -56,18 +58,28 @@ extension Engine {
     }
 
     /// Removes a lease, which stops its renewals, and admits the next request of this process.
-    func remove(_ core: LeaseCore) {
-        let next = self.state.withLock { state in
-            if let index = state.leases.index(forKey: core.key.id), state.leases.values[index] === core {
-                state.leases.remove(at: index)
-                state.wheel.clear(.lease(core.key.id))
-            }
+    ///
+    /// - Returns: ``LocalEffects/isJoining``.
+    @discardableResult
+    func remove(_ core: LeaseCore) -> Bool {
+        let effects = self.state.withLock { state in
             if !state.limited.isEmpty, state.limited.removeValue(forKey: core.key.id) != nil {
                 state.wheel.clear(.limit(core.key.id))
             }
-            return state.localQueue.leave(core.localKey).compactMap { state.waiting[$0]?.event }
+            return self.removeLease(core, from: &state)
         }
-        for event in next { event.wake(.admitted) }
+        effects.perform()
+        return effects.isJoining
+    }
+
+    /// The step of ``remove(_:)`` that a lost lease takes before its release.
+    func removeLease(_ core: LeaseCore, from state: inout State) -> LocalEffects {
+        guard let index = state.leases.index(forKey: core.key.id), state.leases.values[index] === core else {
+            return LocalEffects()
+        }
+        state.leases.remove(at: index)
+        state.wheel.clear(.lease(core.key.id))
+        return self.leaveLocalQueue(core.localKey, in: &state)
     }
 
     /// Detaches a lock from this process, which stops renewing it.
@@ -149,23 +161,36 @@ extension Engine {
         }
     }
 
-    /// Registers a lease, which is renewed from now on.
-    ///
-    /// - Returns: Whether the service is running. After its end, leases are no longer renewed.
-    func adopt(_ lease: LeaseCore) -> Bool {
+    /// The result of ``adopt(_:isResumed:)``.
+    enum Adoption {
+        case adopted
+        /// A holder in this process still relies on the lock, and has not noticed that the store has lost it.
+        case blocked
+        /// The service has ended, and renews no more leases.
+        case stopped
+    }
+
+    /// Registers a lease, which is renewed from now on; a resumed one is a holder in the local queue already.
+    func adopt(_ lease: LeaseCore, isResumed: Bool = false) -> Adoption {
         let check = lease.nextCheck(gridFrom: self.origin)
-        var mustWake = false
+        var effects = LocalEffects()
         var loss: LossReason?
-        let isRunning = self.state.withLock { state in
-            guard state.phase == .running else { return false }
+        let adoption = self.state.withLock { state -> Adoption in
+            guard state.phase == .running else { return .stopped }
+            if !isResumed, lease.wasRestarted || state.localQueue.isContended(lease.key.resource) {
+                let fits = self.changeLocalLock(lease.key.resource, in: &state, effects: &effects) { lock, _ in
+                    lock.hold(lease.localKey.id, as: lease.mode, grant: lease.key.id, at: lease.acquiredAt)
+                }
+                guard fits else { return .blocked }
+            }
             state.leases[lease.key.id] = lease
             loss = state.earlyLosses.take(lease.key.id)
-            mustWake = Self.setTimer(.lease(lease.key.id), at: check, in: &state)
-            return true
+            if Self.setTimer(.lease(lease.key.id), at: check, in: &state) { effects.woken.append(self.timerEvent) }
+            return .adopted
         }
-        if mustWake { self.timerEvent.wake(.timer) }
+        effects.perform()
         if let loss, lease.end(loss) { self.forget(lease, because: loss) }
-        return isRunning
+        return adoption
     }
 
     /// Ends a lease whose deadline has passed, if the timekeeper has not done so yet.
@@ -258,12 +283,9 @@ extension Engine {
     ///
     /// A grant can have only one handle in this process.
     private func admit(_ request: LockRequest) throws {
-        let isNew = self.state.withLock { state in
-            guard state.leases[request.id] == nil, state.resuming.insert(request.id).inserted else { return false }
-            state.localQueue.admitHolder(request)
-            return true
-        }
+        let isNew = self.state.withLock { $0.leases[request.id] == nil && $0.resuming.insert(request.id).inserted }
         if !isNew { throw LockError(.invalidArgument, "this process already holds the grant of \(request.resource)") }
+        self.changeLocalLock(request.resource) { $0.addHolder(request.id, as: request.mode, grant: request.id) }
     }
 
     private func resumeInStore(_ grant: Grant, as request: LockRequest) async throws -> LeaseCore {
@@ -281,10 +303,7 @@ extension Engine {
             throw LockError(.lost, "the grant of \(grant.resource) is not held any more")
         }
         var request = request
-        if holder.mode != request.mode {
-            request.mode = holder.mode
-            self.changeInLocalQueue(request.key, to: holder.mode)
-        }
+        request.mode = holder.mode
         let core = LeaseCore(
             request: request,
             localID: request.id,
@@ -292,8 +311,9 @@ extension Engine {
             timeline: self.timeline(grant.lease, from: sentAt),
             acquiredAt: sentAt
         )
+        self.changeInLocalQueue(core)
         // Not released here, because another service can still resume the grant.
-        guard self.adopt(core) else { throw self.stoppedError }
+        guard self.adopt(core, isResumed: true) == .adopted else { throw self.stoppedError }
         if isWanted, core.askToRelease() { self.observe(.revokeRequested(core.grant)) }
         return core
     }

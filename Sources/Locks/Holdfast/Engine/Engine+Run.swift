@@ -36,6 +36,7 @@ extension Engine {
                 } else {
                     group.addTask { await self.keepTime() }
                 }
+                group.addTask { await self.detectDeadlocks() }
                 group.addTask { await self.awaitStopRequest() }
                 // The first task to end stops the service. Holders and waiting requests are notified before the other
                 // tasks are awaited, because their deadlines are no longer monitored.
@@ -82,6 +83,7 @@ extension Engine {
             state.cleanUps = [:]
             state.limited = [:]
             state.calls = []
+            state.dueWatches = []
             let sleepers = state.waiting.values.map(\.event) + state.starting.values + state.callers.values
             return (sleepers, Array(state.leases.values))
         }
@@ -180,6 +182,9 @@ extension Engine {
                 switch key {
                 case .lease(let id): if let core = state.leases[id] { leases.append(core) }
                 case .limit(let id): if let core = state.limited[id] { limited.append(core) }
+                case .deadlocks(let id):
+                    if let watch = state.watches[id] { state.dueWatches.append(watch) }
+                    work.sleepers.append(self.deadlockEvent)
                 case .mode(let id):
                     if let core = state.leases[id] { work.calls.append { try? await self.confirmMode(of: core) } }
                 case .wait(let id): if let waiting = state.waiting[id] { work.sleepers.append(waiting.event) }

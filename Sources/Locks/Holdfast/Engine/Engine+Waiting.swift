@@ -12,13 +12,12 @@ extension Engine {
     /// - Parameters:
     ///   - id: The request.
     ///   - call: For a client, the key of this call and its timer; a task uses the id of its request.
-    ///   - deadline: The end of the wait limit.
     /// - Returns: The event that is woken by signals, timers and the end of the service.
-    func beginWaiting(_ id: RequestID, call: RequestID? = nil, until deadline: Instant?) -> Wakeup {
+    func beginWaiting(_ id: RequestID, call: RequestID? = nil) -> Wakeup {
         let event = Wakeup()
         let isEarly = self.state.withLock { state in
             let early = state.earlyGrants.take(id)
-            state.waiting[call ?? id] = Waiting(event: event, deadline: deadline, handOver: early.flatMap(\.self))
+            state.waiting[call ?? id] = Waiting(event: event, handOver: early.flatMap(\.self))
             if let call { state.clientCalls[id, default: []].append(call) }
             // After the end of the service, nothing else wakes a new request.
             if state.phase == .stopped { event.wake(.stopped) }
@@ -29,11 +28,11 @@ extension Engine {
     }
 
     /// Changes the id of a waiting request.
-    func moveWaiting(from old: RequestID, to new: RequestID, event: Wakeup, until deadline: Instant?) {
+    func moveWaiting(from old: RequestID, to new: RequestID, event: Wakeup) {
         self.state.withLock { state in
             state.wheel.clear(.wait(old))
             if state.waiting.removeValue(forKey: old) != nil {
-                state.waiting[new] = Waiting(event: event, deadline: deadline)
+                state.waiting[new] = Waiting(event: event)
             }
         }
     }

@@ -18,10 +18,13 @@ final class Engine: Sendable {
         case call(RequestID)
         case limit(RequestID)
         case mode(RequestID)
+        case deadlocks(RequestID)
 
         private var id: RequestID {
             switch self {
-            case .lease(let id), .wait(let id), .cleanUp(let id), .call(let id), .limit(let id), .mode(let id): id
+            case .lease(let id), .wait(let id), .cleanUp(let id), .call(let id), .limit(let id), .mode(let id),
+                .deadlocks(let id):
+                id
             }
         }
 
@@ -35,8 +38,6 @@ final class Engine: Sendable {
     /// A request that waits in this process or in the store.
     struct Waiting {
         let event: Wakeup
-        /// The end of the caller's wait limit.
-        let deadline: Instant?
         /// The lock that the store handed over to the request while its task was suspended.
         var handOver: HandOver?
     }
@@ -71,7 +72,12 @@ final class Engine: Sendable {
         /// The errors that background work is waiting out.
         var backgroundFailures: [ObjectIdentifier: (resource: Resource, error: LockError)] = [:]
         var incidents: [LockIncident: [Resource: Instant]] = [:]
-        var localQueue = LocalWaitQueue()
+        var localQueue: LocalWaitQueue
+        /// How many requests wait while they keep each grant, by its reference.
+        var keptGrants: [String: Int] = [:]
+        /// The requests that can be part of a deadlock, and those whose check is due.
+        var watches: [RequestID: DeadlockWatch] = [:]
+        var dueWatches: [DeadlockWatch] = []
         var waiting: [RequestID: Waiting] = [:]
         /// For each request of a client, the keys in ``waiting`` of the calls that wait for it.
         ///
@@ -141,6 +147,8 @@ final class Engine: Sendable {
     let renewalExecutor: RenewalExecutor?
     /// Wakes the timekeeper when a deadline is set that is earlier than all others.
     let timerEvent = Wakeup()
+    /// Wakes the task that checks for deadlocks.
+    let deadlockEvent = Wakeup()
     /// Ends `run()` when the service group shuts down.
     let stopRequest = Wakeup()
     /// The durations that are derived from the configured lease.
@@ -182,8 +190,19 @@ final class Engine: Sendable {
         self.origin = self.clockReader.now
         self.world = type(of: clock) is AnyClass ? ObjectIdentifier(clock as AnyObject) : nil
         self.renewalExecutor = self.clockReader.isSystemClock ? RenewalExecutor() : nil
+        let rules = LocalWaitQueue.Rules(
+            backdates: self.capabilities.backdates == true,
+            deadlockDelay: configuration.deadlocks.delay.flatMap {
+                $0 > .zero && store.capabilities.showsWaits ? $0 : nil
+            },
+            outageTimeout: configuration.outageTimeout
+        )
         self.state = Mutex(
-            State(failureLogging: observer == nil ? .background : .off, wheel: DeadlineWheel(origin: self.origin))
+            State(
+                failureLogging: observer == nil ? .background : .off,
+                localQueue: LocalWaitQueue(rules: rules),
+                wheel: DeadlineWheel(origin: self.origin)
+            )
         )
     }
 
@@ -225,7 +244,7 @@ final class Engine: Sendable {
         return true
     }
 
-    /// Converts an instant to the time scale of the local wait queue.
+    /// Converts an instant to the time since the start of the service.
     func timestamp(_ instant: Instant) -> Timestamp {
         Timestamp(nanoseconds: self.origin.duration(to: instant).nanoseconds)
     }
@@ -291,7 +310,7 @@ final class Engine: Sendable {
                 handOver: self.clockReader.isSystemClock ? HandOver(token: token, since: Instant(since)) : nil
             )
         case .check(let id, let after):
-            self.checkLater(id, after: after)
+            self.wake(id, by: self.now.advanced(by: after))
         case .lost(let id, let reason):
             let core = self.state.withLock { state in
                 let core = state.leases[id]
@@ -305,7 +324,7 @@ final class Engine: Sendable {
         case .interrupted:
             self.observe(.signalsInterrupted)
             for id in self.state.withLock({ Array($0.waiting.keys) }) {
-                self.checkLater(id, after: self.identifiers.jitter(upTo: Self.interruptionSpread))
+                self.wake(id, by: self.now.advanced(by: self.identifiers.jitter(upTo: Self.interruptionSpread)))
             }
         case .doubted:
             self.noteSilence()
@@ -334,24 +353,19 @@ final class Engine: Sendable {
     /// The time over which waiting requests spread their checks after an interruption of signals.
     private static let interruptionSpread: Duration = .milliseconds(100)
 
-    private func checkLater(_ id: RequestID, after delay: Duration) {
-        let instant = self.now.advanced(by: delay)
+    /// Wakes a waiting request at an instant, unless its timer is set to an earlier one.
+    func wake(_ id: RequestID, by instant: Instant) {
         let mustWake = self.state.withLock { state -> Bool in
             guard let keys = state.waiting[id] != nil ? [id] : state.clientCalls[id] else { return false }
-            // An earlier check is kept.
             for key in keys { state.wheel.pull(.wait(key), to: instant) }
             return Self.armed(for: instant, in: &state)
         }
         if mustWake { self.timerEvent.wake(.timer) }
     }
 
-    /// Removes a lost lease and notifies the observer.
+    /// Removes a lost lease, also from the local queue, where its work may hang, and notifies the observer.
     func forget(_ core: LeaseCore, because reason: LossReason) {
-        self.state.withLock { state in
-            guard state.leases[core.key.id] === core else { return }
-            state.leases[core.key.id] = nil
-            state.wheel.clear(.lease(core.key.id))
-        }
+        self.state.withLock { self.removeLease(core, from: &$0) }.perform()
         self.warn(.lost(core.grant, reason: reason, held: core.acquiredAt.duration(to: self.now)))
     }
 }

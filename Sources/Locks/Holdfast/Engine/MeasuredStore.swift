@@ -77,6 +77,10 @@ struct MeasuredStore: LockStore, ConnectingStore, DetachableStore, RateLimitingS
         try await self.measure(.waits, of: resource) { try await self.store.waits(of: owner, for: resource) }
     }
 
+    func recordWait(of owner: OwnerID, for resource: Resource) async throws {
+        try await self.store.recordWait(of: owner, for: resource)
+    }
+
     func detach(_ grant: GrantKey) async throws {
         // Other stores tie no lock to a process.
         guard let store = self.store as? any DetachableStore else { return }

@@ -39,6 +39,8 @@ struct StoreWait {
     ///
     /// The request to the store can have a newer id after a restart.
     private let localID: RequestID
+    /// When the request began to wait in this process.
+    private var arrival: Instant
     private var request: LockRequest
     /// The event that the request waits for; `nil` until it has to wait.
     private var event: Wakeup?
@@ -50,7 +52,7 @@ struct StoreWait {
     /// Whether the request had to wait.
     private(set) var path = LockEvent.Acquisition.Path.free
     private var blockers: [Holder] = []
-    private var deadlocks: DeadlockWatch
+    private var deadlocks: DeadlockWatch?
     /// The time in the store's queue, with the checks during it; `nil` outside the queue and without a profile.
     private var queueSpan: TimeProfiler.Span?
 
@@ -65,7 +67,7 @@ struct StoreWait {
         self.deadline = deadline
         self.localID = request.id
         self.request = request
-        self.deadlocks = DeadlockWatch(holding: request.holding, in: engine)
+        self.arrival = engine.now
     }
 
     // MARK: - The loop
@@ -96,13 +98,14 @@ struct StoreWait {
         let now = self.engine.now
         guard self.caller == .task else { return await self.engine.ask(self.request, at: now, until: nil) }
         self.request.limitWait(to: self.deadline, from: now)
+        self.request.waitersInProcess = self.engine.waitersInProcess(for: self.request.resource)
         return await self.engine.ask(self.request, at: now, until: self.deadline)
     }
 
     /// Stops the signals, the timer and the deadlock checks of the request.
     mutating func end() {
         if self.event != nil { self.engine.stopWaiting(self.request.id, call: self.call) }
-        self.deadlocks.end()
+        self.deadlocks.take()?.end()
         self.queueSpan.take()?.end()
     }
 
@@ -112,8 +115,9 @@ struct StoreWait {
     /// - Throws: The reason why the wait ended: the deadline, a deadlock, or the end of the task or the service.
     private mutating func sleep(after waiting: AcquireReply.Waiting) async throws -> StoreAnswer? {
         let isFirst = self.event == nil
-        (self.path, self.blockers) = (.waited, waiting.blockers)
-        self.queueSpan = self.queueSpan ?? self.engine.profiler.begin(.otherHolders, of: self.request.resource)
+        self.path = .waited
+        self.blockers = waiting.blockers
+        self.queueSpan = self.queueSpan ?? self.engine.profiler.begin(self.queueStep, of: self.request.resource)
         BackgroundWork.requesting?.noteSuccess()
         let event = self.beginSleeping()
         var delay = self.engine.checkDelay(after: waiting)
@@ -121,35 +125,64 @@ struct StoreWait {
             // The request has to stay in the queue, also if this process ends.
             if isFirst { try await self.engine.detach(self.request.key) }
             delay = min(delay, ClientLocks.queueTimeout / 2)
+        } else {
+            self.noteQueued()
         }
-        let (asked, key) = (self.engine.now, self.call ?? self.request.id)
-        let check = asked.advanced(by: delay)
-        while true {
-            self.engine.setTimer(.wait(key), atFirstOf: [check, self.deadline, self.deadlocks.next])
-            let reasons = await event.wait()
-            try await self.checkEnd(reasons)
-            if reasons.contains(.signal) { return self.engine.takeHandOver(of: key) }
-            let now = self.engine.now
-            if let deadline = self.deadline, now >= deadline {
-                guard self.caller == .task else { return nil }
-                await self.engine.giveUp(self.request, until: deadline)
-                let blockers = waiting.blockers.map { $0.aged(by: asked.duration(to: now)) }
-                throw self.engine.timeout(of: self.request, blockers: blockers)
-            }
-            // The time for a regular check has come, or for one that the store has suggested.
-            guard now < check, self.deadlocks.isDue(at: now) else { return nil }
-            guard let deadlock = await self.engine.findDeadlock(of: Suspect(self.request), watch: &self.deadlocks)
-            else { continue }
-            // If the lock was handed over at this moment, the deadlock is resolved, and the request has ended.
-            if await self.engine.giveUp(self.request) == .released { return nil }
-            throw self.engine.error(for: deadlock, waitingFor: self.request.resource)
+        if self.deadlocks == nil, !self.request.holding.isEmpty {
+            let suspect = Suspect(
+                key: self.request.key,
+                owner: self.request.owner,
+                holding: self.request.holding,
+                localID: self.call ?? self.localID
+            )
+            self.deadlocks = DeadlockWatch(of: suspect, since: self.arrival, waking: event, in: self.engine)
         }
+        let asked = self.engine.now
+        let key = self.call ?? self.request.id
+        self.engine.setTimer(.wait(key), atFirstOf: [asked.advanced(by: delay), self.deadline])
+        let reasons = await event.wait()
+        try await self.checkEnd(reasons)
+        if reasons.contains(.signal) { return self.engine.takeHandOver(of: key) }
+        let now = self.engine.now
+        if self.caller == .task, let deadline = self.deadline, now >= deadline {
+            await self.makeWay()
+            await self.engine.giveUp(self.request, until: deadline)
+            let blockers = waiting.blockers.map { $0.aged(by: asked.duration(to: now)) }
+            throw self.engine.timeout(of: self.request, blockers: blockers)
+        }
+        guard let deadlock = self.deadlocks?.verdict else { return nil }
+        await self.makeWay()
+        // If the lock was handed over at this moment, the deadlock is resolved, and the request has ended.
+        guard await self.engine.giveUp(self.request) == .released else { throw deadlock }
+        return StoreAnswer(sentAt: now, reply: .success(.finished))
+    }
+
+    private var queueStep: TimeProfile.Step {
+        let isOwn = self.blockers.allSatisfy { $0.owner?.process == self.engine.identity }
+        return self.caller == .task && isOwn && !self.blockers.isEmpty ? .localQueue : .otherHolders
+    }
+
+    private mutating func noteQueued() {
+        // A request that loses its place, because it is too slow to claim the lock, does not get it back.
+        self.request.waited = .zero
+        self.engine.changeLocalLock(self.request.resource) { lock in
+            lock.noteQueued(self.localID, behind: self.blockers, at: self.engine.now)
+        }
+    }
+
+    /// Lets the next requests of this process take their places in the store, before this one is withdrawn.
+    private func makeWay() async {
+        guard self.engine.leaveLocalQueue(GrantKey(id: self.localID, resource: self.request.resource)) else { return }
+        await self.engine.awaitSuccessors(on: self.request.resource)
     }
 
     /// Ends the wait if its task was cancelled or the service has stopped.
     private func checkEnd(_ reasons: Wakeup.Reasons) async throws {
         guard !reasons.isDisjoint(with: [.cancelled, .stopped]) else { return }
-        if self.caller == .task { await self.engine.giveUp(self.request) }
+        if self.caller == .task {
+            await self.makeWay()
+            await self.engine.giveUp(self.request)
+        }
         if reasons.contains(.cancelled) { throw CancellationError() }
         throw self.engine.stoppedError
     }
@@ -157,7 +190,7 @@ struct StoreWait {
     private mutating func beginSleeping() -> Wakeup {
         if let event = self.event { return event }
         if self.caller == .client { self.call = self.engine.identifiers.requestID() }
-        let event = self.engine.beginWaiting(self.request.id, call: self.call, until: self.deadline)
+        let event = self.engine.beginWaiting(self.request.id, call: self.call)
         self.event = event
         return event
     }
@@ -170,7 +203,7 @@ struct StoreWait {
     private mutating func reply(from first: StoreAnswer) async throws -> Reply {
         guard self.caller == .task else { return Reply(content: try first.reply.get(), sentAt: first.sentAt) }
         var answer = first
-        var retry = OutageRetry(since: first.sentAt, until: self.deadline, in: self.engine)
+        var retry: OutageRetry?
         var outage: TimeProfiler.Span?
         defer { outage?.end() }
         while true {
@@ -188,7 +221,10 @@ struct StoreWait {
                 self.engine.noteSilence()
                 self.queueSpan.take()?.end()
                 outage = outage ?? self.engine.profiler.begin(.store, of: self.request.resource)
-                guard !Task.isCancelled, let pause = retry.nextPause() else {
+                let start = self.noteOutage(error, since: first.sentAt)
+                retry = retry ?? OutageRetry(since: start, until: self.deadline, in: self.engine)
+                guard !Task.isCancelled, let pause = retry?.nextPause() else {
+                    await self.makeWay()
                     if self.mayBeKnown { await self.engine.giveUp(self.request, until: self.deadline) }
                     try Task.checkCancellation()
                     throw error
@@ -198,8 +234,18 @@ struct StoreWait {
                 if self.mayBeKnown || answer.mayHold { await self.engine.giveUp(self.request) }
                 throw error
             }
+            if self.path != .waited { self.request.waited = self.arrival.duration(to: self.engine.now) }
             answer = await self.engine.ask(self.request, at: self.engine.now, until: self.deadline)
         }
+    }
+
+    /// Tells the requests behind this one about an outage.
+    ///
+    /// - Returns: Since when this request has waited in it, also behind others.
+    private mutating func noteOutage(_ error: LockError, since sentAt: Instant) -> Instant {
+        self.deadlocks.take()?.end()
+        let start = self.engine.changeLocalLock(self.request.resource) { $0.noteOutage(error, since: sentAt) }
+        return min(max(start, self.arrival), sentAt)
     }
 
     private mutating func pause(for pause: Duration) async throws {
@@ -217,14 +263,20 @@ struct StoreWait {
     /// - Throws: The error that ended the wait. No lock is held then.
     mutating func lease(after first: StoreAnswer) async throws -> AcquireResult {
         defer { self.end() }
+        self.arrival = first.sentAt.advanced(by: .zero - self.request.waited)
         var answer = first
         while true {
             let reply = try await self.finalReply(after: answer)
             if case .busy = reply.content { return AcquireResult(lease: nil, path: self.path) }
             if case .granted(let token) = reply.content {
-                let lease = try await self.accept(token, sentAt: reply.sentAt)
-                if lease != nil || self.request.contention != .queue {
-                    return AcquireResult(lease: lease, path: self.path)
+                switch try await self.accept(token, sentAt: reply.sentAt) {
+                case .lease(let lease): return AcquireResult(lease: lease, path: self.path)
+                case .blocked:
+                    let waiting = AcquireReply.Waiting(position: 0, checkAfter: Self.restartPause, blockers: [])
+                    answer = StoreAnswer(sentAt: reply.sentAt, reply: .success(.waiting(waiting)))
+                    continue
+                case .released where self.request.contention == .fail: return AcquireResult(lease: nil, path: self.path)
+                case .released: break
                 }
             }
             // The store has ended the request, or the grant arrived too late.
@@ -233,12 +285,17 @@ struct StoreWait {
         }
     }
 
+    /// What has become of a grant.
+    private enum Acceptance {
+        case lease(LeaseCore)
+        /// The request keeps the grant, and waits until a holder in this process has left or noticed its loss.
+        case blocked
+        /// The caller cannot use the grant, for example because the reply took longer than the lease is valid.
+        case released
+    }
+
     /// Creates the lease of a grant.
-    ///
-    /// If the caller can no longer use the grant, the grant is released.
-    ///
-    /// - Returns: The lease, or `nil` when the reply took longer than the lease is valid.
-    private func accept(_ token: FencingToken, sentAt: Instant) async throws -> LeaseCore? {
+    private func accept(_ token: FencingToken, sentAt: Instant) async throws -> Acceptance {
         let now = self.engine.now
         let timeline = self.engine.timeline(self.request.lease, from: sentAt)
         let isCancelled = Task.isCancelled
@@ -248,7 +305,7 @@ struct StoreWait {
             if let deadline = self.deadline, now >= deadline {
                 throw self.engine.timeout(of: self.request, blockers: [])
             }
-            return nil
+            return .released
         }
         let lease = LeaseCore(
             request: self.request,
@@ -257,11 +314,12 @@ struct StoreWait {
             timeline: timeline,
             acquiredAt: now
         )
-        guard self.engine.adopt(lease) else {
-            _ = try? await self.engine.store.release(lease.key)
-            throw self.engine.stoppedError
-        }
-        return lease
+        let adoption = self.engine.adopt(lease)
+        if adoption == .adopted { return .lease(lease) }
+        if adoption == .blocked, self.request.contention == .queue { return .blocked }
+        await self.engine.giveUp(self.request)
+        if adoption == .stopped { throw self.engine.stoppedError }
+        return .released
     }
 
     /// Starts again with a new id, because the store has ended the request with the present id.
@@ -269,8 +327,9 @@ struct StoreWait {
         let old = self.request.id
         self.request = self.request.renamed(self.engine.identifiers.requestID())
         self.mayBeKnown = false
+        self.deadlocks.take()?.end()
         if let event = self.event {
-            self.engine.moveWaiting(from: old, to: self.request.id, event: event, until: self.deadline)
+            self.engine.moveWaiting(from: old, to: self.request.id, event: event)
         }
         try Task.checkCancellation()
         if let deadline = self.deadline, self.engine.now >= deadline {
@@ -283,7 +342,7 @@ struct StoreWait {
 
 extension Holder {
     /// Returns the holder as it is now, if the store described it some time ago and has not reported a release since.
-    fileprivate func aged(by pause: Duration) -> Holder {
+    func aged(by pause: Duration) -> Holder {
         var holder = self
         holder.heldFor = self.heldFor.map { $0 + pause }
         // The lease known at that time has ended, so the lock was renewed for an unknown time.

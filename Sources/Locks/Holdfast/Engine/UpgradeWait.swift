@@ -9,7 +9,7 @@ struct UpgradeWait {
     private let deadline: Engine.Instant?
     private let conversion: Conversion
     private let event: Wakeup
-    private var deadlocks: DeadlockWatch
+    private var deadlocks: DeadlockWatch?
     private var wasSent = false
 
     /// Begins a wait, which ``token()`` ends.
@@ -25,8 +25,7 @@ struct UpgradeWait {
             contention: .queue,
             holding: holding.filter { $0 != own }
         )
-        self.event = engine.beginWaiting(core.key.id, until: deadline)
-        self.deadlocks = DeadlockWatch(holding: [own], in: engine)
+        self.event = engine.beginWaiting(core.key.id)
     }
 
     /// Waits until the lock is exclusive in the store, and returns its new token.
@@ -38,7 +37,7 @@ struct UpgradeWait {
             span?.end()
             self.core.unwatch(self.event)
             self.engine.stopWaiting(self.core.key.id)
-            self.deadlocks.end()
+            self.deadlocks?.end()
         }
         var reply = try await self.ask()
         if case .waiting = reply {
@@ -70,8 +69,9 @@ struct UpgradeWait {
                 }
                 return try await self.engine.store.convert(self.conversion)
             } catch let error as LockError where error.code == .storeUnavailable {
+                self.deadlocks.take()?.end()
                 guard let pause = retry.nextPause() else { throw error }
-                _ = try await self.sleep(untilFirstOf: [self.engine.now.advanced(by: pause)])
+                try await self.sleep(untilFirstOf: [self.engine.now.advanced(by: pause)])
             }
         }
     }
@@ -79,31 +79,22 @@ struct UpgradeWait {
     /// - Returns: The reason to give up, or `nil` to continue.
     private mutating func waitForReaders(after waiting: AcquireReply.Waiting) async throws -> LockError? {
         let key = self.core.key
-        let check = self.engine.now.advanced(by: self.engine.checkDelay(after: waiting))
-        while true {
-            let reasons = try await self.sleep(untilFirstOf: [check, self.deadline, self.deadlocks.next])
-            if reasons.contains(.signal) { return nil }
-            let now = self.engine.now
-            if let deadline = self.deadline, now >= deadline {
-                return LockError(
-                    .timeout,
-                    "the readers of \(key.resource) did not leave within the wait limit; it is held as update",
-                    blockers: waiting.blockers
-                )
-            }
-            guard now < check, self.deadlocks.isDue(at: now) else { return nil }
-            let suspect = Suspect(reference: key.id.reference, owner: self.core.owner, resource: key.resource)
-            if let deadlock = await self.engine.findDeadlock(of: suspect, watch: &self.deadlocks) {
-                return self.engine.error(for: deadlock, waitingFor: key.resource)
-            }
-        }
+        let now = self.engine.now
+        let suspect = Suspect(key: key, owner: self.core.owner, holding: self.conversion.holding, localID: key.id)
+        self.deadlocks = self.deadlocks ?? DeadlockWatch(of: suspect, since: now, waking: self.event, in: self.engine)
+        try await self.sleep(untilFirstOf: [now.advanced(by: self.engine.checkDelay(after: waiting)), self.deadline])
+        guard let deadline = self.deadline, self.engine.now >= deadline else { return self.deadlocks?.verdict }
+        return LockError(
+            .timeout,
+            "the readers of \(key.resource) did not leave within the wait limit; it is held as update",
+            blockers: waiting.blockers
+        )
     }
 
-    private func sleep(untilFirstOf instants: [Engine.Instant?]) async throws -> Wakeup.Reasons {
+    private func sleep(untilFirstOf instants: [Engine.Instant?]) async throws {
         self.engine.setTimer(.wait(self.core.key.id), atFirstOf: instants)
         let reasons = await self.event.wait()
         if reasons.contains(.cancelled) { throw CancellationError() }
         guard reasons.isDisjoint(with: [.lost, .stopped]) else { throw self.engine.lossError(of: self.core) }
-        return reasons
     }
 }

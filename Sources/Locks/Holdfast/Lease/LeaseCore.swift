@@ -79,6 +79,7 @@ final class LeaseCore: Sendable {
         self.state = Mutex(State(timeline: timeline, handles: handles, mode: request.mode, token: token))
     }
 
+    var wasRestarted: Bool { self.localID != self.key.id }
     /// The key of the lock in the local wait queue.
     var localKey: GrantKey { GrantKey(id: self.localID, resource: self.key.resource) }
 

@@ -53,7 +53,7 @@ package struct LockOverview: Sendable {
         self.statuses = statuses
         self.waitsByGrant = waitsByGrant
         self.holders = resources.reduce(0) { $0 + $1.holders.count }
-        self.waiters = resources.reduce(0) { $0 + $1.waiters.count }
+        self.waiters = resources.reduce(0) { $0 + $1.waiterCount }
         self.oldestWait = resources.lazy.flatMap(\.waiters).compactMap(\.waitingFor).max()
         // A deadlock needs requests that keep grants while they wait.
         self.deadlocks = waitsByGrant.isEmpty ? [] : WaitForGraph(resources).deadlocks
@@ -83,8 +83,8 @@ package struct LockOverview: Sendable {
             var (blocked, longest): (Int, Duration?) = (0, nil)
             var (next, seen): ([Int], Set<Int>) = ([index], [index])
             while let index = next.popLast() {
+                blocked += resources[index].waiterCount
                 for waiter in resources[index].waiters {
-                    blocked += 1
                     longest = [longest, waiter.waitingFor].compactMap(\.self).max()
                     next += waiter.holding.compactMap { indexByGrant[$0] }.filter { seen.insert($0).inserted }
                 }

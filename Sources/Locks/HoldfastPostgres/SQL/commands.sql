@@ -26,7 +26,12 @@ DECLARE
     q holdfast.lock_requests;
     was_queued boolean := false;
     is_granted boolean;
+    arrived timestamptz := r.now;
 BEGIN
+    IF strpos(c.holding, ' @') > 0 THEN
+        arrived := r.now - holdfast.lock_interval_v1(coalesce(substring(c.holding FROM ' @([0-9]{1,15})$'), '0'));
+        c.holding := split_part(c.holding, ' @', 1);
+    END IF;
     IF r.holders + r.waiters > 0 THEN
         SELECT * INTO q FROM holdfast.lock_requests WHERE name = r.name AND id = c.id;
         was_queued := FOUND;
@@ -37,7 +42,7 @@ BEGIN
         RETURN;
     END IF;
     IF NOT was_queued THEN
-        q := ROW(r.name, c.id, c.mode, NULL, r.now - c.priority * interval '1 second', NULL, NULL, r.now, false, false,
+        q := ROW(r.name, c.id, c.mode, NULL, arrived - c.priority * interval '1 second', NULL, NULL, arrived, false, false,
             c.claim_timeout, c.lock_delay, c.priority, c.barging, c.holding, r.client, c.owner_id, c.owner);
     END IF;
     is_granted := q.token IS NOT NULL OR holdfast.lock_fits_v1(r, q.mode);
@@ -81,7 +86,8 @@ BEGIN
 
     IF was_queued THEN
         UPDATE holdfast.lock_requests SET token = q.token, rank = q.rank, held_since = q.held_since,
-            waiting_since = q.waiting_since, claimed = q.claimed, expires = q.expires, client = r.client
+            waiting_since = q.waiting_since, claimed = q.claimed, expires = q.expires, client = r.client,
+            holding = CASE WHEN is_granted THEN holding ELSE c.holding END
         WHERE name = r.name AND id = q.id;
         -- It has left the queue just now.
         IF q.held_since = r.now THEN r := holdfast.lock_promote_v1(r); END IF;

@@ -6,6 +6,7 @@
 --   convert NAME ID MODE QUEUES HOLDING [TOKEN]
 --   revoke NAME, force NAME
 --   permits NAME WANTED CAPACITY, as the nanoseconds in which they become free
+-- HOLDING of a request can end with ` @WAITED`, the time that it has waited in its process.
 -- The field `wanted` has the TOKEN that a command means.
 CREATE OR REPLACE FUNCTION holdfast.lock_parse_v2(command text) RETURNS holdfast.lock_command LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE

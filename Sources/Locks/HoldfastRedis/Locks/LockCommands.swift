@@ -264,16 +264,28 @@ package struct LockCommands: Sendable {
 
     /// Describes one or more resources, in order; on a cluster, all must be in one slot.
     package func statuses(_ resources: [Resource]) -> RedisCommand<[ResourceStatus]> {
+        self.statuses(resources) { reply, resource throws(LockError) in try ScriptReplies.status(reply, of: resource) }
+    }
+
+    /// Does the same, and reads the clock of the server.
+    func timedStatuses(_ resources: [Resource]) -> RedisCommand<[TimedStatus]> {
+        self.statuses(resources) { reply, resource throws(LockError) in try TimedStatus(reply, of: resource) }
+    }
+
+    private func statuses<Status>(
+        _ resources: [Resource],
+        read: @escaping @Sendable (RedisReply, Resource) throws(LockError) -> Status
+    ) -> RedisCommand<[Status]> {
         let keys = resources.map { self.keys(of: $0) }
         return RedisCommand(destination: self.destination(of: keys)) { encoder, isKnown in
             let count = keys.reduce(0) { $0 + $1.count(encoder.keyEncoding) }
             LockScripts.status.begin(&encoder, keys: count, arguments: 0, isKnown: isKnown)
             for key in keys { key.encode(&encoder) }
         } read: { answer throws(LockError) in
-            var statuses: [ResourceStatus] = []
+            var statuses: [Status] = []
             let replies = try ScriptReplies.elements(answer.reply, atLeast: resources.count)
             for (resource, reply) in zip(resources, replies) {
-                statuses.append(try ScriptReplies.status(reply, of: resource))
+                statuses.append(try read(reply, resource))
             }
             return statuses
         }
@@ -328,6 +340,16 @@ package struct LockCommands: Sendable {
                 statuses.append(try ScriptReplies.status(parts[index + 1], of: resource))
             }
             return statuses
+        }
+    }
+
+    /// Records that an owner waits for a lock, as the first step of `waits.lua` does.
+    func recordWait(of owner: OwnerID, for resource: Resource) -> RedisCommand<Void> {
+        let index = WaitIndex(of: owner.id)
+        let command = ["EVAL", WaitIndex.add, "1", index.key, self.prefix + resource.name]
+        return RedisCommand(destination: index.destination) { encoder, _ in
+            encoder.command(command)
+        } read: { _ in
         }
     }
 

@@ -32,7 +32,8 @@ enum LockModeText {
         let isPlain = request.mode == .exclusive && request.priority == 0
         let mode = Self.text(of: request.mode)
         let holding = request.holding.isEmpty ? "" : Self.text(of: request.holding)
-        encoder.part(textBytes: mode.utf8.count + holding.utf8.count, numbers: 9) { part in
+        let count = request.waitersInProcess.map { String($0, radix: 16) } ?? ""
+        encoder.part(textBytes: mode.utf8.count + holding.utf8.count + count.utf8.count, numbers: 11) { part in
             part.character(isPlain ? (queues ? "q" : "f") : (queues ? "Q" : "F"))
             part.decimal(request.waitLimit.map { max(1, $0.millisecondsRoundedUp) } ?? 0)
             part.character("|")
@@ -44,6 +45,10 @@ enum LockModeText {
             part.text(mode)
             part.character(":")
             part.text(holding)
+            if !count.isEmpty { part.text(count) }
+            guard request.waited > .zero else { return }
+            part.character("@")
+            part.decimal(request.waited.nanoseconds / 1000)
         }
     }
 
@@ -59,6 +64,9 @@ enum LockModeText {
             String(decoding: bytes[$0..<($0 + 8)], as: UTF8.self)
         }
     }
+
+    /// Parses the number of waiters that follows a list of references, and is shorter than one of them.
+    static func waitersInProcess(_ text: String) -> Int? { Int(text.suffix(text.utf8.count % 8), radix: 16) }
 
     private static func isHexDigit(_ byte: UInt8) -> Bool {
         (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) || (UInt8(ascii: "a")...UInt8(ascii: "f")).contains(byte)

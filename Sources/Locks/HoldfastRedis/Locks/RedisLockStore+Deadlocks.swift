@@ -27,17 +27,20 @@ extension RedisLockStore {
         return try await self.followWaits(of: owner, for: resource)
     }
 
+    /// Records a wait with one round trip; see ``LockStore/recordWait(of:for:)``.
+    ///
+    /// - Throws: ``LockError``.
+    public func recordWait(of owner: OwnerID, for resource: Resource) async throws {
+        try await self.client.run(self.commands.recordWait(of: owner, for: resource))
+    }
+
     /// Does the work of `waits.lua` with separate calls for each owner and lock, which can be on different servers.
     ///
     /// The replies are from different moments, so a search for deadlocks reads twice.
     private func followWaits(of owner: OwnerID, for resource: Resource) async throws(LockError) -> [ResourceStatus] {
         let prefix = self.configuration.prefix
-        let first = WaitIndex(of: owner.id)
-        _ = try await self.client.run(
-            ["EVAL", WaitIndex.add, "1", first.key, prefix + resource.name],
-            on: first.destination
-        )
-        var statuses: [Resource: ResourceStatus] = [:]
+        try await self.client.run(self.commands.recordWait(of: owner, for: resource))
+        var statuses: [Resource: TimedStatus] = [:]
         var owners: Set = [owner.id]
         var next = [owner.id]
         while let who = next.popLast(), statuses.count < Limits.maximumWaitGraph {
@@ -49,11 +52,12 @@ extension RedisLockStore {
                 .compactMap { try? Resource(String($0.dropFirst(prefix.count))) }
                 .filter { statuses[$0] == nil }.prefix(Limits.maximumWaitGraph - statuses.count)
             guard !resources.isEmpty else { continue }
-            for status in try await self.perSlot(
+            for reading in try await self.perSlot(
                 Array(resources),
                 resource: \.self,
-                command: { self.commands.statuses($0) }
+                command: { self.commands.timedStatuses($0) }
             ) {
+                let status = reading.status
                 guard status.waiters.contains(where: { $0.owner?.id == who }) else {
                     _ = try await self.client.run(
                         ["SREM", index.key, prefix + status.resource.name],
@@ -61,18 +65,18 @@ extension RedisLockStore {
                     )
                     continue
                 }
-                statuses[status.resource] = status
+                statuses[status.resource] = reading
                 for one in status.holders.map(\.owner?.id) + status.waiters.map(\.owner?.id) {
                     if let one, owners.insert(one).inserted { next.append(one) }
                 }
             }
         }
-        return Array(statuses.values)
+        return TimedStatus.aligned(statuses.values)
     }
 }
 
 /// The key of the set of locks that an owner waits for.
-private struct WaitIndex {
+struct WaitIndex {
     /// Adds a lock and sets the expiry in one step, so that no fault can leave a set that never expires.
     static let add = "redis.call('SADD',KEYS[1],ARGV[1]) redis.call('PEXPIRE',KEYS[1],\(LockScripts.waitMemory))"
 

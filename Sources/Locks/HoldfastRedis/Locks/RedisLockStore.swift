@@ -135,7 +135,7 @@ public final class RedisLockStore: LockStore {
         modes: Set(LockMode.Kind.allCases),
         converts: true,
         showsWaits: true
-    ).withTimesAsTokens
+    ).backdating.withTimesAsTokens
 
     // MARK: - Acquiring
 

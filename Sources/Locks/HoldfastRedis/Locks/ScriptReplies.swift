@@ -87,7 +87,7 @@ package enum ScriptReplies {
                     priority: parts[start + 4].number.flatMap { Int(exactly: $0) } ?? 0,
                     fairness: parts[start + 5].text == "b" ? .barging : .fair,
                     holding: LockModeText.references(parts[start + 6].text ?? "")
-                )
+                ).standing(for: LockModeText.waitersInProcess(parts[start + 6].text ?? ""))
             )
         }
         return waiters

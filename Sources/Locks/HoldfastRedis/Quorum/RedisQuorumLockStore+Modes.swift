@@ -183,6 +183,13 @@ extension RedisQuorumLockStore {
         )
     }
 
+    /// Records a wait with one round trip; see ``LockStore/recordWait(of:for:)``.
+    ///
+    /// - Throws: ``LockError``.
+    public func recordWait(of owner: OwnerID, for resource: Resource) async throws {
+        _ = try await self.askAll(self.nodes[0].commands.recordWait(of: owner, for: resource))
+    }
+
     /// Returns the locks that an owner waits for, and those that their holders wait for; see
     /// ``LockStore/waits(of:for:)``.
     ///
@@ -197,6 +204,13 @@ extension RedisQuorumLockStore {
     public func waits(of owner: OwnerID, for resource: Resource) async throws -> [ResourceStatus] {
         let answers = try await self.askAll(self.nodes[0].commands.waits(of: owner, for: resource))
         let found = Set(answers.compactMap(\.self).joined().map(\.resource)).sorted()
-        return try await self.statuses(Array(found.prefix(Limits.maximumWaitGraph)))
+        let resources = Array(found.prefix(Limits.maximumWaitGraph))
+        guard !resources.isEmpty else { return [] }
+        let readings = try await self.askAll { node, done in
+            node.run(for: resources, command: { node.commands.timedStatuses($0) }, done: done)
+        }
+        let aligned = TimedStatus.aligned(readings.compactMap(\.self).flatMap(\.self))
+        let statuses = Dictionary(grouping: aligned, by: \.resource)
+        return resources.map { StatusMerge.status(of: $0, statuses[$0] ?? [], of: self.nodes.count) }
     }
 }

@@ -116,7 +116,7 @@ public final class RedisQuorumLockStore: LockStore {
             prioritizes: false,
             handsOver: false,
             maximumLease: self.configuration.restartGuard ?? Limits.maximumLease
-        ).withTimesAsTokens
+        ).backdating.withTimesAsTokens
     }
 
     /// Subscribes to signals; see ``LockStore/subscribe(_:)``.

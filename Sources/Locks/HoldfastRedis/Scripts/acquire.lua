@@ -5,7 +5,7 @@
 --   1  id of the request
 --   2  lease
 --   3  '|lease|lock delay|channel|owner', in the form of the record for a plain hold
---   4  'L W|C|P|F M:H' without the spaces:
+--   4  'L W|C|P|F M:H N @T' without the spaces:
 --        L  whether to wait (q) or not (f); in capitals unless the request is exclusive and has no priority
 --        W  wait limit, or 0
 --        C  claim timeout
@@ -13,6 +13,8 @@
 --        F  fair (f), fair without a claim by a waiter of the same store (d), or barging (b)
 --        M  mode: exclusive (x), shared (s), update (u), or one of N permits (pN)
 --        H  references of the locks that the owner holds
+--        N  optional: how many requests wait in the process, in fewer hexadecimal digits than a reference; stored with H
+--        T  optional: how long the request has waited in its process, in microseconds
 -- If another server may have issued tokens that this one does not know:
 --   5  minimum of a new token
 --   6  minimum of a token that was issued by a hand-over, when this request claims the lock
@@ -91,7 +93,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
     end
   end
 
-  -- Fast path: a plain request joins the end of a queue behind an exclusive holder. The record stays as it is, so the
+  -- Fast path: a plain request joins a queue behind an exclusive holder. The record stays as it is, so the
   -- wait limit of the request must not be the earliest. Not on a cluster.
   if value and record_key and not third_key and string.sub(options, 1, 1) == 'q' then
     local token, holder, since, accepted, tombstones_until, next_limit, recent, owner =
@@ -99,7 +101,9 @@ return for_each_lock(function(key, record_key, third_key, ...)
     if holder == value and holder ~= id and not string.find(recent, string.sub(id, SECOND_HALF), 1, true) then
       local us = server.read_clock()
       local ms = math.floor(us / 1000)
-      local wait_limit, claim_timeout, fairness, holding = string.match(options, '^q(%d+)|(%d+)|0|(%a)x:(%x*)$')
+      local wait_limit, claim_timeout, fairness, holding, waited =
+        string.match(options, '^q(%d+)|(%d+)|0|(%a)x:(%x*)@?(%d*)$')
+      local arrived = us - (tonumber(waited or '') or 0)
       local limit = wait_limit == '0' and 0 or ms + (wait_limit or 0)
       local base = string.sub(record_name, 1, -2)
       if wait_limit and (next_limit == '0' or next_limit + 0 > ms) and
@@ -107,10 +111,10 @@ return for_each_lock(function(key, record_key, third_key, ...)
         (tombstones_until + 0 <= ms or call('EXISTS', base .. 't:' .. id) == 0) then
         local count = call('ZCARD', base .. 'q')
         if count > 0 and count < MAXIMUM_WAITERS and
-          call('ZADD', base .. 'q', 'NX', string.format('%d', us), id) == 1 then
+          call('ZADD', base .. 'q', 'NX', string.format('%d', arrived), id) == 1 then
           local delay, channel, own = string.match(description, '^|%d+|(%d+)|([^|]*)|(.*)$')
-          call('HSET', base .. 'w', id, string.format(WAITER_FORMAT, us, limit, lease, claim_timeout, delay, 0, 'x',
-            fairness, holding, channel, own))
+          call('HSET', base .. 'w', id, string.format(WAITER_FORMAT, arrived, limit, lease, claim_timeout, delay, 0,
+            'x', fairness, holding, channel, own))
           server.keep_queue(base .. 'q', base .. 'w')
           local position, remaining = call('ZRANK', base .. 'q', id), call('PTTL', key)
           local wait = remaining < 0 and 1000 or remaining
@@ -164,7 +168,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
       index = index + 1
     end
   end
-  if lock.fits(mode) and passes(not position and lock.us - request.head_start) then
+  if lock.fits(mode) and passes(not position and request.rank) then
     if position then
       lock.dequeue(id)
       lock.check_queue()
@@ -186,7 +190,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
   if refusal then return refusal end
   local verdict, channel = 1, request.channel
   if position then
-    lock.restart_wait(id, request.wait_limit, channel)
+    lock.restart_wait(id, request.wait_limit, channel, request.holding)
   elseif not request.waits then
     verdict, position = 2, 0
   elseif lock.is_migrating and lock.has_queue == 0 then

@@ -11,7 +11,7 @@ local function get_record(lock)
   return false, true
 end
 
--- Describes a lock without changing it: { lock delay, { holder… }, { waiter… } }, with seven fields for each.
+-- Describes a lock without changing it: { lock delay, { holder… }, { waiter… }, time }, with seven fields for each.
 local function describe(lock, most)
   local record, is_unreadable = get_record(lock)
   lock.load(is_unreadable and 'F' or record)
@@ -46,5 +46,5 @@ local function describe(lock, most)
       if waiter and (waiter.limit == '0' or waiter.limit + 0 > lock.ms) then add(id, waiter) end
     end
   end
-  return { delay, lock.append_holders({}, value, 0), waiters }
+  return { delay, lock.append_holders({}, value, 0), waiters, lock.us }
 end

@@ -362,11 +362,12 @@ local function open_lock(keys, minimum_token)
   -- Parses the arguments of a request, which acquire.lua describes.
   function lock.read_request(id, lease, description, options)
     local delay, channel, owner = string.match(description, '^|%d+|(%d+)|([^|]*)|(.*)$')
-    local waits, wait_limit, claim_timeout, head_start, fairness, mode, holding =
-      string.match(string.lower(options), '^(%a)(%d+)|(%d+)|(%-?%d+)|(%a)([^:]*):(%x*)$')
+    local waits, wait_limit, claim_timeout, head_start, fairness, mode, holding, waited =
+      string.match(string.lower(options), '^(%a)(%d+)|(%d+)|(%-?%d+)|(%a)([^:]*):(%x*)@?(%d*)$')
+    local arrived = lock.us - (tonumber(waited) or 0)
     return {
       id = id, lease = lease, delay = delay, channel = channel, owner = owner, waits = waits == 'q',
-      wait_limit = wait_limit, claim_timeout = claim_timeout, head_start = head_start,
+      wait_limit = wait_limit, claim_timeout = claim_timeout, arrived = arrived, rank = arrived - head_start,
       priority = head_start / HEAD_START, fairness = fairness, mode = mode, holding = holding,
     }
   end
@@ -381,22 +382,23 @@ local function open_lock(keys, minimum_token)
 
   -- Starts a new wait limit for a request in the queue. If another process has sent the request, as after a restart of
   -- an HTTP server, messages go to the channel of that process from now on.
-  function lock.restart_wait(id, wait_limit, channel)
+  function lock.restart_wait(id, wait_limit, channel, holding)
     local waiter = lock.get_waiter(id)
     if not waiter then return end
     if channel and channel ~= '' and channel ~= waiter.channel then
       waiter.channel = channel
-    elseif waiter.limit == '0' and wait_limit == '0' then
+    elseif waiter.limit == '0' and wait_limit == '0' and holding == waiter.holding then
       return
     end
+    waiter.holding = holding or waiter.holding
     call('HSET', lock.waiters_key, id, lock.write_waiter(waiter, waiter.since, lock.end_of_wait(wait_limit)))
   end
 
   function lock.enqueue(request)
     local limit = lock.end_of_wait(request.wait_limit)
     lock.has_queue = 1
-    call('ZADD', lock.queue_key, string.format('%.0f', lock.us - request.head_start), request.id)
-    call('HSET', lock.waiters_key, request.id, lock.write_waiter(request, lock.us, limit))
+    call('ZADD', lock.queue_key, string.format('%.0f', request.rank), request.id)
+    call('HSET', lock.waiters_key, request.id, lock.write_waiter(request, request.arrived, limit))
   end
 
   -- Updates the state after a request left the queue without a grant, because the queue may be empty. In a migrating

@@ -94,6 +94,7 @@ final class Session: Sendable {
     private static let confirmationPause: Duration = .milliseconds(10)
 
     let settings: SessionSettings
+    let paths = PathBudget()
     private let state: Mutex<State>
     private let lifecycle = DispatchQueue(label: "holdfast.zookeeper.lifecycle")
     private let timer: Ticker

@@ -14,7 +14,7 @@ import Foundation
 ///
 /// ```
 /// {"holdfast":1,"id":"<instance>-<serial>","host":…,"pid":…,"started":…,"program":…,"label":…,"session":…,
-///  "holding":[…],"token":…,"revoke":true,"held":…}
+///  "holding":[…],"token":…,"revoke":true,"held":…,"waited":…,"waiters":…}
 /// ```
 ///
 /// All fields from `label` on are optional. The data is used for status output and to find deadlocks, and never decides
@@ -35,6 +35,10 @@ struct NodeData: Sendable, Hashable, Decodable {
     /// A negative value is the time for which the request waited after the creation of the node. The field is written
     /// only for grants that are held for a while, because other processes otherwise know only the age of the node.
     var held: Int64?
+    /// How long the request had waited in its process when the node was created, in milliseconds.
+    var waited: UInt32?
+    /// How many requests wait in the owner's process.
+    var waiters: Int?
     /// The beginning of the data of another library's node, if it is text.
     var note: String?
 
@@ -51,6 +55,8 @@ struct NodeData: Sendable, Hashable, Decodable {
         case token
         case revoke
         case held
+        case waited
+        case waiters
         case holdfast
     }
 
@@ -65,6 +71,8 @@ struct NodeData: Sendable, Hashable, Decodable {
         self.token = try container.decodeIfPresent(UInt64.self, forKey: .token)
         self.revoke = try container.decodeIfPresent(Bool.self, forKey: .revoke) ?? false
         self.held = try container.decodeIfPresent(Int64.self, forKey: .held)
+        self.waited = try container.decodeIfPresent(UInt32.self, forKey: .waited)
+        self.waiters = try container.decodeIfPresent(Int.self, forKey: .waiters)
     }
 
     /// Creates the data of a node.
@@ -137,6 +145,8 @@ struct NodeData: Sendable, Hashable, Decodable {
         if let token = self.token { bytes += ",\"token\":\(token)".utf8 }
         if self.revoke { bytes += ",\"revoke\":true".utf8 }
         if let held = self.held { bytes += ",\"held\":\(held)".utf8 }
+        if let waited = self.waited { bytes += ",\"waited\":\(waited)".utf8 }
+        if let waiters = self.waiters { bytes += ",\"waiters\":\(waiters)".utf8 }
         bytes.append(UInt8(ascii: "}"))
         return bytes
     }

@@ -80,6 +80,10 @@ extension QueueMachine {
         var pause: RetryPause?
         /// The path of the node that records what the owner waits for, which is used to find deadlocks.
         var registration: String?
+        /// The bytes of the paths of the request's nodes.
+        var paths: PathBudget.Share?
+        /// The number of waiters that the request's node states.
+        var waitersInProcess: Int?
         /// The end of the wait limit, which starts again whenever the request is sent again.
         private var waitLimit: Moment?
 
@@ -87,6 +91,7 @@ extension QueueMachine {
             self.attempt = attempt
             self.phase = phase
             self.questions = questions
+            self.waitersInProcess = attempt.request.waitersInProcess
             self.startWait(of: attempt.request, at: attempt.since)
         }
 

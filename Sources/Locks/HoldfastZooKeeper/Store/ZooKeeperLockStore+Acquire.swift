@@ -35,6 +35,8 @@ extension ZooKeeperLockStore {
     private func joinQueue(_ request: LockRequest, in context: CallContext) async throws -> AcquireReply {
         let parent = self.path(of: request.resource)
         if let reply = try await self.refuse(request, at: parent, in: context) { return reply }
+        let paths = try self.paths(for: request, below: parent)
+        defer { self.machine.withLock { $0.entries[request.id]?.paths = paths } }
         for _ in 0..<Self.maximumRounds where Instant.now < context.deadline {
             let result = await self.ask(for: self.askers.acquire, in: context) { asker in
                 .request(request, parent: parent, epoch: context.connection.epoch, asker: asker)
@@ -78,7 +80,22 @@ extension ZooKeeperLockStore {
             self.handle(.leave(request.id), in: context)
             return .busy(blockers: waiting.blockers)
         }
+        await self.recount(request, in: context)
         return .waiting(waiting)
+    }
+
+    /// Writes to the node of a request how many wait in its process, if that has changed.
+    private func recount(_ request: LockRequest, in context: CallContext) async {
+        guard let entry = self.machine.withLock({ $0[request.id] }), let path = entry.path,
+            entry.waitersInProcess != request.waitersInProcess
+        else { return }
+        let node = await context.reply(to: .read(path: path))
+        var data = NodeData.read(node.data)
+        guard let version = node.stat?.version, data.owner != nil else { return }
+        data.waiters = request.waitersInProcess
+        let written = await context.reply(to: .write(path: path, data: data.bytes(with: self.owners), version: version))
+        guard written.code == .ok else { return }
+        self.machine.withLock { $0.entries[request.id]?.waitersInProcess = request.waitersInProcess }
     }
 
     // MARK: - Before a node is created
@@ -111,6 +128,20 @@ extension ZooKeeperLockStore {
         if let stranger = view.stranger { throw self.strangerError(stranger, at: parent) }
         return view.admits(request.mode)
             ? nil : .busy(blockers: await self.holders(in: view, below: parent, in: context))
+    }
+
+    /// Returns the share of a request in the paths of the session, with room for the record of its wait.
+    private func paths(for request: LockRequest, below parent: String) throws -> PathBudget.Share {
+        let parents = request.holding.isEmpty && request.mode != .update ? [parent] : [parent, self.waitsNode]
+        guard let share = self.machine.withLock({ $0[request.id]?.paths }) ?? self.session.paths.take(below: parents)
+        else {
+            throw LockError(
+                .limitReached,
+                "the paths of this program's locks in ZooKeeper would exceed \(PathBudget.limit) bytes, which could keep "
+                    + "the servers from restarting; hold fewer locks at a time, or use shorter names"
+            )
+        }
+        return share
     }
 
     /// Counts the nodes of a lock that had many when it was last listed, and throws if there are too many.

@@ -238,15 +238,16 @@ extension ZooKeeperLockStore {
     func waiter(_ name: LockName, node reply: CallReply, at moment: Int64? = nil) -> Waiter {
         let data = NodeData.read(reply.data)
         let own = self.entry(of: name)
+        let age = own.map { $0.attempt.since.duration(to: .now) } ?? reply.stat.map { Self.age(of: $0) }
         return Waiter(
             reference: String(name.guid.prefix(8)),
             owner: data.owner ?? own?.request.owner,
             mode: name.mode,
             waitingFor: moment.map { moment in reply.stat.map { Self.time(from: $0.createdAt, to: moment) } }
-                ?? own.map { $0.attempt.since.duration(to: .now) } ?? reply.stat.map { Self.age(of: $0) },
+                ?? age.map { $0 + .milliseconds(data.waited ?? 0) },
             holding: own?.request.holding ?? data.holding,
             note: own == nil ? data.note : nil
-        )
+        ).standing(for: own.map(\.waitersInProcess) ?? data.waiters)
     }
 
     /// Returns the description of a holder as a waiter, while it waits for exclusive mode.

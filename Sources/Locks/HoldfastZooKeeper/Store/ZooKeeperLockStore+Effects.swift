@@ -130,11 +130,13 @@ extension ZooKeeperLockStore {
         }
         let request = attempt.request
         let name = LockName.prefix(guid: attempt.guid, mode: request.mode, layout: self.configuration.layout)
-        let data = NodeData(
+        var data = NodeData(
             owner: request.owner,
             session: self.configuration.sessionTimeout,
             holding: request.holding
         )
+        if request.waited > .zero { data.waited = UInt32(clamping: request.waited.millisecondsRoundedUp) }
+        data.waiters = request.waitersInProcess
         let node = QueueNode(
             path: LockPath.child(name, of: attempt.parent),
             data: data.bytes(with: self.owners),

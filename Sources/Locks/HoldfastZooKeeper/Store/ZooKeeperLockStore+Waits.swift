@@ -62,6 +62,13 @@ extension ZooKeeperLockStore {
         return Self.withoutDebts(found)
     }
 
+    /// Records a wait with one round trip; see ``LockStore/recordWait(of:for:)``.
+    ///
+    /// - Throws: ``LockError``.
+    public func recordWait(of owner: OwnerID, for resource: Resource) async throws {
+        try await self.register(owner, waitingFor: resource, in: try await self.connect())
+    }
+
     /// Adds the same time to all waits, so that none is negative.
     ///
     /// Negative times occur if the servers' clock is ahead of this machine's, or if a wait began after the reference

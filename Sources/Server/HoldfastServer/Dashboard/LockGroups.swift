@@ -44,8 +44,8 @@ struct LockGroups {
     private mutating func add(_ status: ResourceStatus, at index: Int) {
         self.groups[index].locks += 1
         self.groups[index].holders += status.holders.count
-        self.groups[index].waiters += status.waiters.count
-        if let wait = status.waiters.compactMap(\.waitingFor).max() {
+        self.groups[index].waiters += status.waiterCount
+        if let wait = status.longestWait {
             self.groups[index].oldestWait = max(self.groups[index].oldestWait ?? .zero, wait)
         }
     }

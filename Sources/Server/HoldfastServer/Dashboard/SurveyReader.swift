@@ -29,7 +29,7 @@ actor SurveyReader {
             }
             self.omitted.locks += 1
             self.omitted.holders += status.holders.count
-            self.omitted.waiters += status.waiters.count
+            self.omitted.waiters += status.waiterCount
         }
     }
 

@@ -7,7 +7,8 @@ function ownerOf(row) {
   const [client, agent] = row.program.split('/');
   const name = row.pid ? `${row.program}[${row.pid}]@${row.host}` : client;
   const way = !row.pid && [agent, 'over HTTP', row.host && `from ${row.host}`].filter(Boolean).join(' ');
-  return [name, element('small', [row.label, way].filter(Boolean).join(' · '))];
+  const others = row.waiters_in_process && `${count(row.waiters_in_process)} wait in this process`;
+  return [name, element('small', [row.label, way, others].filter(Boolean).join(' · '))];
 }
 const timeColumn = (title, name) => [title, row => duration(row[name]), 'number'];
 const countColumn = (title, name) => [title, row => count(row[name]), 'number'];

@@ -801,6 +801,9 @@ components:
         label: { type: [string, "null"] }
         mode: { type: string }
         waiting_for_s: { type: [number, "null"] }
+        waiters_in_process:
+          type: [integer, "null"]
+          description: How many requests of the same process wait for the lock, if not all of them are listed.
         note: { type: [string, "null"] }
     CacheName:
       type: string

@@ -372,8 +372,7 @@ struct ClusterTests {
         let url = servers.url.replacing("://", with: "://locks:secret@") + "?prefix=lk:&timeout=5s"
         for promise in StoreContract.cases where !promise.description.contains("lease") {
             let name = "\(promise.description.utf8.reduce(0) { ($0 &* 31 &+ Int($1)) & 0xFFFF_FFFF })/"
-            var subject = StoreContract.Subject(namePrefix: name) { try RedisLockStore(url: url) }
-            subject.agreesOnAges = false
+            let subject = StoreContract.Subject(namePrefix: name) { try RedisLockStore(url: url) }
             try await promise.check(subject)
         }
         for server in servers.servers { #expect(try server.execute("ACL", "LOG") == "", "something was refused") }

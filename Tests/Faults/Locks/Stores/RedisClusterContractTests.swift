@@ -13,10 +13,9 @@ struct RedisClusterStoreContractTests {
     func keeps(_ promise: StoreContract.Case) async throws {
         let url = try await SharedRedisServers.cluster.value.url + "?timeout=10s"
         let prefix = SharedServers.uniqueName("contract") + "/"
-        var subject = StoreContract.Subject(namePrefix: prefix, shortLease: promise.calmLease) {
+        let subject = StoreContract.Subject(namePrefix: prefix, shortLease: promise.calmLease) {
             try RedisLockStore(url: url)
         }
-        subject.agreesOnAges = false
         try await promise.check(subject)
     }
 

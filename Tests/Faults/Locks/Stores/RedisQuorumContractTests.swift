@@ -42,10 +42,9 @@ struct RedisQuorumStoreContractTests {
 
     private static func check(_ promise: StoreContract.Case, _ configuration: RedisQuorumConfiguration) async throws {
         let prefix = SharedServers.uniqueName("contract") + "/"
-        var subject = StoreContract.Subject(namePrefix: prefix, shortLease: promise.calmLease) {
+        let subject = StoreContract.Subject(namePrefix: prefix, shortLease: promise.calmLease) {
             try RedisQuorumLockStore(configuration: configuration)
         }
-        subject.agreesOnAges = false
         try await promise.check(subject)
     }
 

@@ -50,8 +50,8 @@ struct ProxyTests {
             case "EVAL", "EVALSHA":
                 self.scripts.withLock { $0.append(command) }
                 let count = (Int(command[2]) ?? 0) / 2
-                // A renewal answers with an array also for one lock: its leases stand alone, an acquire's do not.
-                let isRenewal = command.count == 3 + 4 * count
+                // A renewal answers with an array also for one lock: it ends with a number, and an acquire does not.
+                let isRenewal = command.last.flatMap { Int($0) } != nil
                 let grants = String(repeating: ":1\r\n", count: count)
                 return count > 1 || isRenewal ? "*\(count)\r\n\(grants)" : ":1\r\n"
             default: return "-ERR unsupported command\r\n"

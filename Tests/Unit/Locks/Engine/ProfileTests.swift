@@ -27,7 +27,7 @@ struct LockProfileTests {
                 bench.store.script.withLock { $0.beforeRelease = { _ in try await bench.sleep(.milliseconds(30)) } }
                 async let first: Void = bench.locks.withLock("invoices/1") { _ in try await bench.sleep(.seconds(1)) }
                 try await bench.sleep(.seconds(1))
-                // Waits for the first task, and then for its release in the store.
+                // Waits for the first task, in the process and then in the store.
                 async let second: Void = bench.locks.withLock("invoices/1") { _ in }
                 try await bench.sleep(.seconds(4))
                 _ = await held.release()
@@ -35,7 +35,7 @@ struct LockProfileTests {
                 let rows = Self.rows(try await profile)
                 #expect(
                     rows == [
-                        "invoices other_holders 2 5030 5000", "invoices local_queue 1 5000 5000",
+                        "invoices local_queue 2 5030 4000", "invoices other_holders 1 5000 5000",
                         "invoices store 4 60 30",
                     ]
                 )
@@ -84,7 +84,7 @@ struct LockProfileTests {
             async let late = bench.locks.profile(for: .seconds(5))
             cancelled.cancel()
             await #expect(throws: CancellationError.self) { try await cancelled.value }
-            #expect(Self.rows(try await early) == ["a local_queue 1 2000 2000"])
+            #expect(Self.rows(try await early) == ["a local_queue 2 2000 1900", "a store 1 0 0"])
             #expect(Self.rows(try await late) == ["a local_queue 1 5000 5000"])
             _ = await held.release()
             try await work

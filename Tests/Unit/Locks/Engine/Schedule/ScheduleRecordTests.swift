@@ -218,6 +218,8 @@ struct ScheduleRecordTests {
                 try await bench.sleep(.seconds(100))
                 throw Broken()
             } during: { _ in
+                // The first process has to get the job.
+                try await bench.sleep(.seconds(1))
                 try await self.host(beside: bench) { other in
                     let leaders = [bench, other].map { host in
                         bench.start {

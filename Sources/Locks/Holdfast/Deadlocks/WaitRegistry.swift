@@ -73,7 +73,7 @@ final class WaitRegistry: Sendable {
     func waits(of owner: OwnerID, outside engine: Engine) -> [Wait] {
         self.state.withLock { state in
             (state.entries[Key(world: engine.world, name: owner)] ?? [:]).values.compactMap { entry in
-                entry.engine === engine ? nil : Wait(engine: entry.engine, resource: entry.suspect.resource)
+                entry.engine === engine ? nil : Wait(engine: entry.engine, resource: entry.suspect.key.resource)
             }
         }
     }

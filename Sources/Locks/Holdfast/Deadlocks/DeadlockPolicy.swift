@@ -5,14 +5,14 @@ public import HoldfastCore
 /// What a lock service does when requests wait for each other in a cycle.
 ///
 /// A request is checked only if its owner holds other locks while it waits, and only after it has waited for the given
-/// delay. Requests that are granted sooner, and requests of owners that hold nothing, cost nothing extra. Each check is
-/// one call to the store. The time between checks doubles, up to ``maximumPause``.
+/// delay. Requests that are granted sooner, and requests of owners that hold nothing, cost nothing extra. A service
+/// makes one check at a time, for all requests that are due. The time between checks doubles, up to ``maximumPause``.
 public enum DeadlockPolicy: Sendable, Hashable {
     /// Ends a deadlock: one request of the cycle throws ``LockError/Code/deadlock``, and the others continue to wait.
     ///
     /// Only a request whose owner holds a lock that another request of the cycle waits for can be chosen. Of these, the
     /// one with the lowest priority is chosen, and among equal priorities the one that has waited for the shortest
-    /// time. Waiting times can differ between readings, for example in a cluster, with a quorum or with several stores.
+    /// time. Waiting times can differ between readings, for example with several stores.
     /// If that request has not given up 2 s after its next check was due, the choice ignores waiting times, so that all
     /// processes choose the same request. One that stalls for longer in the middle of its check can then fail too. A
     /// deadlock is confirmed by a second reading before a request fails.

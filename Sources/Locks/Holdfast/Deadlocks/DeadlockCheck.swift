@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+import Synchronization
+
+extension Engine {
+    /// Makes the checks for deadlocks, one at a time, until the task is cancelled.
+    func detectDeadlocks() async {
+        while await !self.deadlockEvent.wait().contains(.cancelled) {
+            let due = self.state.withLock { state in
+                defer { state.dueWatches = [] }
+                return state.dueWatches
+            }
+            var check = DeadlockCheck(of: due.filter { $0.beginCheck() }, in: self)
+            await check.run()
+        }
+    }
+}
+
+/// One check for all requests of a service that are due; a reading of the store serves all that it contains.
+struct DeadlockCheck {
+    /// The resources that a request depends on, in each store.
+    private typealias Reading = [[ResourceStatus]]
+
+    /// The largest number of steps from one store to another in a reading; longer chains do not occur in practice.
+    private static let maximumCrossings = 16
+    /// How many holders and waiters a reading can have without a rest after it, and the rest for each further one.
+    private static let smallReading = 100
+    private static let restPerEntry: Duration = .milliseconds(1)
+    private static let longestRest: Duration = .seconds(1)
+
+    private let engine: Engine
+    private let watches: [DeadlockWatch]
+    private let watchesByReference: [String: [DeadlockWatch]]
+    private var seenRequests: Set<String> = []
+    private var askedOwners: Set<OwnerID> = []
+
+    init(of watches: [DeadlockWatch], in engine: Engine) {
+        self.engine = engine
+        self.watches = watches
+        self.watchesByReference = Dictionary(grouping: watches, by: \.reference)
+    }
+
+    /// Runs the check; what a failed call hides, the next check can still find.
+    mutating func run() async {
+        await self.recordWaits()
+        for watch in self.watches where !watch.hasEnded && !Task.isCancelled {
+            guard !self.seenRequests.contains(watch.reference), self.askedOwners.insert(watch.suspect.owner).inserted
+            else { continue }
+            try? await self.check(from: watch.suspect)
+        }
+    }
+
+    /// Makes all waits known before the first reading; a single one becomes known by its own reading.
+    private func recordWaits() async {
+        let waits = Dictionary(grouping: self.watches) {
+            Wait(owner: $0.suspect.owner, resource: $0.suspect.key.resource)
+        }
+        guard waits.count > 1 else { return }
+        for watch in self.watches where !Task.isCancelled {
+            let wait = Wait(owner: watch.suspect.owner, resource: watch.suspect.key.resource)
+            guard waits[wait]?.first(where: { !$0.hasEnded && $0.needsRecord }) === watch else { continue }
+            try? await self.engine.store.recordWait(of: wait.owner, for: wait.resource)
+        }
+    }
+
+    private struct Wait: Hashable {
+        let owner: OwnerID
+        let resource: Resource
+    }
+
+    private mutating func check(from suspect: Suspect) async throws {
+        let reading = try await self.read(from: suspect)
+        let graph = WaitForGraph(stores: reading)
+        let references = graph.nodes.map(\.waiter.reference)
+        self.seenRequests.formUnion(references)
+        self.admitKeepers(missingIn: reading)
+
+        let first = Deadlocks(in: graph)
+        var second: Deadlocks?
+        for watch in references.flatMap({ self.watchesByReference[$0] ?? [] }) where !watch.hasEnded {
+            let isOverdue = watch.sees(first.withoutAges[watch.reference])
+            guard let deadlock = first.ended(by: watch.reference, ignoringAges: isOverdue) else { continue }
+            if second == nil { second = Deadlocks(in: WaitForGraph(stores: try await self.read(from: suspect))) }
+            guard deadlock.isConfirmed(by: second?.ended(by: watch.reference, ignoringAges: isOverdue)) else {
+                continue
+            }
+            watch.convict(in: deadlock)
+        }
+
+        let excess = reading.joined().reduce(-Self.smallReading) { $0 + $1.holders.count + $1.waiters.count }
+        guard excess > 0 else { return }
+        let end = self.engine.now.advanced(by: min(Self.restPerEntry * excess, Self.longestRest))
+        try await self.engine.clock.sleep(until: end.clockInstant, tolerance: nil)
+    }
+
+    /// Sends requests to the store that wait inside this process, and keep a grant at which a reading has ended.
+    private func admitKeepers(missingIn reading: Reading) {
+        let own = reading.joined().flatMap(\.holders).filter { $0.owner?.process == self.engine.identity }
+        let grants = Set(own.compactMap(\.reference)).subtracting(
+            reading.joined().flatMap(\.waiters).flatMap(\.holding)
+        )
+        guard !grants.isEmpty else { return }
+        var effects = Engine.LocalEffects()
+        self.engine.state.withLock { state in
+            for resource in state.localQueue.unrepresented.sorted() {
+                self.engine.changeLocalLock(resource, in: &state, effects: &effects) { lock, changes in
+                    lock.admitKeepers(of: grants, into: &changes)
+                }
+            }
+        }
+        effects.perform()
+    }
+
+    /// Reads what a request waits for from this store, and from other stores that services of this process use.
+    private func read(from suspect: Suspect) async throws -> Reading {
+        var stores: [ObjectIdentifier: [ResourceStatus]] = [:]
+        var asked: [ObjectIdentifier: Set<OwnerID>] = [:]
+        var next = [(engine: self.engine, owner: suspect.owner, resource: suspect.key.resource)]
+        var crossings = 0
+        while let (engine, owner, resource) = next.popLast(), crossings <= Self.maximumCrossings {
+            crossings += 1
+            let key = engine.storeIdentity
+            guard asked[key, default: []].insert(owner).inserted else { continue }
+            let found = try await engine.store.waits(of: owner, for: resource)
+            stores[key, default: []] += found
+            let owners = found.flatMap { $0.holders.compactMap(\.owner) + $0.waiters.compactMap(\.owner) }
+            for owner in Set(owners) {
+                for wait in WaitRegistry.shared.waits(of: owner, outside: engine) {
+                    next.append((wait.engine, owner, wait.resource))
+                }
+            }
+        }
+        return Array(stores.values)
+    }
+}
+
+/// The deadlocks of one reading by the references of their requests, with both ways to choose a victim.
+private struct Deadlocks {
+    let withAges: [String: Deadlock]
+    let withoutAges: [String: Deadlock]
+
+    init(in graph: WaitForGraph) {
+        self.withAges = graph.deadlocks(ignoringAges: false)
+        self.withoutAges = graph.deadlocks(ignoringAges: true)
+    }
+
+    /// Returns the deadlock in which a request has to give up, if there is one.
+    func ended(by reference: String, ignoringAges: Bool) -> Deadlock? {
+        let deadlock = (ignoringAges ? self.withoutAges : self.withAges)[reference]
+        return deadlock?.victim.waiter.reference == reference ? deadlock : nil
+    }
+}

@@ -1,0 +1,261 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+
+/// The requests of one process that wait for a lock in one order, and which of them the store has to know.
+///
+/// The type is a pure value without side effects. The store decides who gets the lock. It needs two kinds of requests:
+/// - The *front*: those that it could grant next. They keep the place of the others, which stay in the process.
+/// - While nobody is granted, one *representative* for each set of locks that are held meanwhile, to find deadlocks.
+struct WaitLane: Sendable {
+    typealias Instant = LeaseInstant
+
+    /// What the queue knows about a request.
+    struct Request: Sendable {
+        let id: RequestID
+        var mode: LockMode
+        let priority: Int
+        let isBarging: Bool
+        let holding: [String]
+        var arrival: Instant
+    }
+
+    private enum Stage {
+        case unsent
+        /// Sent at once, because nothing in this process is in its way.
+        case asking
+        /// Sent to take its place in the store's queue.
+        case joining
+        case queued
+    }
+
+    private struct Position: Comparable {
+        let rank: Instant
+        let number: Int
+        let id: RequestID
+
+        static func < (left: Position, right: Position) -> Bool {
+            (left.rank, left.number) < (right.rank, right.number)
+        }
+    }
+
+    /// Requests that are part of the same deadlocks.
+    private struct Group: Hashable {
+        let mode: LockMode
+        let holding: [String]
+    }
+
+    private struct Member {
+        let request: Request
+        let position: Position
+        var stage = Stage.unsent
+        var isInFront = false
+
+        var group: Group { Group(mode: self.request.mode, holding: self.request.holding) }
+        /// When the request has to be known to the store, if it is next.
+        var due: Instant { min(self.request.arrival, self.position.rank).advanced(by: WaitLane.quietTime) }
+    }
+
+    /// The numbers of some sent requests.
+    private struct Tally {
+        var modes = ModeCount()
+        var joining = 0
+        var queued = 0
+        /// Those whose owners hold other locks, so that they are checked for deadlocks.
+        var watched = 0
+
+        var count: Int { self.modes.total }
+        var isAnswered: Bool { self.queued == self.count }
+
+        mutating func add(_ member: Member, count step: Int) {
+            guard member.stage != .unsent else { return }
+            self.modes.add(member.request.mode, count: step)
+            if !member.request.holding.isEmpty { self.watched += step }
+            if member.stage == .joining { self.joining += step }
+            if member.stage == .queued { self.queued += step }
+        }
+    }
+
+    /// How long a request waits for its own process before the store is told, so that short waits cost no call.
+    static let quietTime: Duration = .milliseconds(100)
+    /// The most requests of the front in the store's queue, and the number of representatives that are sent at first.
+    static let window = 32
+
+    /// The mode of a lane of barging requests, which do not wait for other lanes; `nil` for the fair requests.
+    let bargingMode: LockMode?
+    /// When a request of the lane was last granted, or the lane began.
+    private(set) var movedAt: Instant
+    private let rules: LocalWaitQueue.Rules
+    private var members: [RequestID: Member] = [:]
+    private var front = SortedList<Position>()
+    private var rest = SortedList<Position>()
+    private var sentInFront = Tally()
+    private var sentInRest = Tally()
+    private var groups: [Group: SortedList<Position>] = [:]
+    /// The first member of each group, unless it was sent.
+    private var representatives = SortedList<Position>()
+    private var arrivals = 0
+    private var lastArrival: Instant
+
+    init(bargingMode: LockMode?, rules: LocalWaitQueue.Rules, at now: Instant) {
+        self.bargingMode = bargingMode
+        self.rules = rules
+        self.movedAt = now
+        self.lastArrival = now
+    }
+
+    var count: Int { self.members.count }
+    var sentCount: Int { self.sentInFront.count + self.sentInRest.count }
+    var hasQueued: Bool { self.sentInFront.queued + self.sentInRest.queued > 0 }
+    var hasUnsentRepresentatives: Bool { self.representatives.count > 0 }
+    /// The first request that waits in the process.
+    var firstUnsent: RequestID? { self.rest.first?.id }
+    var unsent: [RequestID] { self.rest.all.map(\.id).filter(self.isUnsent) }
+
+    /// Whether the store would pass a released lock to a later request, because an earlier one is still on its way.
+    var isJoining: Bool {
+        guard self.sentInFront.joining > 0, let first = self.member(at: self.front.first) else { return false }
+        return first.stage == .joining || self.rules.backdates && !first.request.mode.isPermit
+    }
+
+    func contains(_ id: RequestID) -> Bool { self.members[id] != nil }
+
+    func isUnsent(_ id: RequestID) -> Bool { self.members[id]?.stage == .unsent }
+
+    // MARK: - Changes
+
+    mutating func insert(_ request: Request) {
+        // Tasks read the clock before they get here, so the times can be slightly out of order.
+        self.lastArrival = max(self.lastArrival, request.arrival)
+        self.arrivals += 1
+        let rank = self.lastArrival.advanced(by: Limits.priorityHeadStart * -request.priority)
+        let member = Member(request: request, position: Position(rank: rank, number: self.arrivals, id: request.id))
+        while let overtaken = self.front.last, member.position < overtaken {
+            self.update(overtaken.id) { $0.isInFront = false }
+        }
+        self.file(member, isPresent: true)
+    }
+
+    mutating func remove(_ id: RequestID, grantedAt grant: Instant? = nil) {
+        guard let member = self.members[id] else { return }
+        self.file(member, isPresent: false)
+        if let grant { self.movedAt = grant }
+    }
+
+    /// Records that a request is sent whatever its place.
+    mutating func noteSent(_ id: RequestID) { self.update(id) { $0.stage = .asking } }
+
+    /// Records that the store has queued a request.
+    mutating func noteQueued(_ id: RequestID) { self.update(id) { $0.stage = .queued } }
+
+    /// Admits the requests that belong to the front now.
+    mutating func advance(behind holders: ModeCount, at now: Instant, into changes: inout LocalWaitQueue.Changes) {
+        while let next = self.member(at: self.rest.first) {
+            if next.stage == .unsent {
+                guard self.belongsInFront(next.request.mode) else { break }
+                guard now >= next.due || self.sentInFront.modes.adding(holders).admit(next.request.mode) else {
+                    changes.wake(next.request.id, at: next.due)
+                    break
+                }
+                changes.admitted.append(next.request.id)
+            }
+            self.update(next.request.id) { member in
+                if member.stage == .unsent { member.stage = now >= member.due ? .joining : .asking }
+                member.isInFront = true
+            }
+        }
+    }
+
+    /// Admits the next representative if nobody has been granted for a while.
+    ///
+    /// - Parameters:
+    ///   - now: The current time.
+    ///   - changes: Receives the request.
+    ///   - hasWorkingHolder: Returns whether the lane will move, because a holder in this process waits for nothing.
+    mutating func represent(at now: Instant, into changes: inout LocalWaitQueue.Changes, hasWorkingHolder: () -> Bool) {
+        // One at a time, so that they keep their order and do not crowd out renewals.
+        guard self.sentInFront.isAnswered, self.sentInRest.isAnswered,
+            let next = self.member(at: self.representatives.first), let delay = self.rules.deadlockDelay
+        else { return }
+        // Beyond the first ones, their number doubles each second.
+        let doublings = Int.bitWidth - (self.sentInRest.count / Self.window).leadingZeroBitCount
+        let due = max(self.movedAt.advanced(by: .seconds(doublings)), next.request.arrival).advanced(by: delay)
+        guard now >= due else { return changes.wake(next.request.id, at: due) }
+        // One request is checked even then, because the holder's owner can wait in another process or store.
+        if self.sentInFront.watched + self.sentInRest.watched > 0, hasWorkingHolder() {
+            return changes.wake(next.request.id, at: now.advanced(by: delay))
+        }
+        self.noteSent(next.request.id)
+        changes.admitted.append(next.request.id)
+    }
+
+    /// Admits a representative for each of some grants, which other requests are known to wait for.
+    mutating func admitKeepers(of grants: Set<String>, into changes: inout LocalWaitQueue.Changes) {
+        var missing = grants
+        for position in self.representatives.all {
+            guard let holding = self.member(at: position)?.request.holding, !missing.isDisjoint(with: holding) else {
+                continue
+            }
+            missing.subtract(holding)
+            self.noteSent(position.id)
+            changes.admitted.append(position.id)
+        }
+    }
+
+    // MARK: - Rules
+
+    private func belongsInFront(_ mode: LockMode) -> Bool {
+        let front = self.sentInFront
+        guard front.joining + front.queued < Self.window else { return false }
+        if front.modes.admit(mode) { return true }
+        // A writer behind readers keeps later readers out. Without backdating, only being there keeps a place.
+        return front.isAnswered && (front.modes.areReaders || !self.rules.backdates)
+    }
+
+    // MARK: - Lists
+
+    private func member(at position: Position?) -> Member? { position.flatMap { self.members[$0.id] } }
+
+    private mutating func update(_ id: RequestID, _ change: (inout Member) -> Void) {
+        guard var member = self.members[id] else { return }
+        self.file(member, isPresent: false)
+        change(&member)
+        self.file(member, isPresent: true)
+    }
+
+    /// Adds a member to all lists and tallies, or removes it from them.
+    private mutating func file(_ member: Member, isPresent: Bool) {
+        self.members[member.request.id] = isPresent ? member : nil
+        if member.isInFront {
+            self.front.set(member.position, isPresent: isPresent)
+            self.sentInFront.add(member, count: isPresent ? 1 : -1)
+        } else {
+            self.rest.set(member.position, isPresent: isPresent)
+            self.sentInRest.add(member, count: isPresent ? 1 : -1)
+        }
+        guard self.rules.deadlockDelay != nil, !member.request.holding.isEmpty else { return }
+        var group = self.groups.removeValue(forKey: member.group) ?? SortedList()
+        if let first = group.first { self.representatives.remove(first) }
+        group.set(member.position, isPresent: isPresent)
+        guard let first = group.first else { return }
+        if self.isUnsent(first.id) { self.representatives.insert(first) }
+        self.groups[member.group] = group
+    }
+}
+
+extension WaitLane.Request {
+    init(_ request: borrowing LockRequest, arrival: LeaseInstant) {
+        self.id = request.id
+        self.mode = request.mode
+        self.priority = request.priority
+        self.isBarging = request.fairness == .barging
+        self.holding = request.holding
+        self.arrival = arrival
+    }
+}
+
+extension SortedList {
+    fileprivate mutating func set(_ element: Element, isPresent: Bool) {
+        if isPresent { self.insert(element) } else { self.remove(element) }
+    }
+}
