@@ -285,7 +285,9 @@ extension Engine {
     private func admit(_ request: LockRequest) throws {
         let isNew = self.state.withLock { $0.leases[request.id] == nil && $0.resuming.insert(request.id).inserted }
         if !isNew { throw LockError(.invalidArgument, "this process already holds the grant of \(request.resource)") }
-        self.changeLocalLock(request.resource) { $0.addHolder(request.id, as: request.mode, grant: request.id) }
+        self.changeLocalLock(request.resource) {
+            $0.addHolder(request.id, as: request.mode, grant: request.id, at: self.now)
+        }
     }
 
     private func resumeInStore(_ grant: Grant, as request: LockRequest) async throws -> LeaseCore {

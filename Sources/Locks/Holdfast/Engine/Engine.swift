@@ -191,6 +191,7 @@ final class Engine: Sendable {
         self.world = type(of: clock) is AnyClass ? ObjectIdentifier(clock as AnyObject) : nil
         self.renewalExecutor = self.clockReader.isSystemClock ? RenewalExecutor() : nil
         let rules = LocalWaitQueue.Rules(
+            process: self.identity,
             backdates: self.capabilities.backdates == true,
             deadlockDelay: configuration.deadlocks.delay.flatMap {
                 $0 > .zero && store.capabilities.showsWaits ? $0 : nil

@@ -20,6 +20,7 @@ struct LocalLock: Sendable {
         /// The id in the store, which differs from that in this queue after a restart.
         let grant: RequestID
         var mode: LockMode
+        let since: Instant
     }
 
     private(set) var outage: Outage?
@@ -30,6 +31,7 @@ struct LocalLock: Sendable {
     private let rules: LocalWaitQueue.Rules
     private var holds: [RequestID: Hold] = [:]
     private var heldModes = ModeCount()
+    private var pace = HoldPace()
     private var lanes: [WaitLane] = []
     /// Those who wait for the end of ``isJoining`` before they tell the store that they have left.
     private var leavers: [RequestID] = []
@@ -64,7 +66,7 @@ struct LocalLock: Sendable {
     {
         // In an outage, the requests before this one do not show that the lock is in use.
         let lane = self.insert(request, isSent: !waits && self.outage != nil)
-        self.lanes[lane].advance(behind: self.heldModes, at: request.arrival, into: &changes)
+        self.lanes[lane].advance(behind: self.heldModes, pace: self.pace, at: request.arrival, into: &changes)
         guard self.lanes[lane].isUnsent(request.id) else { return .admitted }
         if waits, self.unsentCount <= Limits.maximumWaiters { return .queued }
         self.lanes[lane].remove(request.id)
@@ -91,12 +93,12 @@ struct LocalLock: Sendable {
         self.outage = nil
         guard self.heldModes.admit(mode) else { return false }
         for lane in self.lanes.indices { self.lanes[lane].remove(id, grantedAt: now) }
-        self.addHolder(id, as: mode, grant: grant)
+        self.addHolder(id, as: mode, grant: grant, at: now)
         return true
     }
 
-    mutating func addHolder(_ id: RequestID, as mode: LockMode, grant: RequestID) {
-        self.holds[id] = Hold(grant: grant, mode: mode)
+    mutating func addHolder(_ id: RequestID, as mode: LockMode, grant: RequestID, at now: Instant) {
+        self.holds[id] = Hold(grant: grant, mode: mode, since: now)
         self.heldModes.add(mode)
         self.blockers = []
     }
@@ -104,7 +106,7 @@ struct LocalLock: Sendable {
     mutating func change(_ id: RequestID, to mode: LockMode) {
         guard let hold = self.holds[id] else { return }
         self.heldModes.add(hold.mode, count: -1)
-        self.addHolder(id, as: mode, grant: hold.grant)
+        self.addHolder(id, as: mode, grant: hold.grant, at: hold.since)
     }
 
     /// Removes a request, whether it holds or waits.
@@ -113,7 +115,10 @@ struct LocalLock: Sendable {
             self.blockers = self.blockers(at: now)
             self.seenAt = now
         }
-        if let hold = self.holds.removeValue(forKey: id) { return self.heldModes.add(hold.mode, count: -1) }
+        if let hold = self.holds.removeValue(forKey: id) {
+            self.heldModes.add(hold.mode, count: -1)
+            self.pace.record(hold: hold.since.duration(to: now))
+        }
         for lane in self.lanes.indices { self.lanes[lane].remove(id) }
     }
 
@@ -124,6 +129,8 @@ struct LocalLock: Sendable {
 
     mutating func noteQueued(_ id: RequestID, behind blockers: [Holder], at now: Instant) {
         self.outage = nil
+        // Another process has got in, so the next requests take their places in advance again.
+        if blockers.contains(where: { $0.owner?.process != self.rules.process }) { self.pace = HoldPace() }
         self.blockers = blockers
         self.seenAt = now
         for lane in self.lanes.indices { self.lanes[lane].noteQueued(id) }
@@ -149,7 +156,7 @@ struct LocalLock: Sendable {
         // A reader is not the only one that has to leave.
         let decisive = self.heldModes.areReaders ? [:] : self.holds
         for lane in self.lanes.indices {
-            self.lanes[lane].advance(behind: self.heldModes, at: now, into: &changes)
+            self.lanes[lane].advance(behind: self.heldModes, pace: self.pace, at: now, into: &changes)
             self.lanes[lane].represent(at: now, into: &changes) { decisive.values.contains { !isKept($0.grant) } }
         }
         // Nobody would notice the end of the outage.

@@ -7,8 +7,9 @@ import HoldfastCore
 /// The type is a pure value without side effects. Requests of the same process exclude each other here, and only the
 /// next ones are sent to the store, so that the work for a waiter does not grow with their number; see ``WaitLane``.
 struct LocalWaitQueue: Sendable {
-    /// What depends on the store and the configuration.
+    /// What depends on the service and its store.
     struct Rules: Sendable {
+        let process: ProcessIdentity
         /// Whether a request that is sent late still gets its place in the store's queue.
         let backdates: Bool
         /// After which wait deadlocks are looked for; `nil` for never.
@@ -85,7 +86,7 @@ struct LocalWaitQueue: Sendable {
         guard let first = self.alone.removeValue(forKey: resource) else { return LocalLock(rules: self.rules, at: now) }
         var lock = LocalLock(rules: self.rules, at: first.arrival)
         if isHeld(first.id) {
-            lock.addHolder(first.id, as: first.mode, grant: first.id)
+            lock.addHolder(first.id, as: first.mode, grant: first.id, at: first.arrival)
         } else {
             lock.insert(first, isSent: true)
         }

@@ -52,8 +52,6 @@ struct WaitLane: Sendable {
         var isInFront = false
 
         var group: Group { Group(mode: self.request.mode, holding: self.request.holding) }
-        /// When the request has to be known to the store, if it is next.
-        var due: Instant { min(self.request.arrival, self.position.rank).advanced(by: WaitLane.quietTime) }
     }
 
     /// The numbers of some sent requests.
@@ -149,18 +147,24 @@ struct WaitLane: Sendable {
     mutating func noteQueued(_ id: RequestID) { self.update(id) { $0.stage = .queued } }
 
     /// Admits the requests that belong to the front now.
-    mutating func advance(behind holders: ModeCount, at now: Instant, into changes: inout LocalWaitQueue.Changes) {
+    mutating func advance(
+        behind holders: ModeCount,
+        pace: HoldPace,
+        at now: Instant,
+        into changes: inout LocalWaitQueue.Changes
+    ) {
         while let next = self.member(at: self.rest.first) {
+            let due = self.due(of: next, at: pace)
             if next.stage == .unsent {
                 guard self.belongsInFront(next.request.mode) else { break }
-                guard now >= next.due || self.sentInFront.modes.adding(holders).admit(next.request.mode) else {
-                    changes.wake(next.request.id, at: next.due)
+                guard now >= due || self.sentInFront.modes.adding(holders).admit(next.request.mode) else {
+                    changes.wake(next.request.id, at: due)
                     break
                 }
                 changes.admitted.append(next.request.id)
             }
             self.update(next.request.id) { member in
-                if member.stage == .unsent { member.stage = now >= member.due ? .joining : .asking }
+                if member.stage == .unsent { member.stage = now >= due ? .joining : .asking }
                 member.isInFront = true
             }
         }
@@ -203,6 +207,13 @@ struct WaitLane: Sendable {
     }
 
     // MARK: - Rules
+
+    /// Returns when the store has to know the next request, although its own process is still in its way.
+    private func due(of member: Member, at pace: HoldPace) -> Instant {
+        guard member.request.priority <= 0 else { return member.request.arrival }
+        let start = pace.isBrisk ? max(member.request.arrival, self.movedAt) : member.request.arrival
+        return start.advanced(by: Self.quietTime)
+    }
 
     private func belongsInFront(_ mode: LockMode) -> Bool {
         let front = self.sentInFront

@@ -39,6 +39,16 @@ struct LocalQueueTests {
         }
     }
 
+    @Test func `a backlog of brief holds is worked off without waits in the store`() throws {
+        try Bench.run { bench in
+            bench.store.script.withLock { $0.beforeAcquire = { _ in try await bench.sleep(.milliseconds(1)) } }
+            try await crowd(of: 500) { number in
+                try await bench.locks.withLock("a") { _ in if number == 0 { try await bench.sleep(.seconds(1)) } }
+            }
+            #expect(bench.store.count("acquire") < 550)
+        }
+    }
+
     @Test func `holds that take no time keep their order before a later process`() throws {
         try Bench.run { bench in
             let other = try bench.neighbour()
