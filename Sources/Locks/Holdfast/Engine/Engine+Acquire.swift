@@ -176,7 +176,7 @@ extension Engine {
             owner: owner ?? self.owner(serial: serial, for: call.options),
             lease: self.effectiveLease(call.options.lease(orElse: self.configuration.lease)),
             contention: call.contention,
-            waitLimit: min(call.options.waitLimit ?? Self.queueTimeout, Self.queueTimeout),
+            waitLimit: call.options.waitLimit.map(Self.queueTime) ?? Self.queueTimeout,
             claimTimeout: self.configuration.claimTimeout,
             lockDelay: call.options.lockDelay,
             priority: call.options.priority,
@@ -243,6 +243,6 @@ extension LockRequest {
     /// Shortens the wait limit to the time that is left until a deadline, if there is one.
     @inline(never)
     mutating func limitWait(to deadline: Engine.Instant?, from now: Engine.Instant) {
-        if let deadline { self.waitLimit = min(max(.zero, now.duration(to: deadline)), Engine.queueTimeout) }
+        if let deadline { self.waitLimit = Engine.queueTime(for: now.duration(to: deadline)) }
     }
 }

@@ -78,6 +78,11 @@ extension Engine {
     /// How long a request stays in the queue without asking, so that those of dead processes disappear.
     static let queueTimeout: Duration = .seconds(30)
 
+    /// Returns how long the store keeps a request: beyond its wait, until the next one of this process has its place.
+    static func queueTime(for wait: Duration) -> Duration {
+        wait > .zero ? min(wait, Self.queueTimeout - Self.grace) + Self.grace : .zero
+    }
+
     /// Makes a request independent of this process, if the store ends requests with their process.
     func detach(_ request: GrantKey) async throws {
         if let store = self.store as? any DetachableStore { try await store.detach(request) }

@@ -6,7 +6,7 @@ import Testing
 @Suite("The engine and LockTable", .timeLimit(.minutes(15)))
 struct EngineModelTests {
     /// With a service for each task, nothing waits inside a process, and `LockTable` alone decides.
-    @Test(arguments: 0..<Trials.count(quick: UInt64(24), thorough: 600))
+    @Test(arguments: 0..<Trials.count(quick: UInt64(40), thorough: 2000))
     func `results do not depend on which tasks share a process`(seed: UInt64) throws {
         let program = LockProgram(seed: seed)
         let expected = try ProgramRun.results(of: program, services: LockProgram.turns, seed: seed)
