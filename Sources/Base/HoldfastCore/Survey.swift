@@ -86,7 +86,7 @@ public struct Waiter: Sendable, Hashable, Codable {
     public var holding: [String]
     /// A description of a waiter that uses another library; see ``Holder/note``.
     public var note: String?
-    /// How many requests of the same process wait for the resource; `nil` if the store has them all.
+    /// How many requests of the same process wait for the resource; `nil` if they are few and all listed.
     ///
     /// The number can be up to 10 s old.
     public var waitersInProcess: Int?

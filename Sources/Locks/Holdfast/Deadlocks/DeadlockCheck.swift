@@ -74,7 +74,9 @@ struct DeadlockCheck {
         let graph = WaitForGraph(stores: reading)
         let references = graph.nodes.map(\.waiter.reference)
         self.seenRequests.formUnion(references)
-        self.admitKeepers(missingIn: reading)
+        // Where the reading ends at a holder, that one may wait inside this process.
+        let grants = Set(reading.joined().flatMap(\.holders).compactMap(\.reference))
+        self.engine.admitKeepers(of: grants.subtracting(graph.nodes.flatMap(\.waiter.holding)))
 
         let first = Deadlocks(in: graph)
         var second: Deadlocks?
@@ -92,24 +94,6 @@ struct DeadlockCheck {
         guard excess > 0 else { return }
         let end = self.engine.now.advanced(by: min(Self.restPerEntry * excess, Self.longestRest))
         try await self.engine.clock.sleep(until: end.clockInstant, tolerance: nil)
-    }
-
-    /// Sends requests to the store that wait inside this process, and keep a grant at which a reading has ended.
-    private func admitKeepers(missingIn reading: Reading) {
-        let own = reading.joined().flatMap(\.holders).filter { $0.owner?.process == self.engine.identity }
-        let grants = Set(own.compactMap(\.reference)).subtracting(
-            reading.joined().flatMap(\.waiters).flatMap(\.holding)
-        )
-        guard !grants.isEmpty else { return }
-        var effects = Engine.LocalEffects()
-        self.engine.state.withLock { state in
-            for resource in state.localQueue.unrepresented.sorted() {
-                self.engine.changeLocalLock(resource, in: &state, effects: &effects) { lock, changes in
-                    lock.admitKeepers(of: grants, into: &changes)
-                }
-            }
-        }
-        effects.perform()
     }
 
     /// Reads what a request waits for from this store, and from other stores that services of this process use.

@@ -36,14 +36,20 @@ extension Engine {
             core.confirm(.exclusive, token: token, upgrader: lease.handle)
             self.changeInLocalQueue(core)
         } catch {
-            // An abandoned upgrade would block all other requests.
-            do { try await self.sendMode(of: core) } catch {
-                if core.loss == nil { self.warn(.cleanUpFailed(core.key.resource, error)) }
-            }
+            // An abandoned upgrade would block all other requests. A store that does not answer is told later.
+            if (error as? LockError)?.code != .storeUnavailable { await self.withdrawUpgrade(of: core) }
             if limit != .zero { self.acquisitions.fail(on: core.key.resource, with: error, in: self) }
             throw error
         }
         self.observe(.converted(core.grant, waited: started.duration(to: self.now)))
+    }
+
+    private func withdrawUpgrade(of core: LeaseCore) async {
+        do {
+            try await self.sendMode(of: core)
+        } catch {
+            if core.loss == nil { self.warn(.cleanUpFailed(core.key.resource, error)) }
+        }
     }
 
     /// Downgrades a handle at once, and its lock as far as the other handles allow.

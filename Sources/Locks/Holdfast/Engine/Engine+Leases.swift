@@ -35,8 +35,8 @@ extension Engine {
     private func releaseInStore(_ core: LeaseCore) async -> ReleaseReply {
         switch core.loss {
         case .expired, .forced:
-            // The store itself reported the loss. After a conversion, it can still have the grant in a weaker mode.
-            if core.wasConverted { self.cleanUpLater(core.key, until: self.now.advanced(by: core.lease)) }
+            // The store itself reported the loss.
+            self.withdrawRest(of: core)
             return .alreadyLost
         case .deadline, .stopped, nil:
             let span = self.profiler.begin(.store, of: core.key.resource)
@@ -48,6 +48,12 @@ extension Engine {
                 return .unknown
             }
         }
+    }
+
+    /// Ends the weaker grant that the store can still have after it has lost a conversion.
+    @inline(never)
+    private func withdrawRest(of core: LeaseCore) {
+        if core.wasConverted { self.cleanUpLater(core.key, until: self.now.advanced(by: core.lease)) }
     }
 
     @inline(never)

@@ -37,6 +37,7 @@ extension Engine {
                     group.addTask { await self.keepTime() }
                 }
                 group.addTask { await self.detectDeadlocks() }
+                group.addTask { try await KeeperSearch(engine: self).run() }
                 group.addTask { await self.awaitStopRequest() }
                 // The first task to end stops the service. Holders and waiting requests are notified before the other
                 // tasks are awaited, because their deadlines are no longer monitored.

@@ -149,6 +149,8 @@ final class Engine: Sendable {
     let timerEvent = Wakeup()
     /// Wakes the task that checks for deadlocks.
     let deadlockEvent = Wakeup()
+    /// Starts a ``KeeperSearch``.
+    let keeperEvent = Wakeup()
     /// Ends `run()` when the service group shuts down.
     let stopRequest = Wakeup()
     /// The durations that are derived from the configured lease.
@@ -191,7 +193,6 @@ final class Engine: Sendable {
         self.world = type(of: clock) is AnyClass ? ObjectIdentifier(clock as AnyObject) : nil
         self.renewalExecutor = self.clockReader.isSystemClock ? RenewalExecutor() : nil
         let rules = LocalWaitQueue.Rules(
-            process: self.identity,
             backdates: self.capabilities.backdates == true,
             deadlockDelay: configuration.deadlocks.delay.flatMap {
                 $0 > .zero && store.capabilities.showsWaits ? $0 : nil

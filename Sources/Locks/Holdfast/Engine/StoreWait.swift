@@ -140,6 +140,8 @@ struct StoreWait {
         let asked = self.engine.now
         let key = self.call ?? self.request.id
         self.engine.setTimer(.wait(key), atFirstOf: [asked.advanced(by: delay), self.deadline])
+        // A signal can have come with the wake-up for the verdict.
+        if self.deadlocks?.verdict != nil { event.wake(.timer) }
         let reasons = await event.wait()
         try await self.checkEnd(reasons)
         if reasons.contains(.signal) { return self.engine.takeHandOver(of: key) }

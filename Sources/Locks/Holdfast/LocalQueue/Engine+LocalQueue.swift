@@ -57,6 +57,7 @@ extension Engine {
             if Self.armed(for: alarm.time, in: &state) { effects.woken.append(self.timerEvent) }
         }
         effects.woken += changes.admitted.compactMap { state.waiting[$0]?.event }
+        if changes.lacksRepresentatives { effects.woken.append(self.keeperEvent) }
         effects.isJoining = changes.isJoining
         return result
     }
@@ -119,6 +120,20 @@ extension Engine {
             )
             return .waited
         }
+    }
+
+    /// Sends requests to the store that wait inside this process, and keep grants for which others wait.
+    func admitKeepers(of grants: Set<String>) {
+        var effects = LocalEffects()
+        self.state.withLock { state in
+            guard grants.contains(where: { state.keptGrants[$0] != nil }) else { return }
+            for resource in state.localQueue.unrepresented.sorted() {
+                self.changeLocalLock(resource, in: &state, effects: &effects) { lock, changes in
+                    lock.admitKeepers(of: grants, into: &changes)
+                }
+            }
+        }
+        effects.perform()
     }
 
     /// Counts a wait that begins (1) or ends (-1) for each of the grants that are held meanwhile.

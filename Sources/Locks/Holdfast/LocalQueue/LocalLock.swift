@@ -28,6 +28,7 @@ struct LocalLock: Sendable {
     private var blockers: [Holder] = []
     /// When the lock was last known to be in use.
     private var seenAt: Instant
+    private var answeredAt: Instant?
     private let rules: LocalWaitQueue.Rules
     private var holds: [RequestID: Hold] = [:]
     private var heldModes = ModeCount()
@@ -44,7 +45,11 @@ struct LocalLock: Sendable {
     var isIdle: Bool { self.holds.isEmpty && self.lanes.isEmpty }
     var hasUnsentRepresentatives: Bool { self.lanes.contains { $0.hasUnsentRepresentatives } }
     /// The value for `LockRequest.waitersInProcess`.
-    var waitersInProcess: Int? { self.unsentCount > 0 ? self.lanes.reduce(0) { $0 + $1.count } : nil }
+    var waitersInProcess: Int? {
+        let count = self.lanes.reduce(0) { $0 + $1.count }
+        // A store may list only a part of a long queue.
+        return self.unsentCount > 0 || count > WaitLane.window ? count : nil
+    }
     /// The ids of some holders in the store.
     var grants: [RequestID] { self.holds.values.prefix(Limits.maximumBlockers).map(\.grant) }
     /// Since when requests wait only for a reply; `nil` if the lock is known to be in use.
@@ -90,8 +95,10 @@ struct LocalLock: Sendable {
     ///
     /// - Returns: Whether its mode is compatible with the holders. It is not if the store has lost one of them.
     mutating func hold(_ id: RequestID, as mode: LockMode, grant: RequestID, at now: Instant) -> Bool {
-        self.outage = nil
+        self.noteAnswer(at: now)
         guard self.heldModes.admit(mode) else { return false }
+        // The holds of other processes are not brief.
+        if let move = self.lastMove(before: id), move.duration(to: now) > WaitLane.quietTime { self.pace = HoldPace() }
         for lane in self.lanes.indices { self.lanes[lane].remove(id, grantedAt: now) }
         self.addHolder(id, as: mode, grant: grant, at: now)
         return true
@@ -128,17 +135,20 @@ struct LocalLock: Sendable {
     // MARK: - The store
 
     mutating func noteQueued(_ id: RequestID, behind blockers: [Holder], at now: Instant) {
-        self.outage = nil
-        // Another process has got in, so the next requests take their places in advance again.
-        if blockers.contains(where: { $0.owner?.process != self.rules.process }) { self.pace = HoldPace() }
+        self.noteAnswer(at: now)
         self.blockers = blockers
         self.seenAt = now
         for lane in self.lanes.indices { self.lanes[lane].noteQueued(id) }
     }
 
+    private mutating func noteAnswer(at now: Instant) {
+        self.outage = nil
+        self.answeredAt = now
+    }
+
     /// - Returns: When the outage began.
     mutating func noteOutage(_ error: LockError, since start: Instant) -> Instant {
-        var outage = self.outage ?? Outage(since: start, error: error)
+        var outage = self.outage ?? Outage(since: max(start, self.answeredAt ?? start), error: error)
         outage.error = error
         self.outage = outage
         return outage.since

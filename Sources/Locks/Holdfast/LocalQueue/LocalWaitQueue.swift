@@ -9,7 +9,6 @@ import HoldfastCore
 struct LocalWaitQueue: Sendable {
     /// What depends on the service and its store.
     struct Rules: Sendable {
-        let process: ProcessIdentity
         /// Whether a request that is sent late still gets its place in the store's queue.
         let backdates: Bool
         /// After which wait deadlocks are looked for; `nil` for never.
@@ -36,6 +35,8 @@ struct LocalWaitQueue: Sendable {
         private(set) var alarms: [(id: RequestID, time: LeaseInstant)] = []
         /// See ``WaitLane/isJoining``.
         var isJoining = false
+        /// Whether a lane stands still with more sets of held locks than it sends representatives for.
+        var lacksRepresentatives = false
 
         mutating func wake(_ id: RequestID, at time: LeaseInstant) { self.alarms.append((id, time)) }
     }

@@ -50,6 +50,7 @@ struct WaitLane: Sendable {
         let position: Position
         var stage = Stage.unsent
         var isInFront = false
+        var isRepresentative = false
 
         var group: Group { Group(mode: self.request.mode, holding: self.request.holding) }
     }
@@ -61,6 +62,7 @@ struct WaitLane: Sendable {
         var queued = 0
         /// Those whose owners hold other locks, so that they are checked for deadlocks.
         var watched = 0
+        var representatives = 0
 
         var count: Int { self.modes.total }
         var isAnswered: Bool { self.queued == self.count }
@@ -69,6 +71,7 @@ struct WaitLane: Sendable {
             guard member.stage != .unsent else { return }
             self.modes.add(member.request.mode, count: step)
             if !member.request.holding.isEmpty { self.watched += step }
+            if member.isRepresentative { self.representatives += step }
             if member.stage == .joining { self.joining += step }
             if member.stage == .queued { self.queued += step }
         }
@@ -76,8 +79,10 @@ struct WaitLane: Sendable {
 
     /// How long a request waits for its own process before the store is told, so that short waits cost no call.
     static let quietTime: Duration = .milliseconds(100)
-    /// The most requests of the front in the store's queue, and the number of representatives that are sent at first.
+    /// The most requests of the front in the store's queue, and the most representatives that are sent unasked.
     static let window = 32
+    /// After how long without a grant the further representatives are worth a ``KeeperSearch``.
+    private static let standstill: Duration = .seconds(1)
 
     /// The mode of a lane of barging requests, which do not wait for other lanes; `nil` for the fair requests.
     let bargingMode: LockMode?
@@ -93,6 +98,7 @@ struct WaitLane: Sendable {
     /// The first member of each group, unless it was sent.
     private var representatives = SortedList<Position>()
     private var arrivals = 0
+    private var lowestPriority = Int.max
     private var lastArrival: Instant
 
     init(bargingMode: LockMode?, rules: LocalWaitQueue.Rules, at now: Instant) {
@@ -126,6 +132,7 @@ struct WaitLane: Sendable {
         // Tasks read the clock before they get here, so the times can be slightly out of order.
         self.lastArrival = max(self.lastArrival, request.arrival)
         self.arrivals += 1
+        self.lowestPriority = min(self.lowestPriority, request.priority)
         let rank = self.lastArrival.advanced(by: Limits.priorityHeadStart * -request.priority)
         let member = Member(request: request, position: Position(rank: rank, number: self.arrivals, id: request.id))
         while let overtaken = self.front.last, member.position < overtaken {
@@ -137,7 +144,9 @@ struct WaitLane: Sendable {
     mutating func remove(_ id: RequestID, grantedAt grant: Instant? = nil) {
         guard let member = self.members[id] else { return }
         self.file(member, isPresent: false)
-        if let grant { self.movedAt = grant }
+        // Readers with a priority can come and go past a writer that is deadlocked.
+        let mayOvertake = member.request.priority > self.lowestPriority && LockMode.update.covers(member.request.mode)
+        if let grant, !mayOvertake { self.movedAt = grant }
     }
 
     /// Records that a request is sent whatever its place.
@@ -181,16 +190,17 @@ struct WaitLane: Sendable {
         guard self.sentInFront.isAnswered, self.sentInRest.isAnswered,
             let next = self.member(at: self.representatives.first), let delay = self.rules.deadlockDelay
         else { return }
-        // Beyond the first ones, their number doubles each second.
-        let doublings = Int.bitWidth - (self.sentInRest.count / Self.window).leadingZeroBitCount
-        let due = max(self.movedAt.advanced(by: .seconds(doublings)), next.request.arrival).advanced(by: delay)
+        let due = max(self.movedAt, next.request.arrival).advanced(by: delay)
         guard now >= due else { return changes.wake(next.request.id, at: due) }
         // One request is checked even then, because the holder's owner can wait in another process or store.
         if self.sentInFront.watched + self.sentInRest.watched > 0, hasWorkingHolder() {
             return changes.wake(next.request.id, at: now.advanced(by: delay))
         }
-        self.noteSent(next.request.id)
-        changes.admitted.append(next.request.id)
+        guard self.sentInFront.representatives + self.sentInRest.representatives < Self.window else {
+            changes.lacksRepresentatives = now >= self.movedAt.advanced(by: Self.standstill)
+            return
+        }
+        self.admitRepresentative(next.request.id, into: &changes)
     }
 
     /// Admits a representative for each of some grants, which other requests are known to wait for.
@@ -201,9 +211,16 @@ struct WaitLane: Sendable {
                 continue
             }
             missing.subtract(holding)
-            self.noteSent(position.id)
-            changes.admitted.append(position.id)
+            self.admitRepresentative(position.id, into: &changes)
         }
+    }
+
+    private mutating func admitRepresentative(_ id: RequestID, into changes: inout LocalWaitQueue.Changes) {
+        self.update(id) { member in
+            member.stage = .asking
+            member.isRepresentative = true
+        }
+        changes.admitted.append(id)
     }
 
     // MARK: - Rules

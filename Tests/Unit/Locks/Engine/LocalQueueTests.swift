@@ -138,6 +138,41 @@ struct LocalQueueTests {
         }
     }
 
+    @Test func `a crowd with locks of its own stays in its process behind a long hold`() throws {
+        try Bench.run { bench in
+            let holder = Make.request("a")
+            _ = try await bench.store.acquire(holder)
+            async let tasks: Void = crowd(of: 300) { number in
+                try await bench.sleep(.milliseconds(1))
+                try await bench.locks.withLock("items/\(number)") { _ in try await bench.locks.withLock("a") { _ in } }
+            }
+            try await bench.sleep(.seconds(20))
+            #expect(try await bench.store.status(of: "a").waiters.count == 33)
+            _ = try await bench.store.release(holder.key)
+            try await tasks
+        }
+    }
+
+    @Test func `a deadlock is found while readers with a priority pass it`() throws {
+        try Bench.run { bench in
+            let start = bench.clock.now
+            let failures = Collector<Duration>()
+            async let readers: Void = crowd(of: 100) { number in
+                try await bench.sleep(.milliseconds(50 * number))
+                try await bench.locks.withLock("lock/0", mode: .shared, priority: 30) { _ in }
+            }
+            try await crowd(of: 2) { side in
+                try await bench.locks.withLock("lock/\(side)", mode: .shared) { _ in
+                    try await bench.sleep(.milliseconds(10 + side))
+                    let code = await lockErrorCode { try await bench.locks.withLock("lock/\(1 - side)") { _ in } }
+                    if code == .deadlock { failures.append(bench.clock.now - start) }
+                }
+            }
+            try await readers
+            #expect(failures.values.map { $0 < .milliseconds(300) } == [true])
+        }
+    }
+
     /// Each process holds one lock, for which 200 tasks of the other one wait.
     @Test(arguments: [(hidden: 1, limit: 0.5), (hidden: 2, limit: 10)])
     func `a deadlock at the end of long queues has one victim`(hidden: Int, limit: Double) throws {
