@@ -76,7 +76,7 @@ public struct LockRequest: Sendable, Hashable, Identifiable {
     package var isExpendable = false
     /// A command that follows the request.
     package var companion: RequestCompanion?
-    /// How long the request has waited in its process. It is queued as if it had arrived that much earlier.
+    /// How long the request has waited in its process; it is queued as if it had arrived that much earlier.
     package var waited = Duration.zero
     /// The value for ``Waiter/waitersInProcess``, which changes whenever the request is sent again.
     package var waitersInProcess: Int?

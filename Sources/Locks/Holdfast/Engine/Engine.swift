@@ -366,6 +366,7 @@ final class Engine: Sendable {
     }
 
     /// Removes a lost lease, also from the local queue, where its work may hang, and notifies the observer.
+    @inline(never)
     func forget(_ core: LeaseCore, because reason: LossReason) {
         self.state.withLock { self.removeLease(core, from: &$0) }.perform()
         self.warn(.lost(core.grant, reason: reason, held: core.acquiredAt.duration(to: self.now)))

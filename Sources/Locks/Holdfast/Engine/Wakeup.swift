@@ -46,6 +46,9 @@ package final class Wakeup: Sendable {
     package init() {}
 
     /// Wakes the waiting task, or the next one to wait.
+    ///
+    /// Not inlined: an asynchronous caller would allocate room for the continuation at its start.
+    @inline(never)
     package func wake(_ reasons: Reasons) {
         let woken = self.state.withLock { state -> (CheckedContinuation<Reasons, Never>, Reasons)? in
             guard let sleeper = state.sleeper else {
