@@ -40,8 +40,10 @@ extension RedisQuorumLockStore {
     /// Changes the mode of a held lock; see ``LockStore/convert(_:)``.
     ///
     /// Sends the conversion to all servers at the same time. A downgrade takes one round trip. An upgrade also renews the
-    /// lease, and takes two, or three if the new tokens differ. A wait to become exclusive ends when a majority has converted the lock. Servers that convert
-    /// it earlier keep other requests out until then. A conversion that does not wait and wins no majority is undone.
+    /// lease, and takes two, or three if the new tokens differ.
+    ///
+    /// A wait to become exclusive ends when a majority has converted the lock. Servers that convert it earlier keep other
+    /// requests out until then. A conversion that does not wait and wins no majority is undone.
     ///
     /// - Parameter conversion: The grant and its new mode.
     /// - Returns: Whether the mode has changed, must wait or cannot change, or the lock is lost.
