@@ -154,7 +154,7 @@ extension LockTransaction {
                 return
             }
             try self.delete(next, of: entry.resource)
-            let grant = GrantRow(handedTo: next, token: try self.nextToken(), now: self.now)
+            let grant = GrantRow(handedTo: next, token: Self.caughtUp(try self.nextToken()), now: self.now)
             try self.insert(grant, for: entry.resource)
             entry.add(grant)
             self.signal(.granted(next.id), to: next.client)

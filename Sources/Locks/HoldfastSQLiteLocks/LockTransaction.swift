@@ -141,11 +141,19 @@ final class LockTransaction {
     // MARK: - Steps
 
     private func grant(_ request: LockRequest, token: Int64? = nil) throws -> GrantRow {
-        let token = try token ?? self.nextToken()
+        let token = Self.caughtUp(try token ?? self.nextToken())
         let grant = GrantRow(request: request, token: token, now: self.now, client: self.client(of: request))
         try self.insert(grant, for: request.resource.name)
         if token % Self.grantsPerSweep == 0 { self.isSweepDue = true }
         return grant
+    }
+
+    /// Moves a token up to the clock, because a cache puts versions from the clock between its tokens.
+    ///
+    /// The steps keep the remainder by which sweeps are counted.
+    static func caughtUp(_ token: Int64) -> Int64 {
+        let lag = max(0, WallClock.microseconds - max(0, token))
+        return token + lag - lag % Self.grantsPerSweep
     }
 
     /// Returns whether a new request can be granted.

@@ -270,6 +270,15 @@ struct FileSuite {
         #expect(next.rawValue > token.rawValue + 1_000_000_000_000)
     }
 
+    /// A cache that has to write without its lock takes the last token plus the time since then as the version.
+    @Test func `a token has caught up with the clock`() async throws {
+        let store = self.sandbox.store()
+        let first = try #require(try await store.acquire(request("a")).token)
+        // As if the file had been open for an hour.
+        try self.sandbox.sql("UPDATE meta SET token = token - 3600000000")
+        #expect(try #require(try await store.acquire(request("b")).token).rawValue > first.rawValue - 1000)
+    }
+
     private func tokenOfStoreThatIsGone(lease: Duration) async throws -> FencingToken {
         let store = self.sandbox.store()
         let token = try #require(try await store.acquire(request("a", lease: lease)).token)
