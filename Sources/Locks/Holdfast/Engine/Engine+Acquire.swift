@@ -66,7 +66,7 @@ extension Engine {
             asked = self.now
             if way == .waited { request.waited = started.duration(to: asked) }
             request.waitersInProcess = self.waitersInProcess(for: request.resource)
-            request.limitWait(to: deadline, from: asked)
+            request.limitWait(to: deadline, from: asked, in: self)
         }
 
         // Ask the store. Its first reply grants the lock if it is free.
@@ -176,7 +176,7 @@ extension Engine {
             owner: owner ?? self.owner(serial: serial, for: call.options),
             lease: self.effectiveLease(call.options.lease(orElse: self.configuration.lease)),
             contention: call.contention,
-            waitLimit: call.options.waitLimit.map(Self.queueTime) ?? Self.queueTimeout,
+            waitLimit: call.options.waitLimit.map(self.queueTime) ?? Self.queueTimeout,
             claimTimeout: self.configuration.claimTimeout,
             lockDelay: call.options.lockDelay,
             priority: call.options.priority,
@@ -242,7 +242,7 @@ extension Engine {
 extension LockRequest {
     /// Shortens the wait limit to the time that is left until a deadline, if there is one.
     @inline(never)
-    mutating func limitWait(to deadline: Engine.Instant?, from now: Engine.Instant) {
-        if let deadline { self.waitLimit = Engine.queueTime(for: now.duration(to: deadline)) }
+    mutating func limitWait(to deadline: Engine.Instant?, from now: Engine.Instant, in engine: Engine) {
+        if let deadline { self.waitLimit = engine.queueTime(for: now.duration(to: deadline)) }
     }
 }

@@ -79,8 +79,11 @@ extension Engine {
     static let queueTimeout: Duration = .seconds(30)
 
     /// Returns how long the store keeps a request: beyond its wait, until the next one of this process has its place.
-    static func queueTime(for wait: Duration) -> Duration {
-        wait > .zero ? min(wait, Self.queueTimeout - Self.grace) + Self.grace : .zero
+    ///
+    /// A store without hand-over keeps no places, and needs the exact limit to settle split votes in time.
+    func queueTime(for wait: Duration) -> Duration {
+        let margin = self.capabilities.handsOver ? Self.grace : .zero
+        return wait > .zero ? min(wait, Self.queueTimeout - margin) + margin : .zero
     }
 
     /// Makes a request independent of this process, if the store ends requests with their process.

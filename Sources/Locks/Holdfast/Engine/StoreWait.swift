@@ -97,7 +97,7 @@ struct StoreWait {
         defer { span?.end() }
         let now = self.engine.now
         guard self.caller == .task else { return await self.engine.ask(self.request, at: now, until: nil) }
-        self.request.limitWait(to: self.deadline, from: now)
+        self.request.limitWait(to: self.deadline, from: now, in: self.engine)
         self.request.waitersInProcess = self.engine.waitersInProcess(for: self.request.resource)
         return await self.engine.ask(self.request, at: now, until: self.deadline)
     }

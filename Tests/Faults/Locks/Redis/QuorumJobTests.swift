@@ -54,7 +54,7 @@ struct QuorumJobTests {
         }
         for server in servers { #expect(try #require(Int(server.execute("TTL", "m/done"))) <= 3600) }
         let holders = try await self.withHost(servers.map(\.port)) { try await $0.holders(of: "m/done") }
-        #expect(holders.map(\.owner?.label) == ["done"])
+        #expect(holders.map(\.completion) == [.done])
     }
 
     @Test
