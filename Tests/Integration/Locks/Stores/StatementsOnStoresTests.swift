@@ -109,6 +109,8 @@ struct StatementsOnStoresTests {
         let renewal = Renewal(key: request.key, lease: Self.lease, mode: stated, fencingToken: nil)
         try #require(try await store.acquire(request).token != nil)
         _ = try await store.convert(Conversion(request.key, to: .exclusive))
+        // This read waits for all servers, and so for the renewal that belongs to the upgrade.
+        try #require(try await store.status(of: "a").holders.map(\.mode) == [.exclusive])
 
         _ = try await third.convert(Conversion(request.key, to: .update))
         if stated == nil {
