@@ -53,13 +53,11 @@ struct DeadlockCheck {
 
     /// Makes all waits known before the first reading; a single one becomes known by its own reading.
     private func recordWaits() async {
-        let waits = Dictionary(grouping: self.watches) {
-            Wait(owner: $0.suspect.owner, resource: $0.suspect.key.resource)
-        }
-        guard waits.count > 1 else { return }
-        for watch in self.watches where !Task.isCancelled {
-            let wait = Wait(owner: watch.suspect.owner, resource: watch.suspect.key.resource)
-            guard waits[wait]?.first(where: { !$0.hasEnded && $0.needsRecord }) === watch else { continue }
+        let waits = self.watches.map { Wait(owner: $0.suspect.owner, resource: $0.suspect.key.resource) }
+        var unrecorded = Set(waits)
+        guard unrecorded.count > 1 else { return }
+        for (watch, wait) in zip(self.watches, waits) where !Task.isCancelled {
+            guard !watch.hasEnded, watch.needsRecord, unrecorded.remove(wait) != nil else { continue }
             try? await self.engine.store.recordWait(of: wait.owner, for: wait.resource)
         }
     }

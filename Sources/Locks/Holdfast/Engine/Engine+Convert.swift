@@ -37,16 +37,19 @@ extension Engine {
             self.changeInLocalQueue(core)
         } catch {
             // An abandoned upgrade would block all other requests. A store that does not answer is told later.
-            if (error as? LockError)?.code != .storeUnavailable { await self.withdrawUpgrade(of: core) }
+            if (error as? LockError)?.code != .storeUnavailable {
+                await self.cleanUpMode(of: core, by: self.sendMode)
+            }
             if limit != .zero { self.acquisitions.fail(on: core.key.resource, with: error, in: self) }
             throw error
         }
         self.observe(.converted(core.grant, waited: started.duration(to: self.now)))
     }
 
-    private func withdrawUpgrade(of core: LeaseCore) async {
+    /// Tells the store the mode of a lock where no caller would learn of a failure, and reports that.
+    func cleanUpMode(of core: LeaseCore, by send: (LeaseCore) async throws -> Void) async {
         do {
-            try await self.sendMode(of: core)
+            try await send(core)
         } catch {
             if core.loss == nil { self.warn(.cleanUpFailed(core.key.resource, error)) }
         }

@@ -237,7 +237,12 @@ extension Engine {
         for (index, core) in cores.enumerated() {
             // A downgrade has overtaken the renewal, so the reply is about a mode on which nobody relies any more.
             guard case .lost = replies[index], core.renewal != renewals[index] else { continue }
-            replies[index] = (try? await self.renewInStore([core])[0]) ?? .unknown
+            do {
+                replies[index] = try await self.renewInStore([core])[0]
+            } catch {
+                replies[index] = .unknown
+                core.renewalFailed(error)
+            }
         }
         return replies
     }

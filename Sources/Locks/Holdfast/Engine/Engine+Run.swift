@@ -187,7 +187,9 @@ extension Engine {
                     if let watch = state.watches[id] { state.dueWatches.append(watch) }
                     work.sleepers.append(self.deadlockEvent)
                 case .mode(let id):
-                    if let core = state.leases[id] { work.calls.append { try? await self.confirmMode(of: core) } }
+                    if let core = state.leases[id] {
+                        work.calls.append { await self.cleanUpMode(of: core, by: self.confirmMode) }
+                    }
                 case .wait(let id): if let waiting = state.waiting[id] { work.sleepers.append(waiting.event) }
                 case .call(let id): if let caller = state.callers[id] { work.sleepers.append(caller) }
                 case .cleanUp(let id): if let cleanUp = state.cleanUps[id] { work.cleanUps.append(cleanUp) }

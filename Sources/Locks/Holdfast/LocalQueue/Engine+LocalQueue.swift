@@ -30,7 +30,7 @@ extension Engine {
 
     /// Changes a lock in the local queue, and wakes the requests that can go on.
     @discardableResult
-    func changeLocalLock<Result: Sendable>(_ resource: Resource, _ change: (inout LocalLock) -> Result) -> Result {
+    func changeLocalLock<Result: Sendable>(_ resource: Resource, change: (inout LocalLock) -> Result) -> Result {
         var effects = LocalEffects()
         defer { effects.perform() }
         return self.state.withLock { state in
@@ -44,7 +44,7 @@ extension Engine {
         _ resource: Resource,
         in state: inout State,
         effects: inout LocalEffects,
-        _ change: (inout LocalLock, inout LocalWaitQueue.Changes) -> Result
+        change: (inout LocalLock, inout LocalWaitQueue.Changes) -> Result
     ) -> Result {
         let now = self.now
         var changes = LocalWaitQueue.Changes()

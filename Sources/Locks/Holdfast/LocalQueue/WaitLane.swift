@@ -197,7 +197,7 @@ struct WaitLane: Sendable {
             return changes.wake(next.request.id, at: now.advanced(by: delay))
         }
         guard self.sentInFront.representatives + self.sentInRest.representatives < Self.window else {
-            changes.lacksRepresentatives = now >= self.movedAt.advanced(by: Self.standstill)
+            if now >= self.movedAt.advanced(by: Self.standstill) { changes.lacksRepresentatives = true }
             return
         }
         self.admitRepresentative(next.request.id, into: &changes)
@@ -244,7 +244,7 @@ struct WaitLane: Sendable {
 
     private func member(at position: Position?) -> Member? { position.flatMap { self.members[$0.id] } }
 
-    private mutating func update(_ id: RequestID, _ change: (inout Member) -> Void) {
+    private mutating func update(_ id: RequestID, change: (inout Member) -> Void) {
         guard var member = self.members[id] else { return }
         self.file(member, isPresent: false)
         change(&member)

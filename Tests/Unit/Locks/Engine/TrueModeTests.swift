@@ -67,6 +67,7 @@ struct TrueModeTests {
             bench.store.cutOff()
             await #expect(throws: LockError.self) { try await lease.downgrade() }
             try await bench.sleep(.seconds(2))
+            #expect(bench.events.count("cleanUpFailed") > 0)
             bench.store.join()
             try await bench.sleep(.seconds(1))
             #expect(try await bench.storedModes == [.shared])

@@ -36,7 +36,7 @@ struct LockProgram: Sendable {
 
     /// The turns of tasks in a round; faults follow them.
     static let turns = 32
-    private static let names: [Resource] = ["a", "b", "permits"]
+    static let names: [Resource] = ["a", "b", "permits"]
 
     private(set) var steps: [Step] = []
     /// The fault of each of the first rounds.

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Holdfast
 import HoldfastCore
 import HoldfastTestSupport
 import HoldfastTesting
+import Synchronization
+import Testing
+
+@testable import Holdfast
 
 /// One run of a ``LockProgram`` in virtual time, with its tasks spread over some services.
 struct ProgramRun: Sendable {
@@ -31,6 +34,11 @@ struct ProgramRun: Sendable {
                 for service in services { group.addTask { try await service.run() } }
                 group.addTask { try await run.cause(program.faults) }
                 try await run.run(program.steps, holding: [:])
+                for service in services {
+                    let state = service.engine.state.withLock { $0 }
+                    #expect(LockProgram.names.filter(state.localQueue.isContended) == [])
+                    #expect(state.keptGrants.isEmpty && state.watches.isEmpty && state.waiting.isEmpty)
+                }
                 group.cancelAll()
             }
         }
