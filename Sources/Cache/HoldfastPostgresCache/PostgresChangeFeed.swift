@@ -51,7 +51,7 @@ import Synchronization
 public struct PostgresChangeFeed: ChangeFeed, ResumableChangeFeed {
     /// The connections.
     public let pool: PostgresPool
-    private let tables: [String]
+    package let tables: [String]
 
     /// Creates a feed without connecting yet.
     ///

@@ -164,6 +164,7 @@ extension Cache {
         if let peers = self.peers { for change in changes { self.receive(change, from: peers) } }
         guard let tierClient = self.tierClient else { return }
         for change in changes { self.receive(change, tierClient: tierClient) }
+        tierClient.missed.noteMessage(changes)
     }
 
     private func receive(_ change: BusMessage.Change, tierClient: TierClient) {
@@ -270,6 +271,17 @@ extension ErasedCache {
         }
     }
 
+    /// Whether the tier has to confirm an entry: after lost messages, and without a bus after each TTL.
+    func mayHaveMissedChange(_ entry: FoundEntry, below generation: UInt64, at now: Int64) -> Bool {
+        if entry.generation < generation { return true }
+        let expiry = entry.record.lifetime.freshUntil
+        guard now >= expiry, let tierClient = self.tierClient, tierClient.bus == nil,
+            tierClient.tier.traits.servers.first?.isInProcess != true
+        else { return false }
+        let confirmedAt = entry.record.storedAt
+        return confirmedAt < expiry || now >= confirmedAt.after(self.options.timeToLive ?? CacheLimits.longestWait)
+    }
+
     /// Removes an entry that may have missed a change, unless the tier has the same one or cannot be read.
     ///
     /// It must not stay as a stale value: the tier does not report whether it was evicted there or removed.
@@ -282,7 +294,9 @@ extension ErasedCache {
         guard lookup.keyState != nil else { return }
         let (now, threshold) = (self.now, min(generation, self.generations.revalidateBelow))
         self.access(key) { entry, _ in
-            guard let present = entry.present, present.generation < threshold else { return }
+            guard let present = entry.present, self.mayHaveMissedChange(present, below: threshold, at: now) else {
+                return
+            }
             if case .found(let found) = lookup, present.record.version == found.keyState.version { return }
             entry.edit = .remove(.init(.elsewhere, at: now))
         }

@@ -16,6 +16,8 @@ public struct TierReadPurpose: Sendable, Hashable {
     package internal(set) var followsMiss = false
     /// For whom a ``ClaimingTier`` claims the keys that have no entry.
     package internal(set) var claimant: Claimant?
+    /// The generation from which the reader can use invalidated entries; see ``WaitHistory``.
+    var oldestUsableGeneration: UInt64?
 
     /// A caller that is no cache reads a value that it cannot load again.
     package static let storage = TierReadPurpose(kind: .storage)

@@ -3,6 +3,8 @@
 -- server has lost by generations that are at least as high. GenerationRecord describes the formats.
 local NUMBER = '(' .. string.rep('%d', 16) .. ')'
 local HEAD = 40
+-- The most tags that a group lists, and the bytes of each. A full group drops its older half.
+local LISTED, LENGTH = 128, 24
 
 -- Returns the value of a key or a range of it: '' if there is none, and 'foreign' for a value of another type.
 local function read(key, first, last)
@@ -20,7 +22,11 @@ end
 
 -- A server that does not answer counts as one that evicts keys.
 local function has_evicted() return not reports('stats', 'evicted_keys:0') end
-local function may_evict() return not reports('memory', 'maxmemory_policy:noeviction') or has_evicted() end
+local evicts
+local function may_evict()
+  if evicts == nil then evicts = not reports('memory', 'maxmemory_policy:noeviction') or has_evicted() end
+  return evicts
+end
 
 local function parse(text)
   local generations = { current = 0, all = 0, minimum = 0, prefixes = {}, exists = text ~= '', is_damaged = text ~= '' }

@@ -9,11 +9,10 @@
 -- replaces the generations of all prefixes, and is also used when there are too many prefixes. If the generations are
 -- damaged, all entries become invalid.
 local keep = tonumber(ARGV[1])
-local LISTED, LENGTH = 128, 24
 -- The slots of the index that this call has changed, by their offsets, and those offsets.
 local changed, offsets = {}, {}
 
--- Lists a tag in its group. A full group drops its older half.
+-- Lists a tag in its group.
 local function list_tag(tag, key, generation)
   local offset = slot_of(key)
   local others, list = read_group(key, changed[offset])

@@ -162,7 +162,7 @@ struct InvalidatedTagTests {
                 _ = try await tier.invalidate(.prefix("2"), in: "n", keepFor: .seconds(600))
                 try await self.invalidate(3..<4, in: tier)
                 try await self.invalidate(10..<50, in: tier)
-                cache.invalidateInMemory(tag: "row/4")
+                cache.memory.invalidate(tag: "row/4")
                 for _ in 0..<2 { #expect(try await confirmed() == [5, 6]) }
                 _ = try await tier.invalidate(.all, in: "n", keepFor: .seconds(600))
                 #expect(try await confirmed() == [])
