@@ -64,6 +64,8 @@ def start_servers() -> Iterator[Servers]:
     with private_server("listen_addresses=127.0.0.1", f"port={port}", "shared_buffers=1GB"):
         url = f"postgres://postgres@127.0.0.1:{port}/postgres"
         run("psql", url, "-c", TABLE, "-c", "VACUUM ANALYZE", "-c", "CHECKPOINT")
+        # Otherwise the first rounds would pay for filling the server's buffers.
+        run("psql", url, "-c", "CREATE EXTENSION pg_prewarm", "-c", "SELECT pg_prewarm('product'), pg_prewarm('product_pkey')")
         postmaster = int(run("psql", "-At", url, "-c", "SELECT pg_read_file('postmaster.pid')").split()[0])
         redis_port = free_port()
         command = ["redis-server", "--bind", "127.0.0.1", "--port", str(redis_port), "--save", ""]

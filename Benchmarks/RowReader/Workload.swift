@@ -31,6 +31,8 @@ struct Workload: Decodable, Sendable {
         self.say("start")
         let latencies = try await self.latenciesOfAllTasks(read)
         self.say("end")
+        // The times of the servers are read while their connections are open.
+        try await Task.sleep(for: .milliseconds(500))
         let slow = latencies.sorted()[latencies.count * 99 / 100] / .milliseconds(1)
         self.say("\(latencies.count) \(database.queryCount - earlierQueries) \(slow)")
     }

@@ -36,7 +36,7 @@ public enum CacheLimits {
     public static let maximumMessage = 32 * 1024
     /// The maximum number of prefixes whose invalidations are remembered one by one.
     ///
-    /// Further ones count as invalidations of everything.
+    /// A further one is shortened until it replaces another, at worst to the empty prefix of everything.
     public static let maximumPrefixes = 64
     /// The default limit for a value in a shared tier, in bytes.
     ///

@@ -233,7 +233,7 @@ final class LoadOperation: Sendable {
             let awaited = self.awaitedValue(in: lookup, of: item)
             item.lookup = lookup
             item.request.load.seenVersion.store(lookup.keyState?.version ?? 0, ordering: .relaxed)
-            item.needsRead = !purpose.reservesMissingKeys && lookup.keyState?.version == 0
+            item.needsRead = false
             self.cache.dropUnconfirmed(item.request.key, by: lookup, since: item.generation)
             let result = awaited.map(self.result(of:)) ?? self.result(of: lookup, for: item.request)
             // To find the same again is no further miss.
@@ -290,10 +290,12 @@ final class LoadOperation: Sendable {
         var keys = Division()
         guard !items.isEmpty else { return keys }
         let span = self.cache.begin(.store, of: items.map(\.request.key))
+        let start = self.cache.now
         let claims = await loadGuard.claim(
             items.map { ClaimRequest(key: $0.name, seen: $0.lookup?.keyState?.version, readAt: $0.readAt) }
         )
         span?.end()
+        tierClient.meter.recordClaim(since: start)
         for (var item, claim) in zip(items, claims) {
             if let result = self.apply(claim, to: &item) {
                 self.end(item.request, with: result)
@@ -327,10 +329,6 @@ final class LoadOperation: Sendable {
             guard let supersessions, supersessions == 0 || load.callers > 0 else { return self.cancellation() }
             item.grant = grant
             item.needsRead = version == nil || supersessions != item.supersessions
-            if let version, case .nothing(var keyState)? = item.lookup {
-                keyState.version = version
-                item.lookup = .nothing(keyState)
-            }
             return nil
         case .elsewhere:
             if load.isBackground, self.hasNoCallers(item.request) { return self.cancellation(from: .otherProcess) }
@@ -751,7 +749,10 @@ final class LoadOperation: Sendable {
             )
         {
             write.token = item.grant?.token.rawValue ?? 0
-            if item.grant != nil { write.timeToLive = max(write.timeToLive, Self.handOverTime) }
+            if item.grant != nil {
+                write.timeToLive = max(write.timeToLive, Self.handOverTime)
+                write.claimant = self.loadGuard?.claimant
+            }
             // A first load replaces nothing in other processes, and those that wait learn of it by the claim.
             if case .nothing = lookup { result.isAnnounced = item.hadValue || self.level == .source }
             return write.expendable

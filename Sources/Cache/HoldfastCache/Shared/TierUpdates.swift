@@ -85,7 +85,9 @@ extension ErasedCache {
     func count(_ lookup: TierClient.Lookup) {
         self.counts.withLock { counts in
             switch lookup {
-            case .found: counts.tierHits &+= 1
+            case .found(let value):
+                counts.tierHits &+= 1
+                counts.loadTimeOfTierHits += min(.nanoseconds(value.metadata.loadTime), CacheLimits.longestLoad)
             case .nothing: counts.tierMisses &+= 1
             case .unreadable:
                 counts.tierMisses &+= 1

@@ -15,6 +15,7 @@ final class CacheCounts: Sendable {
         var adjusted: UInt64 = 0
         var unlockedFills: UInt64 = 0
         var tierHits: UInt64 = 0
+        var loadTimeOfTierHits = Duration.zero
         var tierMisses: UInt64 = 0
         var tierFailures: UInt64 = 0
         var unreadable: UInt64 = 0
@@ -87,6 +88,7 @@ extension Cache {
         statistics.adjustedLoads = counts.adjusted
         statistics.unlockedFills = counts.unlockedFills
         statistics.tierHits = counts.tierHits
+        statistics.loadTimeOfTierHits = counts.loadTimeOfTierHits
         statistics.tierMisses = counts.tierMisses
         statistics.tierFailures = counts.tierFailures
         statistics.unreadable = counts.unreadable
@@ -98,6 +100,7 @@ extension Cache {
             statistics.tierReadTimes = times.tierReads
             statistics.tierWriteTimes = times.tierWrites
             statistics.lockWaitTimes = times.lockWaits
+            statistics.claimTime = times.claims
             statistics.encryptedReads = times.encryptedReads
             statistics.rejections = times.rejections
         }

@@ -6,7 +6,7 @@
 -- text; the window.
 --
 -- Returns the new generations. The generation of a prefix replaces those of longer prefixes that start with it. 'all'
--- replaces the generations of all prefixes, and is also used when there are too many prefixes. If the generations are
+-- replaces the generations of all prefixes. One prefix too many is shortened. If the generations are
 -- damaged, all entries become invalid.
 local keep = tonumber(ARGV[1])
 -- The slots of the index that this call has changed, by their offsets, and those offsets.
@@ -53,13 +53,24 @@ local function invalidate_tag(tag, key, group, lowest)
   return generation
 end
 
+-- Returns the longest beginning of a prefix that replaces another one, in whole characters.
+local function widened(prefix)
+  local length = 0
+  for _, other in ipairs(generations.prefixes) do
+    while length < #prefix and string.sub(other.text, 1, length + 1) == string.sub(prefix, 1, length + 1) do length = length + 1 end
+  end
+  while length > 0 and string.find(prefix, '^[\128-\191]', length + 1) do length = length - 1 end
+  return string.sub(prefix, 1, length)
+end
+
 -- Returns false if the prefix cannot have a generation of its own.
 local function invalidate_prefix(prefix, generation)
+  if #generations.prefixes >= MAXIMUM_PREFIXES then prefix = widened(prefix) end
   local kept = {}
   for _, other in ipairs(generations.prefixes) do
     if string.sub(other.text, 1, #prefix) ~= prefix then kept[#kept + 1] = other end
   end
-  if prefix == '' or prefix == EPOCH or prefix == MINIMUM or #kept >= MAXIMUM_PREFIXES then return false end
+  if prefix == '' or prefix == EPOCH or prefix == MINIMUM then return false end
   kept[#kept + 1] = { generation = generation, ends = now + keep * 1000, text = prefix }
   generations.prefixes = kept
   return true

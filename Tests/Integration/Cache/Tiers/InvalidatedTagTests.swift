@@ -109,6 +109,21 @@ struct InvalidatedTagTests {
         }
     }
 
+    @Test(arguments: Server.allCases)
+    func `more prefixes than a tier remembers end only keys that begin alike`(server: Server) async throws {
+        try await self.with(server) { tier in
+            let start = try await tier.read([], in: "n").marks.current
+            // The last one differs from all others within a character.
+            let prefixes = (0..<CacheLimits.maximumPrefixes).map { "shop/ä\($0)/" } + ["shop/ö/"]
+            for prefix in prefixes {
+                _ = try await tier.invalidate(.prefix(prefix), in: "n", keepFor: CacheLimits.markLife)
+            }
+            let marks = try await tier.read([], in: "n").marks
+            #expect(prefixes.allSatisfy { !marks.admits($0 + "key", since: start) })
+            #expect(marks.admits("user/1", since: start))
+        }
+    }
+
     // MARK: - Single steps
 
     @Test(arguments: Server.allCases)
