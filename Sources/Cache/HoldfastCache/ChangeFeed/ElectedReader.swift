@@ -25,17 +25,19 @@ final class ElectedReader: Sendable {
         var inbox: FeedBatch
         /// The changes that have met an outage.
         var undelivered = TableChanges()
-        /// The position up to which this process has tried to invalidate; `nil` while it does not read.
+        /// The position up to which this process has invalidated; `nil` while it does not read.
         var position: FeedPosition?
         /// Whether the tier has refused invalidations, which the recovery of the cache repeats.
         var awaitsRecovery = false
-        /// Since when invalidations are in flight; a tier without a timeout may never answer them.
+        /// Since when a call is in flight; a server without a timeout may never answer it.
         var sentAt: ContinuousClock.Instant?
     }
 
     /// How often the lease is renewed or read, and how often while changes are undelivered.
     private static let interval: Duration = .seconds(1)
     private static let retryInterval: Duration = .milliseconds(200)
+    /// How many new positions another reader stores until one is from after the first look at its record.
+    private static let advancesToCatchUp = 3
     /// How long a renewal waits for the bus.
     private static let busTimeout: Duration = .milliseconds(500)
 
@@ -105,21 +107,26 @@ final class ElectedReader: Sendable {
     }
 
     private func followElections() async throws {
-        // The renewal by which another reader has delivered the backlog of this process.
-        var awaitedRenewal: Int?
+        // The advances of other readers when this process took its role, and at its last look.
+        var advances: ClosedRange<Int>?
         while await !self.news.wait().contains(.cancelled) {
             let election = self.state.withLock { $0.election.take() }
+            let mayRetry = election?.isWon == true && election?.hasReachedTier == true
+            // The stored position may tell what a process could not know that has started during an outage.
+            let beginsAnew = mayRetry && self.state.withLock { $0.undelivered.mayBeIncomplete }
             // A process that has lost the election still sends what it has read, which its successor would do later.
-            if self.isReading {
-                await self.deliverInbox(retrying: election?.isWon == true && election?.hasReachedTier == true)
-            }
+            if self.isReading, !beginsAnew { await self.deliverInbox(retrying: mayRetry) }
             guard let election else { continue }
-            if election.isWon != self.isReading || !election.isWon && awaitedRenewal == nil {
-                awaitedRenewal = election.lease.renewals + 2
+            let latest = election.lease.advances
+            guard let known = advances, election.isWon == self.isReading, !beginsAnew else {
+                advances = latest...latest
                 try await self.takeRole(by: election)
-            } else if let awaitedRenewal, !election.isWon, election.lease.renewals >= awaitedRenewal {
-                self.tierClient.feeds[self.id] = nil
+                continue
             }
+            guard !election.isWon, latest > known.upperBound else { continue }
+            advances = known.lowerBound...latest
+            if latest - known.lowerBound >= Self.advancesToCatchUp { self.tierClient.feeds[self.id] = nil }
+            try await self.narrowBacklog(toChangesAfter: election.lease.record.position)
         }
         throw CancellationError()
     }
@@ -132,17 +139,21 @@ final class ElectedReader: Sendable {
             state.inbox.changes = TableChanges()
             state.undelivered = TableChanges()
             state.position = nil
+            state.sentAt = election.isWon ? self.clock.now : nil
         }
         let position = election.lease.record.position
         self.follower.health.begin(self.step)
-        if election.isWon {
-            await self.deliver(try await self.follower.read(after: position))
-            // A process that starts now needs a position.
-            return self.earlyElection.wake(.signal)
-        }
+        guard election.isWon else { return try await self.narrowBacklog(toChangesAfter: position) }
+        let batch = try await self.follower.read(after: position)
+        guard election.hasReachedTier else { return self.keep(batch) }
+        // A process that starts now needs a position.
+        if await self.deliver(batch) { self.earlyElection.wake(.signal) }
+    }
+
+    private func narrowBacklog(toChangesAfter position: FeedPosition?) async throws {
         if var backlog = self.tierClient.feeds[self.id] {
             backlog.tags = self.tags.invalidated(by: try await self.follower.log.read(after: position).changes)
-            self.tierClient.feeds[self.id] = backlog
+            self.tierClient.feeds[self.id] = backlog.tags.isEmpty ? nil : backlog
         }
         self.follower.health.finish(self.step)
     }
@@ -161,29 +172,35 @@ final class ElectedReader: Sendable {
     }
 
     /// Sends changes to the tier, and returns `false` after an outage.
-    @discardableResult
     private func deliver(_ batch: FeedBatch, includesUndelivered: Bool = false) async -> Bool {
-        let tags = self.tags.invalidated(by: batch.changes)
+        let scopes = self.tags.invalidated(by: batch.changes).map(InvalidationScope.tag)
         self.follower.health.begin(self.step)
-        let isDelivered = await self.tierClient.tier.tier.forEachBatch(of: tags.map { .tag($0) }, send: self.send)
+        guard await self.tierClient.tier.tier.forEachBatch(of: scopes, send: self.send) else {
+            self.keep(batch)
+            return false
+        }
+        let hasCaughtUp = self.state.withLock { state in
+            if includesUndelivered { state.undelivered = TableChanges() }
+            if state.undelivered.isEmpty { state.position = batch.position }
+            state.sentAt = nil
+            return state.undelivered.isEmpty
+        }
+        if hasCaughtUp {
+            self.tierClient.feeds[self.id] = nil
+            self.follower.health.finish(self.step)
+        }
+        return true
+    }
+
+    /// Keeps changes until the tier is back, and hides their entries meanwhile.
+    private func keep(_ batch: FeedBatch) {
         let undelivered = self.state.withLock { state in
-            if !isDelivered {
-                state.undelivered.formUnion(batch.changes, limit: CacheLimits.maximumPendingScopes)
-            } else if includesUndelivered {
-                state.undelivered = TableChanges()
-            }
-            state.position = batch.position
+            state.undelivered.formUnion(batch.changes, limit: CacheLimits.maximumPendingScopes)
             state.sentAt = nil
             return state.undelivered
         }
-        if undelivered.isEmpty {
-            self.tierClient.feeds[self.id] = nil
-            self.follower.health.finish(self.step)
-        } else if !isDelivered {
-            self.tierClient.feeds[self.id] = FeedBacklog(tags: self.tags.invalidated(by: undelivered), time: .max)
-            self.invalidateInMemory(tags)
-        }
-        return isDelivered
+        self.tierClient.feeds[self.id] = FeedBacklog(tags: self.tags.invalidated(by: undelivered), time: .max)
+        self.invalidateInMemory(self.tags.invalidated(by: batch.changes))
     }
 
     @Sendable private func send(_ scopes: [InvalidationScope]) async -> Bool {
@@ -257,11 +274,14 @@ final class ElectedReader: Sendable {
         if isAdded { _ = await ended.waitUncancelled() }
     }
 
-    /// Returns whether the tier has all invalidations of this reader, and the bus has sent them.
+    /// Returns whether the tier has all invalidations of this reader, the bus has sent them, and no call hangs.
     private func hasDelivered() async throws -> Bool {
+        let readAt = self.follower.health.start(of: .source)
         let isBehind = self.state.withLock { state in
             state.awaitsRecovery = state.awaitsRecovery && self.tierClient.recovery.pending.count > 0
-            let hangs = state.sentAt.map { self.clock.now >= $0 + ReaderLease.duration } ?? false
+            let hangs = [state.sentAt, readAt].compactMap(\.self).contains {
+                self.clock.now >= $0 + ReaderLease.duration
+            }
             return state.awaitsRecovery || hangs || !state.undelivered.isEmpty
         }
         guard !isBehind else { return false }

@@ -29,6 +29,9 @@ final class FeedHealth: Sendable {
     /// For how long the oldest step has not succeeded.
     var delay: Duration { self.state.withLock { $0.unfinished.values.min() }?.duration(to: self.clock.now) ?? .zero }
 
+    /// Since when a step has not succeeded.
+    func start(of step: Step) -> ContinuousClock.Instant? { self.state.withLock { $0.unfinished[step] } }
+
     /// Why changes are not noticed; `nil` if they are.
     var failure: (any Error)? {
         if let error = self.state.withLock({ $0.error }) { return error }

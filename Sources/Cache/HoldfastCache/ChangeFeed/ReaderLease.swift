@@ -26,7 +26,7 @@ struct ReaderLease: Sendable {
     /// Until when another process is relied on.
     private(set) var end: ContinuousClock.Instant
     /// How many new positions of other processes were seen.
-    private(set) var renewals = 0
+    private(set) var advances = 0
 
     init(for candidate: String, in tier: GuardedTier, clock: any LeaseClock) {
         self.candidate = candidate
@@ -41,13 +41,14 @@ struct ReaderLease: Sendable {
     mutating func read(at key: String) async throws {
         let reading = try await self.tier.probe { try await $0.read([key], in: ClaimRecords.namespace, for: .lookup) }
         let entry = reading.entries.first ?? .absent
+        let cursor = self.record.position?.cursor
         self.record = entry.payload.flatMap { try? JSONCacheCodec<Record>().decode($0[...]) } ?? Record()
         if self.record.reader == nil || self.record.reader == self.candidate {
             self.end = self.clock.now
         } else if entry.version != self.version {
             // Some tiers know the age only to a second or two, so it counts only without an earlier read.
             self.end = self.clock.now + Self.duration - (self.version == nil ? entry.age : .zero)
-            if self.record.position != nil { self.renewals += 1 }
+            if let position = self.record.position, position.cursor != cursor { self.advances += 1 }
         }
         self.version = entry.version
     }

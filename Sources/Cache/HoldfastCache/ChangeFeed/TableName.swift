@@ -2,12 +2,15 @@
 
 /// Reads the name of a table, for tags and for feeds.
 package enum TableName {
+    /// The bytes to which PostgreSQL shortens a name.
+    private static let longest = 63
+
     /// Returns a name that is written as in SQL without its schema, its quotes and its capital letters.
     ///
     /// `product`, `Shop.Product` and `"shop"."Product"` are all `product`. Tables that become equal invalidate each
     /// other's entries, which is harmless.
     package static func canonical(_ name: String) -> String {
-        if name.utf8.allSatisfy(self.isPlain) { return name }
+        if name.utf8.count <= self.longest, name.utf8.allSatisfy(self.isPlain) { return name }
         var last = ""
         var closingQuote: Unicode.Scalar?
         var previous: Unicode.Scalar?
@@ -25,10 +28,11 @@ package enum TableName {
             default: last.unicodeScalars.append(scalar)
             }
         }
-        while last.last?.isWhitespace == true {
-            last.removeLast()
+        var bare = last.drop(while: \.isWhitespace)
+        while bare.utf8.count > self.longest || bare.last?.isWhitespace == true {
+            bare.unicodeScalars.removeLast()
         }
-        return last.drop(while: \.isWhitespace).lowercased()
+        return bare.lowercased()
     }
 
     private static func isPlain(_ byte: UInt8) -> Bool {

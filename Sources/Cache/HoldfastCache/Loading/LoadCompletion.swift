@@ -48,8 +48,10 @@ struct LoadCompletion {
         if self.result.source == .memory { self.cache.countStale(.tierOutage, of: self.key) }
         let duration = Duration.nanoseconds(self.now - self.load.startedAt)
         let isLoaded = self.result.source == .loader
+        let callers = self.load.callers
         self.cache.counts.withLock { counts in
             counts.ended(self.load, wasAbandoned: wasAbandoned)
+            counts.spared.furtherCallers += Int64(callers - 1)
             guard isLoaded else { return }
             counts.loads &+= 1
             counts.silence.end(at: self.now)

@@ -237,7 +237,7 @@ final class LoadOperation: Sendable {
             self.cache.dropUnconfirmed(item.request.key, by: lookup, since: item.generation)
             let result = awaited.map(self.result(of:)) ?? self.result(of: lookup, for: item.request)
             // To find the same again is no further miss.
-            if isFirst || result != nil || lookup.keyState == nil { self.cache.count(lookup) }
+            if isFirst || result != nil || lookup.keyState == nil { self.cache.count(lookup, among: items.count) }
             guard var result else { return item }
             if result.source == .tier { result.generation = item.generation }
             self.end(item.request, with: result)
@@ -253,7 +253,7 @@ final class LoadOperation: Sendable {
         var result = self.result(of: value)
         result.generation = generation
         result.isOutdated = true
-        self.cache.count(.found(value))
+        self.cache.count(.found(value), among: self.requests.count)
         self.end(item.request, with: result)
         return true
     }
@@ -316,7 +316,9 @@ final class LoadOperation: Sendable {
         let load = item.request.load
         guard self.options.lockOutage != .fail else { return true }
         let setbacks = max(item.history.setbacks, load.supersessions)
-        return setbacks < WaitHistory.patience && !load.isUrgent.load(ordering: .relaxed)
+        // No value of another process ends a read from the source.
+        let patience = self.level == .source ? 1 : WaitHistory.patience
+        return setbacks < patience && !load.isUrgent.load(ordering: .relaxed)
     }
 
     /// Applies the answer of the guard to a key, and returns a result if that ends its load.
@@ -407,7 +409,7 @@ final class LoadOperation: Sendable {
         if Task.isCancelled, case .success = contents { contents = .failure(CancellationError()) }
         self.loaders.end()
         span?.end()
-        cache.countLoader(since: start)
+        cache.countLoader(since: start, result: contents)
         var results = self.results(contents, of: running, for: items, since: generation)
         if let tierClient = cache.tierClient {
             await self.write(&results, of: items, to: tierClient)

@@ -41,7 +41,6 @@ struct Recheck: Sendable {
         // An error, too, may be the answer of the source before its change.
         let resultGeneration = load.resultGeneration.load(ordering: .relaxed)
         if resultGeneration < self.generation, isInvalidated(after: resultGeneration) {
-            if case .overdue = outcome { return .readAgain }
             return .outdated(isChangingFast: isInvalidated(after: self.generation))
         }
         guard case .content(let content) = outcome else { return load.isPrefetch ? .readAgain : nil }

@@ -61,7 +61,7 @@ extension ErasedCache {
         let purpose: TierReadPurpose = level == .confirmed ? .confirmation : .lookup
         let lookups = await tierClient.lookUp(names, for: purpose, mayUseReplica: level == .memory)
         for (index, lookup) in lookups.enumerated() {
-            self.count(lookup)
+            self.count(lookup, among: keys.count)
             if case .unavailable(let error) = lookup { throw error }
             if level == .confirmed, lookup.keyState?.isOfSecondary == true {
                 throw CacheError(
@@ -81,13 +81,17 @@ extension ErasedCache {
         return lookups
     }
 
-    /// Counts a read of the tier.
-    func count(_ lookup: TierClient.Lookup) {
+    /// Counts one of the keys of a read of the tier.
+    func count(_ lookup: TierClient.Lookup, among keys: Int) {
         self.counts.withLock { counts in
             switch lookup {
             case .found(let value):
                 counts.tierHits &+= 1
-                counts.loadTimeOfTierHits += min(.nanoseconds(value.metadata.loadTime), CacheLimits.longestLoad)
+                guard value.freshness == .fresh else { break }
+                counts.spared.tierHits += 1
+                // Each entry of a batch has the time of all.
+                counts.spared.timeOfTierHits +=
+                    min(.nanoseconds(value.metadata.loadTime), CacheLimits.longestLoad) / keys
             case .nothing: counts.tierMisses &+= 1
             case .unreadable:
                 counts.tierMisses &+= 1

@@ -23,15 +23,27 @@ public struct CacheBalance: Sendable, Hashable {
     }
 }
 
+/// The counts from which the time is estimated that a cache has saved.
+struct SparedLoads: Sendable, Hashable {
+    /// The callers of loads beyond one for each, less the loads in the background.
+    var furtherCallers: Int64 = 0
+    /// The time of the loaders that have returned values.
+    var loaderTime = Duration.zero
+    /// The fresh entries that were found in the tier, and the time that their loads took.
+    var tierHits: Int64 = 0
+    var timeOfTierHits = Duration.zero
+}
+
 extension CacheStatistics {
     /// What the cache has saved and cost in this process.
     public var balance: CacheBalance {
-        let loaded = Double(self.loads) + Double(self.loadFailures)
-        // A refresh in the background is a load that no read has spared.
-        let spared = max(0, Double(self.hits &+ self.negativeHits &+ self.staleServes &+ self.misses) - loaded)
-        let meanLoad = loaded > 0 ? self.loaderTimes.total / loaded : self.loadTimeOfTierHits / max(1, self.tierHits)
+        let spared = self.spared
+        let meanLoad = self.loads > 0 ? spared.loaderTime / self.loads : spared.timeOfTierHits / max(1, spared.tierHits)
+        // A caller that has waited for two loads was spared one.
+        let joins = min(Double(spared.furtherCallers), Double(self.joins))
+        let reads = Double(self.hits &+ self.negativeHits &+ self.staleServes) + Double(spared.tierHits) + joins
         return CacheBalance(
-            saved: .seconds(min(meanLoad / .seconds(1) * spared, 1e15)),
+            saved: .seconds(min(meanLoad / .seconds(1) * max(0, reads), 1e15)),
             cost: self.tierReadTimes.total + self.tierWriteTimes.total + self.claimTime,
             loads: self.loads,
             loadTime: self.loadTimes.total

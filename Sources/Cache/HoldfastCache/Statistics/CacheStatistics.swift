@@ -80,8 +80,7 @@ public struct CacheStatistics: Sendable, Hashable {
     public var lockWaitTimes = LatencyHistogram()
     /// The time of all attempts to get the lock of a load.
     var claimTime = Duration.zero
-    /// The time that other processes took to load the entries that this one has found in the tier.
-    var loadTimeOfTierHits = Duration.zero
+    var spared = SparedLoads()
     /// Statistics by groups of keys; empty without ``CacheConfiguration/group``.
     public var groups: [String: CacheGroupStatistics] = [:]
     /// Entries that were evicted.

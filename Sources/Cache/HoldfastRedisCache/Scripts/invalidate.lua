@@ -11,6 +11,8 @@
 local keep = tonumber(ARGV[1])
 -- The slots of the index that this call has changed, by their offsets, and those offsets.
 local changed, offsets = {}, {}
+-- The generation and the name of each tag.
+local invalidated = {}
 
 -- Lists a tag in its group.
 local function list_tag(tag, key, generation)
@@ -41,15 +43,13 @@ end
 
 -- Returns the generation that the tag gets, which is at least the lowest one.
 local function invalidate_tag(tag, key, group, lowest)
-  local known = tonumber(string.match(read(key), '^' .. NUMBER .. '$') or '0')
+  local text = read(key)
+  local known = tonumber(string.match(text, '^' .. NUMBER .. '$') or '0')
   local generation = math.max(lowest, known < HIGHEST_VERSION and known + 1 or 0)
-  store(key, digits(generation), math.max(keep, redis.call('PTTL', key)))
+  store(key, digits(generation), text == '' and keep or math.max(keep, redis.call('PTTL', key)))
   list_tag(key, group, generation)
-  -- For trim.lua. Without the right to these commands, the key of the tag stays until it expires.
-  if keep <= GENERATION_TTL then
-    redis.pcall('ZADD', KEYS[#KEYS], digits(generation), tag)
-    redis.pcall('PEXPIRE', KEYS[#KEYS], GENERATION_TTL)
-  end
+  table.insert(invalidated, digits(generation))
+  table.insert(invalidated, tag)
   return generation
 end
 
@@ -91,4 +91,9 @@ for at = 2, #ARGV - 2, 2 do
   reply[#reply + 1] = generation
 end
 save(keep, new_slots())
+-- For trim.lua. Without the right to these commands, the key of a tag stays until it expires.
+if #invalidated > 0 and keep <= GENERATION_TTL then
+  redis.pcall('ZADD', KEYS[#KEYS], unpack(invalidated))
+  redis.pcall('PEXPIRE', KEYS[#KEYS], GENERATION_TTL)
+end
 return reply

@@ -257,7 +257,8 @@ struct ChangeFeedTests {
 
     @Test func `thousands of statements on one table leave the rows of another one apart`() async throws {
         var changes = try await self.feed().changes().makeAsyncIterator()
-        let burst = "DO $$ BEGIN FOR i IN 1..1100 LOOP INSERT INTO log VALUES ('a'); DELETE FROM log; END LOOP; END $$"
+        let burst =
+            "DO $$ BEGIN FOR i IN 1..1100 LOOP INSERT INTO log VALUES (E'a\\n'); DELETE FROM log; END LOOP; END $$"
         try await self.execute("DELETE FROM product WHERE id = 1; DELETE FROM log; \(burst)")
         #expect(try await changes.next()?.tables == ["product": .ids(["1"]), "log": .unknown])
     }

@@ -68,6 +68,21 @@ struct BusyTagTests {
         }
     }
 
+    @Test func `a caller gets its value after an outdated load that hangs`() throws {
+        try simulateNodes(1) { shared, nodes in
+            @Sendable func read(taking seconds: Int) async throws -> String {
+                try await nodes[0].cache.value(for: "k", tags: ["t"]) {
+                    try await shared.clock.sleep(for: .seconds(seconds))
+                    return "\(seconds)"
+                }
+            }
+            async let _ = read(taking: 3600)
+            try await shared.clock.sleep(for: .seconds(1))
+            try await nodes[0].cache.invalidate(tag: "t")
+            #expect(try await read(taking: 5) == "5")
+        }
+    }
+
     @Test func `one invalidation during a stampede costs one more load`() throws {
         try simulateNodes(5) { shared, nodes in
             let runs = Counter()

@@ -43,8 +43,9 @@ struct ChangeLogTests {
             }
         }
 
-        func withProcess(_ body: (Process) async throws -> Void) async throws {
+        func withProcess(isCutOff: Bool = false, _ body: (Process) async throws -> Void) async throws {
             let link = Link()
+            link.isCut.withLock { $0 = isCutOff }
             var tier = ForwardingTier(inner: self.shared.tier)
             tier.beforeRead = link.check
             tier.beforeWrite = { _ in try link.check() }
@@ -113,6 +114,44 @@ struct ChangeLogTests {
                     try await database.withProcess { third throws in
                         #expect(try await [0, 1, 1200].asyncMap { try await third.cache.get($0) } == [0, nil, nil])
                     }
+                }
+            }
+        }
+    }
+
+    @Test func `a process that starts during an outage goes on from the stored position`() throws {
+        try simulate { clock in
+            let database = Database(clock: clock)
+            try await database.withProcess { process throws in
+                _ = try await [1, 2].asyncMap { try await database.row($0, through: process) }
+                try await clock.sleep(for: .seconds(2))
+            }
+            database.commits.add(1)
+            try await database.withProcess(isCutOff: true) { process throws in
+                try await clock.sleep(for: .seconds(7))
+                process.link.isCut.withLock { $0 = false }
+                try await clock.sleep(for: .seconds(2))
+                #expect(try await [1, 2].asyncMap { try await process.cache.get($0) } == [nil, 0])
+            }
+        }
+    }
+
+    @Test func `a reader whose database hangs is not relied on, and is replaced`() throws {
+        try simulate { clock in
+            let database = Database(clock: clock)
+            try await database.withProcess { reader throws in
+                _ = try await database.row(1, through: reader)
+                try await clock.sleep(for: .seconds(2))
+                database.latency.withLock { $0 = .seconds(3600) }
+                try await clock.sleep(for: .milliseconds(100))
+                database.latency.withLock { $0 = .zero }
+                database.commits.add(1)
+                try await database.withProcess { process throws in
+                    for _ in 0..<20 {
+                        #expect(try await process.cache.get(1) == nil)
+                        try await clock.sleep(for: .milliseconds(500))
+                    }
+                    #expect(try await reader.cache.get(1) == nil)
                 }
             }
         }

@@ -10,6 +10,7 @@ struct TableNameTests {
         "`product`": "product",
         #"shop."a.b""#: "a.b", "a.b": "a.b", #""say ""hi""""#: #"say "hi""#, "main.[order items]": "order items",
         "db.shop.Ärger": "Ärger", "product": "shop.product", #"" padded""#: " padded",
+        String(repeating: "x", count: 70): String(repeating: "x", count: 63),
     ])
     func `a change ends the entries of its table in any spelling`(written: String, reported: String) {
         let tags = TableTags()

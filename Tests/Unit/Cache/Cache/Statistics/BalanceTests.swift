@@ -36,6 +36,20 @@ struct BalanceTests {
         }
     }
 
+    @Test func `misses and failures save nothing`() throws {
+        try simulateNodes(1) { shared, nodes throws in
+            for key in ["loads", "fails"] {
+                _ = try? await nodes[0].cache.value(for: key) {
+                    try await shared.clock.sleep(for: .seconds(1))
+                    if key == "fails" { throw Failure() }
+                    return key
+                }
+                #expect(try await nodes[0].cache.get("missing") == nil)
+            }
+            #expect(nodes[0].statistics.balance.saved == .zero)
+        }
+    }
+
     @Test func `a process that never loads knows what the loads of others took`() throws {
         try simulateNodes(2) { shared, nodes in
             for node in nodes + nodes {
