@@ -56,12 +56,9 @@ public final class RedisCacheConnection: Sendable {
         }
         self.prefix = configuration.prefix
         var configuration = configuration
-        configuration.offersExecutor = false
-        configuration.prefix = ""
+        (configuration.offersExecutor, configuration.prefix) = (false, "")
         self.configuration = configuration
         self.channel = channel
-        // The client tries keys with this prefix to learn whether one server has all.
-        configuration.prefix = self.prefix
         configuration.allowsEviction = true
         let loop = MultiThreadedEventLoopGroup.singleton.any()
         let hub = BusHub(loop)

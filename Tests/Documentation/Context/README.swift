@@ -3,9 +3,9 @@
 import Foundation
 import HoldfastKit
 
-struct Forecast: Codable, Sendable {}
+struct Product: Codable, Sendable {}
 
 let holdfast: HoldfastService = placeholder()
 
-func computeForecast(_ id: Int) async throws -> Forecast { placeholder() }
+func loadProduct(_ id: Int) async throws -> Product { placeholder() }
 func report(for time: Date) async throws {}

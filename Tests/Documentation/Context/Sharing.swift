@@ -8,6 +8,6 @@ struct Source: Sendable {
     func price(_ name: String) async throws -> Int { placeholder() }
 }
 
-let supplier = Source()
+let database = Source()
 let holdfast: HoldfastService = placeholder()
 let prices: SharedCache<String, Int> = placeholder()

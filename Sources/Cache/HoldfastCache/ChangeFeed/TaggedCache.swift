@@ -21,14 +21,7 @@ public protocol TaggedCache: AnyObject, Sendable {
     func invalidateInTier(tag: String) async throws
 }
 
-/// `Cache` and `SharedCache`, whatever their keys and values are.
-protocol OwnTaggedCache {
-    var erased: any ErasedCache { get }
-}
-
-extension Cache: TaggedCache, OwnTaggedCache {
-    var erased: any ErasedCache { self }
-
+extension Cache: TaggedCache {
     /// Invalidates a tag before it returns.
     ///
     /// - Parameter tag: The tag.
@@ -46,9 +39,7 @@ extension Cache: TaggedCache, OwnTaggedCache {
     public func invalidateInTier(tag: String) async {}
 }
 
-extension SharedCache: TaggedCache, OwnTaggedCache {
-    var erased: any ErasedCache { self.memory }
-
+extension SharedCache: TaggedCache {
     /// Invalidates a tag in this process before it returns, and in all others in a task of the cache service.
     ///
     /// - Parameter tag: The tag.

@@ -66,16 +66,18 @@ final class LockClaims: Claims {
                 return .elsewhere
             }
             self.state.withLock { $0.leases[request.key] = lease }
-            return .own(.init(owner: lease.owner, token: lease.fencingToken), version: nil)
+            return .own(.init(owner: lease.owner, token: lease.fencingToken), version: request.recheck?.version)
         } catch {
             return .unknown(error)
         }
     }
 
     private func tryAcquire(_ request: ClaimRequest) async throws -> Lease? {
-        try await self.locks.tryAcquire(
+        var options = self.options
+        options.companion = request.recheck?.companion
+        return try await self.locks.tryAcquire(
             self.resource(request.key),
-            options: self.options,
+            options: options,
             by: self.context.claimBudget
         )
     }
@@ -141,8 +143,8 @@ final class LockClaims: Claims {
     func stopWaiting() async {
         guard let queued = self.state.withLock({ $0.queued.take() }) else { return }
         guard case .success(let lease)? = queued.result else { return queued.work.cancel() }
-        // The holder knew of no waiters, so the first one wakes the others.
-        if !queued.wasTold { self.context.wakeOtherProcesses(waitingFor: queued.key) }
+        // The holder knew of no waiters, so the first one wakes the others, with a version that replaces nothing.
+        if !queued.wasTold { self.context.tierClient.publish(.refreshed(key: queued.key, version: 1)) }
         _ = await lease.release()
     }
 

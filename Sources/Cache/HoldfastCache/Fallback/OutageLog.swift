@@ -13,7 +13,9 @@ struct OutageLog: Sendable, Hashable {
     }
 
     /// The maximum number of changes.
-    static let most = CacheLimits.maximumPendingScopes
+    ///
+    /// Replaying a tag or prefix needs a round trip each.
+    static let most = 1024
 
     private static let (key, tag, prefix, everything) = (
         UInt8(ascii: "k"), UInt8(ascii: "t"), UInt8(ascii: "p"), UInt8(ascii: "a")

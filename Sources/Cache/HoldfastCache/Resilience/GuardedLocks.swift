@@ -48,7 +48,8 @@ final class GuardedLocks: Sendable {
     /// Whether the store is known to use microseconds since 1970 as fencing tokens.
     var hasTimesAsTokens: Bool { self.locks.capabilities.hasTimesAsTokens == true }
 
-    var capabilities: StoreCapabilities { self.locks.capabilities }
+    /// Whether each grant costs the store a durable commit.
+    var commitsEachGrant: Bool { self.locks.capabilities.commitsEachGrant == true }
 
     /// Acquires a lock if it is free.
     ///

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HoldfastCore
+
 /// A store that processes share cache entries in: bytes, versions, and invalidations.
 ///
 /// A tier does not know types, lifetimes in memory or loaders. It guarantees:
@@ -310,8 +312,8 @@ public struct TierWrite: Sendable, Hashable {
     public var tombstoneTTL = Duration.zero
     /// Why the entry is written.
     package var purpose = Purpose.storage
-    /// Whose claim in a ``ClaimingTier`` the write ends.
-    package internal(set) var claimant: Claimant?
+    /// A command that follows the write of a claim.
+    package var companion: RequestCompanion?
 
     /// Creates a write.
     public init(key: String, payload: [UInt8], timeToLive: Duration, condition: Condition = .always, token: UInt64 = 0)

@@ -61,10 +61,9 @@ package final class MemoryTier: CacheTier {
                 let end = max(new.end, self.tags[bytes]?.end ?? new.end)
                 self.tags[bytes] = Invalidation(generation: new.generation, end: end)
             case .prefix(let prefix):
-                self.prefixes = self.prefixes.filter { $0.value.end > now }
-                let bytes = Array(prefix.prefix(fittingAmong: self.prefixes.keys).utf8)
-                self.prefixes = self.prefixes.filter { !$0.key.starts(with: bytes) }
-                if bytes.isEmpty {
+                let bytes = Array(prefix.utf8)
+                self.prefixes = self.prefixes.filter { $0.value.end > now && !$0.key.starts(with: bytes) }
+                if bytes.isEmpty || self.prefixes.count >= CacheLimits.maximumPrefixes {
                     self.setAll(new.generation)
                 } else {
                     self.prefixes[bytes] = new

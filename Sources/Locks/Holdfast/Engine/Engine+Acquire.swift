@@ -185,6 +185,7 @@ extension Engine {
             acceptsUnasked: self.clockReader.isSystemClock
         )
         request.isExpendable = call.options.isExpendable
+        request.companion = call.options.companion
         return request
     }
 
