@@ -56,7 +56,7 @@ COMPRESSIONS := liblz4-dev libsnappy-dev libzstd-dev
 SERVERS := less tmux xz-utils redis-server postgresql pgbouncer memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples test traits vapor optimised conformance server-faults faults chaos soak check-soak check mutants fuzz sanitize lint api release portability docs check-docs check-manifests format bench instructions command program install install-server package clean
+.PHONY: help demo examples check-examples test traits vapor optimised conformance server-faults faults chaos soak check-soak check mutants fuzz sanitize lint api release portability docs check-docs check-manifests format bench bench-cache instructions command program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -102,11 +102,13 @@ vapor: ## Test HoldfastVapor with Vapor and Fluent, which nothing else fetches (
 	@HOLDFAST_TESTS=vapor $(COMPILE) $(SWIFT) test --scratch-path .build-vapor --traits Vapor --disable-xctest
 
 # Without debug information, and only the modules of HoldfastKit.
+COMPILE_OPTIMISED = HOLDFAST_TESTS=optimised,bench $(COMPILE) .ci/quietly $(SWIFT) build --scratch-path "$(OPTIMISED_BUILD)" -c release \
+	-debug-info-format none $(UNCHECKED) --traits Postgres
+
 optimised: ## Check locks and shared caches on SQLite and Redis in a program that is compiled with -O
 	@.ci/bootstrap libhiredis-dev libpq-dev libsqlite3-dev redis-server
 	@echo "compiling an optimised program" >&2
-	@HOLDFAST_TESTS=optimised $(COMPILE) .ci/quietly $(SWIFT) build --scratch-path "$(OPTIMISED_BUILD)" -c release \
-		-debug-info-format none $(UNCHECKED) --traits Postgres --product HoldfastOptimisedChecks
+	@$(COMPILE_OPTIMISED) --product HoldfastOptimisedChecks
 	@Tests/Optimised/run "$(OPTIMISED_BUILD)/release/HoldfastOptimisedChecks"
 
 conformance: ## Test the page in Chromium, and the server against openapi.yaml, after `make traits`
@@ -180,7 +182,7 @@ check: ## Run the checks beyond .ci/run that your changes need (BASE=main; LIST=
 
 lint: ## Check format, documentation and house rules
 	@.ci/bootstrap shellcheck python3-pip
-	@$(SWIFT) format lint --strict --parallel --recursive Sources Tests Package.swift Examples/Sources Examples/Package.swift
+	@$(SWIFT) format lint --strict --parallel --recursive Sources Tests Benchmarks Package.swift Examples/Sources Examples/Package.swift
 	@.ci/lint-scripts
 	@.ci/house-rules
 	@.ci/release.py
@@ -218,12 +220,18 @@ check-manifests: ## Build and run the README's sample with the manifest of the d
 	@$(COMPILE) python3 -B Tests/Documentation/manifests.py $(if $(filter yes,$(RESOLVE_ONLY)),--resolve-only)
 
 format: ## Format the sources in place
-	@$(SWIFT) format --in-place --parallel --recursive Sources Tests Package.swift Examples/Sources Examples/Package.swift
+	@$(SWIFT) format --in-place --parallel --recursive Sources Tests Benchmarks Package.swift Examples/Sources Examples/Package.swift
 
 bench: export HOLDFAST_STORE := $(value STORE)
 bench: command ## Measure the rates of the README: in memory, on SQLite and on Redis (STORE=URL for another store)
 	@.ci/bootstrap redis-server
 	@python3 -B Benchmarks/headline.py .build/release/holdfast
+	@$(MAKE) --no-print-directory bench-cache
+
+bench-cache: ## Measure a service with each kind of cache beside one without; a part of `make bench` (BESIDE=another RowReader)
+	@.ci/bootstrap python3 libhiredis-dev libpq-dev libsqlite3-dev redis-server postgresql
+	@$(COMPILE_OPTIMISED) --product RowReader
+	@python3 -B Benchmarks/worth.py $(BESIDE) "$(OPTIMISED_BUILD)/release/RowReader"
 
 instructions: optimised ## Compare the instructions of a lock cycle, hits, a write and misses, and the statements of a miss, with the baseline (WRITE=yes renews it)
 	@.ci/bootstrap python3 valgrind postgresql

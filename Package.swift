@@ -341,6 +341,13 @@ if kinds.contains("optimised") {
     checks.exclude = ["run"]
     package.targets.append(checks)
 }
+// The replica of Benchmarks/worth.py.
+if kinds.contains("bench") {
+    let reader = Target.executableTarget(name: "RowReader", path: "Benchmarks/RowReader", packageAccess: false)
+    reader.dependencies = ["HoldfastKit", "HoldfastPostgresCache", "CPostgres", "CHiredis"]
+    reader.swiftSettings = [.treatAllWarnings(as: .error)]
+    package.targets.append(reader)
+}
 // The fuzzers are a program for `make fuzz`, where libFuzzer supplies `main`, and a library where they are only compiled.
 if kinds.contains("fuzzer") || kinds.contains("fuzz") {
     let uses: Uses = ["HoldfastCommands"]

@@ -15,8 +15,8 @@ MISSES = 5000
 
 
 @contextlib.contextmanager
-def private_server() -> Iterator[str]:
-    """Gives the URL of a server that listens only on a socket of its own."""
+def private_server(*settings: str) -> Iterator[str]:
+    """Gives the URL of a server that listens only on a socket of its own, unless a setting says otherwise."""
     programs = max(pathlib.Path("/usr/lib/postgresql").glob("*/bin"))
     # The server refuses to run as root.
     user = "postgres" if os.getuid() == 0 else None
@@ -28,7 +28,7 @@ def private_server() -> Iterator[str]:
             subprocess.run([programs / "pg_ctl", "--silent", "-D", "data", *arguments], cwd=folder, user=user, check=True)
 
         control("initdb", "-o", "--no-sync -A trust -U postgres -E UTF8 --locale=C")
-        control("start", "-l", "log", "-o", f"-h '' -k {folder} -c shared_preload_libraries=pg_stat_statements")
+        control("start", "-l", "log", "-o", " -c ".join([f"-h '' -k {folder}", *settings]))
         try:
             yield f"postgres://postgres@/postgres?host={folder}"
         finally:
@@ -37,7 +37,7 @@ def private_server() -> Iterator[str]:
 
 def per_hundred_misses(program: str, processes: int) -> int:
     """Counts all calls of Holdfast's functions while one of the processes loads, those of periodic work too."""
-    with private_server() as url, contextlib.ExitStack() as others:
+    with private_server("shared_preload_libraries=pg_stat_statements") as url, contextlib.ExitStack() as others:
         run(program, url, "cold", "1")
         for _ in range(processes - 1):
             idle = others.enter_context(subprocess.Popen([program, url, "idle", "600"], stdout=subprocess.PIPE))

@@ -74,8 +74,6 @@ public struct LockRequest: Sendable, Hashable, Identifiable {
     ///
     /// The store then does not wait for its replicas. Otherwise all processes would load while a replica is missing.
     package var isExpendable = false
-    /// A command that follows the request.
-    package var companion: RequestCompanion?
     /// How long the request has waited in its process; it is queued as if it had arrived that much earlier.
     package var waited = Duration.zero
     /// The value for ``Waiter/waitersInProcess``, which changes whenever the request is sent again.

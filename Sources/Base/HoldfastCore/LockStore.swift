@@ -261,6 +261,8 @@ public struct StoreCapabilities: Sendable, Hashable, Codable {
     package private(set) var commitsEachGrant: Bool?
     /// Whether the queue takes ``LockRequest/waited`` into account; `nil` if the store does not say.
     package private(set) var backdates: Bool?
+    /// Tells a cache tier whether it is on the same server; `nil` if the store does not say.
+    package var serverDigest: UInt64?
 
     /// The same description, of a store that queues requests by when they began to wait in their processes.
     package var backdating: StoreCapabilities {

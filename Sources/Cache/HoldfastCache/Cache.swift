@@ -221,7 +221,13 @@ extension Cache: ServedCache {
 
     func sweep() {
         let now = self.service.clock.now
-        self.changeAll { $0.expire(now: now, removed: &$1) }
+        var oldestLoad = self.generations.current
+        self.changeAll { shard, removed in
+            shard.expire(now: now, removed: &removed)
+            oldestLoad = min(oldestLoad, shard.table.loads.oldestGeneration ?? .max)
+        }
+        self.generations.forgetTags(upTo: oldestLoad)
+        self.tierClient?.missed.settle()
         self.tierClient?.retention?.sweep(in: self.service)
     }
 
@@ -573,8 +579,8 @@ extension Cache {
     /// Invalidates all entries that carry a tag.
     ///
     /// Takes the same time for any number of entries, because each entry is checked when it is read. A load in progress
-    /// continues for its callers, and its value is not stored if it carries the tag. New callers do not join such a
-    /// load if its tag is known by then: from the caller's options, from those of the load, or from the loader.
+    /// continues for its callers, and its value is not stored if it carries the tag. New callers wait for its end,
+    /// and then share the next load.
     ///
     /// The tag is also invalidated in the caches whose loaders have read this one in this process.
     ///

@@ -69,8 +69,8 @@ public final class CacheService: Sendable {
         var failure: (any Error)?
         /// The parts whose failure was reported to the observer.
         var failing: Set<CachePart> = []
-        /// Why change feeds that invalidate caches of this service do not work.
-        var feedErrors: [ObjectIdentifier: any Error] = [:]
+        /// The change feeds that invalidate caches of this service.
+        var feeds: [String: FeedHealth] = [:]
         /// A lock service beside that of the loads, which profiles for operators include.
         var otherLocks: LockService?
     }
@@ -174,7 +174,7 @@ public final class CacheService: Sendable {
     /// Handles a switch of a fallback tier, whose versions cannot be compared with those from before.
     private func tierSwitched(_ change: TierSwitch, named name: String) {
         if case .failed(let error) = change { return self.observe(.tierReturnFailed(tier: name, error: error)) }
-        if case .replayed = change { return self.messagesWereLost() }
+        if case .replayed = change { return self.messagesWereLost(.gap) }
         for cache in self.caches { cache.forgetVersions() }
         switch change {
         case .toSecondary(let error): self.observe(.tierFellBack(tier: name, error: error))
@@ -183,7 +183,7 @@ public final class CacheService: Sendable {
         }
     }
 
-    private func messagesWereLost() { for cache in self.caches { cache.messagesWereLost() } }
+    private func messagesWereLost(_ loss: BusPort.Loss) { for cache in self.caches { cache.messagesWereLost(loss) } }
 
     /// Creates a cache in the memory of this process.
     ///
@@ -429,7 +429,7 @@ protocol ServedCache: AnyObject, Sendable {
     /// Makes the next read of each entry check the tier, because messages from other processes may be missing.
     func requireRevalidation()
     /// Does the same, and invalidates what other caches have made of the entries.
-    func messagesWereLost()
+    func messagesWereLost(_ loss: BusPort.Loss)
     /// Begins to compare memory with the tier; `nil` for a cache without one.
     func beginMemoryCheck() -> MemoryCheck?
     /// Invalidates what may depend on lost messages without asking the tier, because the service stops.
@@ -561,7 +561,9 @@ extension CacheService {
     private func listen(_ bus: BusPort) async {
         await bus.run { update in
             switch update {
-            case .messagesLost: self.messagesWereLost()
+            case .messagesLost(let loss): self.messagesWereLost(loss)
+            case .echo(let changes, let namespace):
+                self.state.withLock { $0.caches[namespace] }?.tierClient?.missed.noteMessage(changes)
             case .changes(_, ReportExchange.namespace): self.responder?.requestWasAnnounced()
             case .changes(let changes, let namespace):
                 self.state.withLock { $0.caches[namespace] }?.receive(changes)

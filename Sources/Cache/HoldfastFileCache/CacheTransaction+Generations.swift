@@ -71,13 +71,9 @@ extension CacheTransaction {
         switch scope {
         case .all: try self.invalidateAll(generation, in: namespace)
         case .tag(let tag): try self.set(.tag, of: tag, to: generation, until: end, in: namespace)
-        case .prefix(let prefix):
-            try self.removePrefixes(with: prefix, in: namespace)
-            let count = try self.database.integer(
-                "SELECT count(*) FROM marks WHERE namespace = ? AND kind = \(GenerationKind.prefix.rawValue)",
-                binding: [namespace]
-            )
-            if prefix.isEmpty || Int(count ?? 0) >= CacheLimits.maximumPrefixes {
+        case .prefix(let wanted):
+            let prefix = try self.makeRoom(for: wanted, in: namespace)
+            if prefix.isEmpty {
                 try self.invalidateAll(generation, in: namespace)
             } else {
                 try self.set(.prefix, of: prefix, to: generation, until: end, in: namespace)
@@ -174,17 +170,20 @@ extension CacheTransaction {
     }
 
     /// Removes the generations of longer prefixes, which a new one covers, and those that have ended.
-    private func removePrefixes(with prefix: String, in namespace: [UInt8]) throws {
-        let bytes = Array(prefix.utf8)
+    ///
+    /// - Returns: The prefix, which is shorter if there are too many.
+    private func makeRoom(for wanted: String, in namespace: [UInt8]) throws -> String {
         let known = try self.database.rows(
             "SELECT text, ends FROM marks WHERE namespace = ? AND kind = \(GenerationKind.prefix.rawValue)",
             binding: [namespace]
         ) { ($0.optionalBytes(0) ?? [], $0.integer(1)) }
-        for (text, end) in known where end <= self.now || text.starts(with: bytes) {
+        let prefix = wanted.prefix(fittingAmong: known.compactMap { text, end in end > self.now ? text : nil })
+        for (text, end) in known where end <= self.now || text.starts(with: prefix.utf8) {
             try self.database.run(
                 "DELETE FROM marks WHERE namespace = ? AND kind = \(GenerationKind.prefix.rawValue) AND text = ?",
                 binding: [namespace, text]
             )
         }
+        return prefix
     }
 }

@@ -100,9 +100,9 @@ package struct GenerationTable: Sendable {
         switch scope {
         case .all: self.invalidateAll(generation)
         case .prefix(let prefix):
-            let bytes = Array(prefix.utf8)
+            let bytes = Array(prefix.prefix(fittingAmong: self.prefixes.keys).utf8)
             self.prefixes = self.prefixes.filter { !$0.key.starts(with: bytes) }
-            if bytes.isEmpty || self.prefixes.count >= CacheLimits.maximumPrefixes {
+            if bytes.isEmpty {
                 self.invalidateAll(generation)
             } else {
                 self.prefixes[bytes] = Entry(generation: generation, end: end)

@@ -43,12 +43,12 @@ struct EntryClaims: ClaimStore {
         self.table = table
         self.pool = pool
         self.signals = ClaimSignals(in: pool)
-        self.commands = PostgresBatcher { lines, _ throws(PostgresFailure) in
+        self.commands = PostgresBatcher(gathers: true, mergesEqualCommands: true) { lines, _ throws(PostgresFailure) in
             try await pool.call("cache_claim_v3($1)", binding: [lines])
         }
     }
 
-    var isSignalling: Bool { self.signals.areArriving }
+    var endOfClaim: ClaimSignal { self.signals.areArriving ? .signalOfStore : .none }
 
     func subscribe(_ event: Wakeup) -> SignalSubscription { self.signals.subscribe(event) }
 

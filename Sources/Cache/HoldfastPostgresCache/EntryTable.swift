@@ -30,7 +30,7 @@ struct EntryTable: KeyValueStore, TagArchive {
         }
         let deadlines = SwapDeadlines(timeout: pool.settings.timeout)
         self.deadlines = deadlines
-        self.swaps = PostgresBatcher { lines, count throws(PostgresFailure) in
+        self.swaps = PostgresBatcher(gathers: true) { lines, count throws(PostgresFailure) in
             let function = "cache_swap_v1(CASE WHEN \(deadlines.condition) THEN $1 ELSE '' END)"
             let rows = try await pool.call(function, binding: [lines])
             // Without commands there is only the row of the sweep.

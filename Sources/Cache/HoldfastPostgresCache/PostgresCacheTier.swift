@@ -56,6 +56,8 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
     /// `true`: one process loads a key for all, also without a lock service.
     public var keepsLoadLocks: Bool { true }
 
+    package func replacesLocks(of store: StoreCapabilities) -> Bool { store.commitsEachGrant == true }
+
     /// Creates a tier without connecting yet.
     ///
     /// - Parameter pool: The connections to the database.

@@ -39,7 +39,7 @@ import Synchronization
 /// For a shared cache with a bus, processes elect one reader if their feeds have the same hosts, database, schema and
 /// `watching:`. Another one takes over about a second after the reader has stopped, and about 5 s after it has died or
 /// lost its bus. It continues from a position that the tier keeps for a week, and misses no commit. While the tier is
-/// down, each process reads for its own memory. A reader whose invalidation has hung for 3 s counts as dead.
+/// down, each process reads for its own memory. A reader whose read or invalidation has hung for 3 s counts as dead.
 ///
 /// For other caches, and on a `FallbackTier`, each process reads. Without a position, a start invalidates all entries
 /// with tags of tables. So does an interruption, which has these further causes:
@@ -51,7 +51,7 @@ import Synchronization
 public struct PostgresChangeFeed: ChangeFeed, ResumableChangeFeed {
     /// The connections.
     public let pool: PostgresPool
-    private let tables: [String]
+    package let tables: [String]
 
     /// Creates a feed without connecting yet.
     ///

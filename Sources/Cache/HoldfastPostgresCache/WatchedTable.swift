@@ -63,7 +63,7 @@ final class WatchedTable: Sendable {
         if isDue { state.nextCheck = .now + Self.interval }
         if isDue, state.problem != nil {
             // No earlier position has this layout, because nothing is known of a table without triggers.
-            let tagName = await self.tagName(of: self.name)
+            let tagName = await self.nameOfRoot().map { $0.isEmpty ? TableName.canonical(self.name) : $0 }
             state.layout = "\(UInt64.random(in: 0 ... .max))" + (tagName.map { "\t" + $0 } ?? "")
         }
         self.state.withLock { [state] in $0 = state }
@@ -88,13 +88,13 @@ final class WatchedTable: Sendable {
         }.joined()
     }
 
-    /// Returns the name that tags have for a table, which may be missing; `nil` if the server cannot tell.
-    private func tagName(of table: String) async -> String? {
+    /// Returns the name of the table whose partition this is; empty if there is none, and `nil` if the server cannot tell.
+    private func nameOfRoot() async -> String? {
         let query = """
-            SELECT coalesce((
-                SELECT relname::pg_catalog.text FROM pg_catalog.pg_class
-                WHERE oid OPERATOR(pg_catalog.=) pg_catalog.pg_partition_root(pg_catalog.to_regclass(\(table.sqlLiteral)))
-            ), parts[pg_catalog.cardinality(parts)]) FROM pg_catalog.parse_ident(\(table.sqlLiteral)) AS parts
+            SELECT pg_catalog.concat((
+                SELECT relname FROM pg_catalog.pg_class
+                WHERE oid OPERATOR(pg_catalog.=) pg_catalog.pg_partition_root(pg_catalog.to_regclass(\(self.name.sqlLiteral)))
+            ))
             """
         return try? await self.pool.run(PostgresStatement(query, usesPathOfRole: true), priority: .cache).first
     }

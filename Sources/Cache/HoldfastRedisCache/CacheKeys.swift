@@ -9,7 +9,7 @@ import HoldfastRedisClient
 /// `%25`, `%7B` and `%7D`. Therefore two namespaces never share a key or a prefix of keys, and a cluster hashes each
 /// key as a whole, unless the key of the user contains a hash tag.
 ///
-/// Generations are stored at `<prefix>{<namespace>}:…`. They are all in one slot and never collide with entries.
+/// Generations and claims are stored at `<prefix>{<namespace>}:…`. They are all in one slot and never collide with entries.
 struct CacheKeys: Sendable {
     /// The prefix of the keys of all entries.
     var start: String { self.prefix + self.namespace + ":" }
@@ -19,6 +19,8 @@ struct CacheKeys: Sendable {
     var index: String { self.shared("g") }
     /// The key of the invalidated tags, sorted by their generations.
     var invalidatedTags: String { self.shared("q") }
+    /// The prefix of the keys of all claims.
+    var claims: String { self.shared("c:") }
     private let prefix: String
     /// The namespace with its escapes.
     private let namespace: String
@@ -47,6 +49,9 @@ struct CacheKeys: Sendable {
 
     /// Returns the key of an entry on the server.
     func entry(_ key: String) -> String { self.start + key }
+
+    /// Returns the key with the outcome of the last claim that has dismissed its waiters.
+    func outcome(_ key: String) -> String { self.shared("o:" + key) }
 
     /// Returns the keys of the generation of a tag and of its group in the index.
     func tag(_ tag: String) -> [String] {

@@ -25,12 +25,20 @@ package enum CacheScripts {
     private static let common = constants + text(PackageResources.common_lua)
     private static let entry = text(PackageResources.entry_lua)
     private static let generations = text(PackageResources.generations_lua)
+    private static let reserve = entry + text(PackageResources.reserve_lua)
+    private static let claim = text(PackageResources.claim_lua)
     private static let change = common + window
 
-    static let write = RedisScript(change + entry + text(PackageResources.write_lua), keys: 1, arguments: 10)
+    static let write = RedisScript(change + entry + claim + text(PackageResources.write_lua), keys: 2, arguments: 11)
     static let remove = RedisScript(change + entry + text(PackageResources.remove_lua), keys: 1, arguments: 3)
     static let discard = RedisScript(common + text(PackageResources.discard_lua), keys: 1, arguments: 1)
-    static let peek = RedisScript(common + entry + text(PackageResources.peek_lua), keys: 1, arguments: 3)
+    static let peek = RedisScript(common + reserve + text(PackageResources.peek_lua), keys: 1, arguments: 3)
+    static let readOrClaim = RedisScript(
+        common + reserve + claim + text(PackageResources.read_or_claim_lua),
+        keys: 3,
+        arguments: 6
+    )
+    static let claims = RedisScript(common + claim + text(PackageResources.claims_lua), keys: 2, arguments: 2)
     static let invalidate = RedisScript(
         change + generations + text(PackageResources.invalidate_lua),
         keys: 2,

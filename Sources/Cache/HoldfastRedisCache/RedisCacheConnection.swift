@@ -56,9 +56,12 @@ public final class RedisCacheConnection: Sendable {
         }
         self.prefix = configuration.prefix
         var configuration = configuration
-        (configuration.offersExecutor, configuration.prefix) = (false, "")
+        configuration.offersExecutor = false
+        configuration.prefix = ""
         self.configuration = configuration
         self.channel = channel
+        // The client tries keys with this prefix to learn whether one server has all.
+        configuration.prefix = self.prefix
         configuration.allowsEviction = true
         let loop = MultiThreadedEventLoopGroup.singleton.any()
         let hub = BusHub(loop)

@@ -40,7 +40,15 @@ extension RedisCacheTier {
         let names = self.keys(namespace)
         let entries = keys.map { names.entry($0) }
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
-            var found = try await self.fetch(entries, names: names, for: purpose)
+            var found: Found
+            if let claimant = purpose.claimant,
+                let reading = try await RedisClaims(tier: self).read(keys, for: claimant)
+            {
+                let record = try Self.generationRecord(reading.generations)
+                found = Found(record: record, values: reading.values[...], time: reading.time)
+            } else {
+                found = try await self.fetch(entries, names: names, for: purpose)
+            }
             // Other users of the tier, such as a store of sessions, cannot load their values again, and keep them.
             let isCache = purpose != .storage && purpose != .lastingStorage
             var minimum =
@@ -232,26 +240,20 @@ extension RedisCacheTier {
             if let record, record.mayHaveEnded(at: time) || record.version < replacesBelow {
                 again.append(index)
             } else if reservation != nil,
-                record?.mayExpire(duringLoadAt: time, for: purpose) ?? (bytes.isEmpty && purpose.reservesMissingKeys)
+                record?.mayExpire(duringLoadAt: time, for: purpose) ?? bytes.isEmpty
             {
                 again.append(index)
             }
         }
         guard !again.isEmpty else { return entries }
         let end = Self.maximumPayload + CacheRecord.longestHead
-        let arguments = Self.peekArguments(for: purpose, upTo: end, minimum: replacesBelow)
+        let arguments = [String(end), String(reservation?.millisecondsRoundedUp ?? 0), String(replacesBelow)]
         let now = try await self.client.atOnce(again) { index throws(LockError) in
             let reply = try await self.client.run(CacheScripts.peek, keys: [keys[index]], arguments: arguments)
             return CacheRecord(try Self.bytes(reply))?.entry(at: time, isForLoad: reservation != nil) ?? .absent
         }
         for (index, entry) in zip(again, now) { entries[index] = entry }
         return entries
-    }
-
-    /// The arguments of `peek.lua`.
-    static func peekArguments(for purpose: TierReadPurpose, upTo end: Int, minimum: UInt64) -> [String] {
-        let reservation = purpose.reservation?.millisecondsRoundedUp ?? 0
-        return [String(end), String(reservation), String(minimum)]
     }
 
     /// Lists keys; see ``CacheTier/keys(in:prefix:after:)``.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCache
-import HoldfastCore
+package import HoldfastCore
 public import HoldfastRedisClient
 import Synchronization
 
@@ -16,8 +16,9 @@ import Synchronization
 /// refused because of its own first copy, which it recognises by an id or its fencing token. No copy takes effect after
 /// the call has ended: the server refuses one that is late, and the call lasts until then, also if it is cancelled.
 ///
-/// **Round trips.** A read costs one, and one more if the entry has tags. A load adds two: the lock and the write. It
-/// adds four on a cluster, with several servers, behind another tier, or with locks on another server or database.
+/// **Round trips.** A read costs one, and one more if the entry has tags. The read of a missing key also claims
+/// it, so a load adds only the write, and one more for a stale or invalidated entry. It adds five on a cluster, with
+/// several servers, behind a proxy or another tier, or with locks on another server or database.
 ///
 /// **Late commands.** The server refuses a change that arrives more than 500 ms late, and a call that still waits sends
 /// it again with twice that time. This relies on the server's clock not being set back meanwhile. A `set` or `update`
@@ -87,7 +88,7 @@ import Synchronization
 /// At most 16 replicas are used. One is skipped if it has `replica-announced no`, lags, loads its data, has lost its
 /// master, was promoted, refuses the read, or has not answered within `replica-timeout`. In a cluster, a cache reads
 /// replicas only while the master with its generations has a usable one.
-public final class RedisCacheTier: CacheTier, BatchInvalidatingTier {
+public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTier {
     /// The default prefix of keys, after the prefix of the connections.
     public static let defaultPrefix = "hfc:"
     /// The maximum size of an envelope, in bytes.
@@ -128,6 +129,15 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier {
     /// Unless it was set, this is so once a load has found that the server evicts keys, which a lock service refuses.
     public var keepsLoadLocks: Bool { self.locksLoads.withLock { $0 } ?? false }
 
+    package var claims: (any ClaimStore)? { self.hasAllKeys.load(ordering: .relaxed) ? self.visibleClaims : nil }
+    package var visibleClaims: (any ClaimStore)? { RedisClaims(tier: self) }
+
+    package func replacesLocks(of store: StoreCapabilities) -> Bool {
+        store.serverDigest == self.connection.configuration.serverDigest
+    }
+
+    /// Whether a load has found that one script can reach an entry and its claim.
+    private let hasAllKeys = Atomic(false)
     /// Whether the tier keeps the locks of loads; `nil` until the server has told its eviction policy.
     private let locksLoads: Mutex<Bool?>
     let losses: LossDetector
@@ -227,6 +237,9 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier {
 
     /// Decides before the first load whether the tier keeps its lock.
     func decideOnLoadLocks() async {
+        if !self.hasAllKeys.load(ordering: .relaxed), await self.client.hasAllKeys() {
+            self.hasAllKeys.store(true, ordering: .relaxed)
+        }
         guard self.locksLoads.withLock({ $0 == nil }) else { return }
         do throws(LockError) {
             let policy = Handshake.field(
@@ -267,7 +280,8 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier {
     }
 
     private func write(one write: TierWrite, in namespace: String) async throws(LockError) -> TierWriteReply {
-        let key = self.keys(namespace).entry(write.key)
+        let names = self.keys(namespace)
+        let key = names.entry(write.key)
         var minimum = write.purpose == .storage ? 0 : self.losses.minimum(in: namespace)
         if case .version(let seen) = write.condition, seen > 0, write.purpose != .storage {
             // The master may have lost a removal that came after the writer's read.
@@ -288,13 +302,13 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier {
             key: key,
             namespace: namespace,
             keptFor: write.timeToLive,
-            isExpendable: write.purpose == .expendable,
-            follower: write.companion?.command as? FollowingCommand
+            isExpendable: write.purpose == .expendable
         )
         let outcome = try await id.send { [minimum] guarded throws(LockError) in
             try await self.send(step) { encoder, isKnown, window in
-                CacheScripts.write.begin(&encoder, keys: 1, arguments: 11, isKnown: isKnown)
+                CacheScripts.write.begin(&encoder, keys: write.claimant == nil ? 1 : 2, arguments: 11, isKnown: isKnown)
                 encoder.part(key)
+                if write.claimant != nil { encoder.part(names.claims, then: write.key) }
                 encoder.part(condition)
                 encoder.part(token)
                 encoder.part(ttl)
@@ -310,6 +324,7 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier {
         let answer = outcome.answer
         guard let reply = outcome.reply else { throw CacheFailure.unreadable }
         guard case .written(let version) = reply else { return reply }
+        if answer.isRepeat || answer.reply.elements?.last == .integer(1) { write.claimant?.noteWaiter(for: write.key) }
         self.note(step, version: version, by: answer)
         guard !step.isExpendable, write.purpose != .queuedChange else { return reply }
         if answer.reply.elements?.first == .integer(0), self.connection.configuration.replicas > 0 {
@@ -357,8 +372,7 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier {
 
     /// Invalidates entries by a new generation; see ``CacheTier/invalidate(_:in:keepFor:)``.
     ///
-    /// Runs one script. If `CacheLimits.maximumPrefixes` prefixes have generations already, the invalidation of another
-    /// one invalidates all entries.
+    /// Runs one script. See `CacheLimits.maximumPrefixes` for the limit of prefixes.
     ///
     /// - Parameters:
     ///   - scope: The entries.
@@ -424,7 +438,6 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier {
         let keptFor: Duration
         /// Whether its loss would only cost a load.
         var isExpendable = false
-        var follower: FollowingCommand?
         let start = ContinuousClock.now
     }
 
@@ -438,7 +451,6 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier {
         return try await self.client.sendExpiring(
             to: .slot(slot),
             awaitsReplicas: !step.isExpendable,
-            followedBy: step.follower,
             encode
         )
     }

@@ -23,21 +23,48 @@ package final class PostgresBatcher: Sendable {
         let goesFirst: Bool
         /// `nil` for the caller that sends.
         var caller: CheckedContinuation<Turn, Never>?
+
+        var bytes: Int { self.commands.reduce(0) { $0 + $1.utf8.count } }
     }
 
     private struct State {
         var isSending = false
         var queue: ArraySlice<Job> = []
+
+        /// Moves waiting jobs to a statement until that is full.
+        mutating func fill(_ jobs: inout [Job]) {
+            var commands = jobs.reduce(0) { $0 + $1.commands.count }
+            var bytes = jobs.reduce(0) { $0 + $1.bytes }
+            while commands < mostCommands, bytes < mostBytes, let job = self.queue.popFirst() {
+                jobs.append(job)
+                commands += job.commands.count
+                bytes += job.bytes
+            }
+            if self.queue.isEmpty { self.queue = [] }
+        }
     }
 
     /// The commands and the bytes from which no further caller joins a statement.
     private static let mostCommands = 128
     private static let mostBytes = 1 << 20
+    private static let mostYields = 4
 
+    private let mergesEqualCommands: Bool
+    private let gathers: Bool
     private let run: Run
     private let state = Mutex(State())
 
-    package init(_ run: @escaping Run) { self.run = run }
+    /// Creates a batcher.
+    ///
+    /// - Parameters:
+    ///   - gathers: Whether a caller yields before it sends, which makes statements fewer on a busy machine.
+    ///   - mergesEqualCommands: Whether equal commands of one statement are sent once, and get the same row.
+    ///   - run: Runs a statement.
+    package init(gathers: Bool = false, mergesEqualCommands: Bool = false, _ run: @escaping Run) {
+        self.gathers = gathers
+        self.mergesEqualCommands = mergesEqualCommands
+        self.run = run
+    }
 
     /// Sends commands, which must not contain line ends or NUL, and returns a row for each.
     ///
@@ -54,7 +81,19 @@ package final class PostgresBatcher: Sendable {
         switch turn {
         case .ended(let outcome): return try outcome.get()
         case .leads(let others):
-            return try await self.lead([Job(commands: commands, goesFirst: goesFirst)] + others).get()
+            var jobs = [Job(commands: commands, goesFirst: goesFirst)] + others
+            if self.gathers { await self.gather(into: &jobs) }
+            return try await self.lead(jobs).get()
+        }
+    }
+
+    /// Lets the tasks that are ready to run add their commands, for as long as some do.
+    private func gather(into jobs: inout [Job]) async {
+        for _ in 0..<Self.mostYields {
+            let count = jobs.count
+            await Task.yield()
+            self.state.withLock { $0.fill(&jobs) }
+            guard jobs.count > count else { return }
         }
     }
 
@@ -63,10 +102,7 @@ package final class PostgresBatcher: Sendable {
         let commands = jobs.flatMap(\.commands)
         var outcome: Outcome
         do throws(PostgresFailure) {
-            let rows = try await self.run(commands.joined(separator: "\n"), commands.count)
-            guard rows.count >= commands.count else { throw PostgresFailure("a reply is incomplete", state: "XX000") }
-            NetworkMeter.postgres.answered(commands: commands.count)
-            outcome = .success(rows)
+            outcome = .success(try await self.mergesEqualCommands ? self.runMerged(commands) : self.run(each: commands))
         } catch {
             outcome = .failure(error)
         }
@@ -80,19 +116,34 @@ package final class PostgresBatcher: Sendable {
         return own
     }
 
+    private func run(each commands: [String]) async throws(PostgresFailure) -> [String] {
+        let rows = try await self.run(commands.joined(separator: "\n"), commands.count)
+        guard rows.count >= commands.count else { throw PostgresFailure("a reply is incomplete", state: "XX000") }
+        NetworkMeter.postgres.answered(commands: commands.count)
+        return rows
+    }
+
+    private func runMerged(_ commands: [String]) async throws(PostgresFailure) -> [String] {
+        var distinct: [String] = []
+        var places: [String: Int] = [:]
+        let indices = commands.map { command in
+            if let place = places[command] { return place }
+            places[command] = distinct.count
+            distinct.append(command)
+            return distinct.count - 1
+        }
+        let rows = try await self.run(each: distinct)
+        return indices.map { rows[$0] }
+    }
+
     /// Lets the next caller send.
     ///
     /// In an outage all that wait fail too, so that none waits for several timeouts.
     private func passOn(after outcome: Outcome) {
         let isOutage = if case .failure(let failure) = outcome { failure.endsSession } else { false }
         let next = self.state.withLock { state in
-            var (jobs, commands, bytes): ([Job], Int, Int) = ([], 0, 0)
-            while isOutage || commands < Self.mostCommands && bytes < Self.mostBytes, let job = state.queue.popFirst() {
-                jobs.append(job)
-                commands += job.commands.count
-                bytes += job.commands.reduce(0) { $0 + $1.utf8.count }
-            }
-            if state.queue.isEmpty { state.queue = [] }
+            var jobs = isOutage ? Array(exchange(&state.queue, with: [])) : []
+            state.fill(&jobs)
             state.isSending = !jobs.isEmpty && !isOutage
             return jobs
         }

@@ -15,8 +15,12 @@ extension String {
 
     /// Splits a reply at an ASCII character, which never forms one character with its neighbour here.
     package func parts(between separator: Unicode.Scalar, most: Int = .max) -> [String] {
-        self.utf8.split(separator: UInt8(ascii: separator), maxSplits: most - 1, omittingEmptySubsequences: false)
-            .map { String(Substring($0)) }
+        let byte = UInt8(ascii: separator)
+        var text = self
+        return text.withUTF8 { bytes in
+            unsafe bytes.split(separator: byte, maxSplits: most - 1, omittingEmptySubsequences: false)
+                .map { unsafe String(decoding: UnsafeBufferPointer(rebasing: $0), as: UTF8.self) }
+        }
     }
 
     /// Splits at an ASCII text, byte by byte: each program does this to all the SQL at its start.

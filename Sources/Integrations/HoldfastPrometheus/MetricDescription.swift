@@ -75,6 +75,8 @@ package enum MetricDescription {
         "holdfast_cache_tier_capacity_bytes": "The memory that the shared tier may use.",
         "holdfast_cache_loads_under_way": "Loads in progress.",
         "holdfast_cache_bus_listening": "1 while messages of other processes arrive, otherwise 0.",
+        "holdfast_cache_feed_delay_seconds":
+            "For how long a change feed has been trying to read or deliver its changes.",
         "holdfast_cache_part_failing": "1 while a part of the cache service does not work, otherwise 0.",
         "holdfast_cache_tier_fallen_back": "1 while a secondary tier is in use, otherwise 0.",
         "holdfast_cache_circuit_open": "A circuit breaker: 0 closed, 1 open, 0.5 while one call tries the service.",

@@ -64,8 +64,6 @@ public struct LockOptions: Sendable, Hashable {
     public var awaitsRelease = true
     /// Whether the loss of the lock would only repeat work; see `LockRequest.isExpendable`.
     package var isExpendable = false
-    /// A command that follows the request.
-    package var companion: RequestCompanion?
     /// Whether the request waits only to take over from a leader or a job, which is no wait for metrics and lists.
     package var isStandby = false
 

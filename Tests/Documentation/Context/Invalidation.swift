@@ -12,7 +12,8 @@ struct Article: Codable, Identifiable, FetchableRecord, PersistableRecord {
 
 struct Source: Sendable {
     func product(_ id: Int) async throws -> Product { placeholder() }
-    func raisePrices(inShop id: Int) async throws {}
+    func revenue(ofShop id: Int) async throws -> Int { placeholder() }
+    func importOrders(ofShop id: Int) async throws {}
 }
 
 let database = Source()

@@ -3,9 +3,9 @@
 import Foundation
 import HoldfastKit
 
-struct Product: Codable, Sendable {}
+struct Forecast: Codable, Sendable {}
 
 let holdfast: HoldfastService = placeholder()
 
-func loadProduct(_ id: Int) async throws -> Product { placeholder() }
+func computeForecast(_ id: Int) async throws -> Forecast { placeholder() }
 func report(for time: Date) async throws {}

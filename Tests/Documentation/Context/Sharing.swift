@@ -8,6 +8,6 @@ struct Source: Sendable {
     func price(_ name: String) async throws -> Int { placeholder() }
 }
 
-let database = Source()
+let supplier = Source()
 let holdfast: HoldfastService = placeholder()
 let prices: SharedCache<String, Int> = placeholder()

@@ -4,6 +4,8 @@ package import HoldfastCache
 
 /// A user's tier that forwards only the calls that every tier must have.
 package struct ForwardingTier: CacheTier {
+    /// Runs before each read.
+    package var beforeRead: @Sendable () async throws -> Void = {}
     /// Runs before each write, with its namespace.
     package var beforeWrite: @Sendable (String) async throws -> Void = { _ in }
     /// Runs before each invalidation.
@@ -22,7 +24,8 @@ package struct ForwardingTier: CacheTier {
     package func run() async throws { try await self.inner.run() }
 
     package func read(_ keys: [String], in namespace: String) async throws -> TierReading {
-        try await self.inner.read(keys, in: namespace)
+        try await self.beforeRead()
+        return try await self.inner.read(keys, in: namespace)
     }
 
     package func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {

@@ -28,15 +28,15 @@ public enum CacheLimits {
     public static let maximumScheduled = 1024
     /// The maximum number of keys of a cache whose removal has failed and is repeated.
     ///
-    /// Further ones count as an invalidation of everything.
+    /// More count as an invalidation of the prefix that they share, which can be empty.
     public static let maximumPendingKeys = 10_000
-    /// The same for tags and prefixes.
-    public static let maximumPendingScopes = 1024
+    /// The same for tags and prefixes; more count as an invalidation of everything.
+    public static let maximumPendingScopes = 10_000
     /// The maximum length of a message on a bus, in bytes.
     public static let maximumMessage = 32 * 1024
     /// The maximum number of prefixes whose invalidations are remembered one by one.
     ///
-    /// Further ones count as invalidations of everything.
+    /// A further one is shortened until it replaces another, at worst to the empty prefix of everything.
     public static let maximumPrefixes = 64
     /// The default limit for a value in a shared tier, in bytes.
     ///

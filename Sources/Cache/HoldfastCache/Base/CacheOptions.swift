@@ -134,7 +134,8 @@ public struct CacheOptions: Sendable, Hashable {
     /// After this time its callers get a stale value or an error, and the next caller begins a new load.
     ///
     /// The timeout of the caller that begins the load applies to the load. A caller that joined it later, has no stale
-    /// value and has more than a tenth of its own timeout left waits for the next load, or begins one.
+    /// value and has more than a tenth of its own timeout left waits for the next load, or begins one. If a tag of the
+    /// load was invalidated before the call, the caller's timeout begins anew with the next load.
     public var hardTimeout: Duration = .seconds(30)
     /// When entries are loaded again before they expire.
     public var refreshAhead = RefreshAhead.never

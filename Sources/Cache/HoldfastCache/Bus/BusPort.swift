@@ -11,7 +11,17 @@ final class BusPort: Sendable {
         /// Changes in one cache.
         case changes([BusMessage.Change], namespace: String)
         /// Messages may have been lost.
-        case messagesLost
+        case messagesLost(Loss)
+        /// A message of this process has come back.
+        case echo([BusMessage.Change], namespace: String)
+    }
+
+    /// Which messages may be lost.
+    enum Loss: Sendable {
+        /// Those after the last one that has arrived.
+        case interruption
+        /// Any of them.
+        case gap
     }
 
     /// The maximum number of received events that wait to be handled.
@@ -184,23 +194,27 @@ final class BusPort: Sendable {
     private func listen(_ events: AsyncStream<CacheBusEvent>, onUpdate: @Sendable (Update) -> Void) async {
         var sequences = BusSequences()
         for await event in events {
-            if self.hasDropped.exchange(false, ordering: .relaxed) { onUpdate(.messagesLost) }
+            if self.hasDropped.exchange(false, ordering: .relaxed) { onUpdate(.messagesLost(.gap)) }
             switch event {
             case .listening:
-                onUpdate(.messagesLost)
+                onUpdate(.messagesLost(.interruption))
                 self.state.withLock { $0.runError = nil }
                 // From now on entries in memory are served without a check.
                 self.listening.store(true, ordering: .relaxed)
                 for waiter in self.state.withLock({ $0.waiters }) { waiter.wake(.signal) }
             case .interrupted:
                 self.listening.store(false, ordering: .relaxed)
-                onUpdate(.messagesLost)
+                onUpdate(.messagesLost(.interruption))
             case .message(let bytes):
                 guard let message = BusMessage(bytes) else {
-                    onUpdate(.messagesLost)
+                    onUpdate(.messagesLost(.gap))
                     continue
                 }
-                guard message.origin != self.origin, message.concerns(self.keyspace) else { continue }
+                guard message.concerns(self.keyspace) else { continue }
+                guard message.origin != self.origin else {
+                    onUpdate(.echo(message.changes, namespace: message.namespace))
+                    continue
+                }
                 // All announcements of operators have the same sender and number.
                 guard message.namespace != BusMessage.reportNamespace else {
                     onUpdate(.changes([], namespace: message.namespace))
@@ -209,7 +223,7 @@ final class BusPort: Sendable {
                 let verdict = sequences.take(origin: message.origin, sequence: message.sequence)
                 if verdict == .repeated { continue }
                 onUpdate(.changes(message.changes, namespace: message.namespace))
-                if verdict == .gap || message.changes.contains(.unknown) { onUpdate(.messagesLost) }
+                if verdict == .gap || message.changes.contains(.unknown) { onUpdate(.messagesLost(.gap)) }
             }
         }
     }

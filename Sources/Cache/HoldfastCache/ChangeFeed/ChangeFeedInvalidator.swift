@@ -13,8 +13,8 @@ public import ServiceLifecycle
 /// group.addTask { await invalidator.run() }
 /// ```
 ///
-/// `HoldfastService.follow(_:invalidating:tags:)` runs one as a part of a service. While the feed does not work, the
-/// services of its caches report ``CachePart/feed``.
+/// `HoldfastService.follow(_:invalidating:tags:)` runs one as a part of a service. While the feed does not work or is
+/// more than 10 s behind, the services of its caches report ``CachePart/feed``.
 ///
 /// Entries need the tags of ``TableTags``. When the feed begins, and after each interruption, all entries with such tags
 /// are invalidated, because changes before that may have been missed.
@@ -22,7 +22,7 @@ public import ServiceLifecycle
 /// With `PostgresChangeFeed`, the processes of a shared cache elect one that invalidates for all. It goes on from a stored
 /// position, so such a cache keeps its entries unless changes were lost.
 ///
-/// While 128 invalidations of a shared cache wait for its tier, a change of a row invalidates all rows of its table.
+/// Otherwise, while 128 invalidations of a shared cache wait for a tier that works, a change of a row invalidates all rows of its table.
 public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
     private let feed: Feed
     private let invalidator: TableInvalidator
@@ -39,13 +39,13 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
 
     /// Creates an invalidator.
     ///
-    /// Nothing runs before ``run()``.
+    /// Nothing runs before ``run()``. Until that has caught up, shared caches use no older entries with tags of tables.
     ///
     /// - Parameters:
     ///   - feed: The changes.
     ///   - caches: The caches, each a `Cache` or a `SharedCache`.
     ///   - tags: The tags of their entries.
-    ///   - clock: The clock of the pauses between attempts to subscribe; replace it in tests.
+    ///   - clock: The clock of all pauses; replace it in tests.
     ///   - onInterruption: Called when the feed fails, has lost changes, or ends without an error. Until it works again,
     ///     changes are not noticed.
     public init(
@@ -61,6 +61,7 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
             clock: clock,
             onInterruption: onInterruption
         )
+        self.invalidator.distrustOlderEntries(until: feed as? any ResumableChangeFeed)
     }
 
     /// Creates an invalidator that shares its waiting invalidations with other sources of changes.
@@ -88,18 +89,20 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
     }
 
     package func follow() async {
-        defer { self.invalidator.report(failure: nil) }
-        let id = String(UInt64.random(in: 0 ... .max), radix: 16)
+        let health = FeedHealth(clock: self.clock)
+        self.invalidator.report(health)
+        defer { self.invalidator.report(nil) }
         repeat {
             try? await self.pauses.retrying(
                 sleep: { try await self.clock.sleep(for: $0) },
-                { try await self.followOnce(as: id) }
+                { try await self.followOnce(reportingTo: health) }
             )
         } while (try? await self.clock.sleep(for: self.pauses.base)) != nil
     }
 
     /// Follows one subscription, and throws if the feed has not worked.
-    private func followOnce(as id: String) async throws {
+    private func followOnce(reportingTo health: FeedHealth) async throws {
+        health.begin(.source)
         var (hasWorked, failure): (Bool, (any Error)?) = (false, nil)
         do {
             // A feed of tables that seldom change has worked too.
@@ -108,19 +111,20 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
             if let log = try await (self.feed as? any ResumableChangeFeed)?.openLog() {
                 let position = try await log.read(after: nil).position
                 start = self.clock.now
-                self.invalidator.report(failure: nil)
+                health.report(nil)
                 try await ChangeLogFollower(
-                    id: id,
                     log: log,
                     invalidator: self.invalidator,
-                    onInterruption: self.onInterruption
+                    onInterruption: self.onInterruption,
+                    health: health,
+                    clock: self.clock
                 ).run(from: position)
             } else {
                 let changes = try await self.feed.changes()
                 start = self.clock.now
-                self.invalidator.report(failure: nil)
-                // What was committed before the subscription.
-                self.invalidator.invalidate(.unknown)
+                health.report(nil)
+                self.invalidator.catchUp()
+                health.finish(.source)
                 for try await change in changes {
                     hasWorked = true
                     self.invalidator.invalidate(change)
@@ -131,7 +135,9 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
         }
         try Task.checkCancellation()
         let reason = failure ?? CacheError(.tierUnavailable, "the change feed has ended")
-        self.invalidator.report(failure: reason)
+        health.begin(.source)
+        health.report(reason)
+        for cache in self.invalidator.ownCaches { cache.tierClient?.feeds.stopWaiting(for: self.invalidator.id) }
         self.onInterruption(failure)
         if !hasWorked { throw reason }
     }

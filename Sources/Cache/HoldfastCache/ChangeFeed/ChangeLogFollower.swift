@@ -11,23 +11,20 @@ struct ChangeLogFollower: Sendable {
     /// The pause between two steps that keep the tables watched.
     private static let watchInterval: Duration = .milliseconds(200)
 
-    /// Names this process in elections; it outlasts the subscription, so that a reader never waits for its own lease.
-    let id: String
     let log: any ChangeLog
     let invalidator: TableInvalidator
     let onInterruption: @Sendable ((any Error)?) -> Void
-    let clock = ContinuousClock()
+    let health: FeedHealth
+    let clock: any LeaseClock
 
     /// Follows the log from a position, until it fails or the task is cancelled.
     func run(from start: FeedPosition) async throws {
-        let inboxes = self.invalidator.caches.compactMap { cache in
-            (cache as? any TieredCache).flatMap { FeedInbox(of: $0, at: start) }
-        }
+        let readers = self.invalidator.ownCaches.compactMap { ElectedReader(of: $0, at: start, in: self) }
         try await withThrowingTaskGroup(of: Void.self) { group in
-            for inbox in inboxes {
-                group.addTask { try await ElectedReader(of: inbox, in: self).run() }
+            for reader in readers {
+                group.addTask { try await reader.run() }
             }
-            group.addTask { try await self.poll(from: start, for: inboxes) }
+            group.addTask { try await self.poll(from: start, for: readers) }
             group.addTask { try await self.keepWatching() }
             defer { group.cancelAll() }
             try await group.next()
@@ -49,24 +46,26 @@ struct ChangeLogFollower: Sendable {
             let failure = try await self.log.watchTables()
             guard failure?.message != reported else { continue }
             reported = failure?.message
-            self.invalidator.report(failure: failure)
+            self.health.report(failure)
             if let failure { self.onInterruption(failure) }
         }
     }
 
-    private func poll(from start: FeedPosition, for inboxes: [FeedInbox]) async throws {
-        let elected: [any TaggedCache] = inboxes.map(\.cache)
-        let readsForItself = elected.isEmpty || elected.count < self.invalidator.caches.count
-        // What was committed before the subscription.
-        self.invalidator.invalidate(.unknown, except: elected)
-        var (position, readAt) = (start, self.clock.now)
+    private func poll(from start: FeedPosition, for readers: [ElectedReader]) async throws {
+        let elected = readers.map(\.cache)
+        let readsForItself = elected.isEmpty || elected.count < self.invalidator.cacheCount
+        self.invalidator.catchUp(except: elected)
+        var position = start
+        var nextRead = self.clock.now + Self.standbyInterval
         while true {
+            self.health.finish(.source)
             try await self.clock.sleep(for: self.log.pollInterval)
-            guard readsForItself || inboxes.contains(where: \.isOpen) || self.clock.now >= readAt + Self.standbyInterval
-            else { continue }
+            guard readsForItself || readers.contains(where: \.isReading) || self.clock.now >= nextRead else { continue }
+            self.health.begin(.source)
             let batch = try await self.read(after: position)
-            (position, readAt) = (batch.position, self.clock.now)
-            for inbox in inboxes { inbox.add(batch, tags: self.invalidator.tags) }
+            position = batch.position
+            nextRead = self.clock.now + Self.standbyInterval
+            for reader in readers { reader.add(batch) }
             self.invalidator.invalidate(batch.changes, except: elected)
         }
     }

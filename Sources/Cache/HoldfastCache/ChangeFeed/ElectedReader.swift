@@ -4,221 +4,292 @@ import Holdfast
 import HoldfastCore
 import Synchronization
 
-/// Invalidates a shared cache for all its processes, unless another one is seen to do that.
-///
-/// The lease and the position are one record in the tier. So exactly the processes that share the entries elect a reader,
-/// and a tier that loses its data loses the position too. Two rules keep the cache correct:
+/// Invalidates a shared cache for all its processes, unless another one has the ``ReaderLease``.
 ///
 /// - A position is stored only after the tier has all invalidations before it, and the bus has sent them.
-/// - A process that sees no renewal for the time of the lease reads from the last stored position, even if it cannot
-///   write the record. Two readers only cost a second invalidation.
-struct ElectedReader {
-    private struct Record: Codable {
-        /// The reader; `nil` after it has resigned.
-        var reader: String?
+/// - A new reader goes on from the stored position. A process that was cut off therefore drops what it could not
+///   deliver when it finds another reader.
+/// - What the tier may lack meanwhile, or after a start, is this process's ``FeedBacklog``.
+final class ElectedReader: Sendable {
+    /// What the election tells the task that reads.
+    private struct Election {
+        var lease: ReaderLease
+        var isWon: Bool
+        var hasReachedTier: Bool
+    }
+
+    private struct State {
+        var election: Election?
+        var isReading = false
+        /// The changes that wait, so that a slow tier delays no other cache.
+        var inbox: FeedBatch
+        /// The changes that have met an outage.
+        var undelivered = TableChanges()
+        /// The position up to which this process has invalidated; `nil` while it does not read.
         var position: FeedPosition?
+        /// Whether the tier has refused invalidations, which the recovery of the cache repeats.
+        var awaitsRecovery = false
+        /// Since when a call is in flight; a server without a timeout may never answer it.
+        var sentAt: ContinuousClock.Instant?
     }
 
-    /// What the task of the election and the task that reads tell each other.
-    private final class Exchange: Sendable {
-        struct Election {
-            var isWon = false
-            var storedPosition: FeedPosition?
-        }
-
-        struct Progress {
-            /// The position up to which this process has invalidated; `nil` while it does not read.
-            var position: FeedPosition?
-            /// Whether some of those invalidations were left to the recovery of the cache.
-            var awaitsRecovery = false
-            /// Since when invalidations are in flight; a tier without a timeout may never answer them.
-            var sentAt: ContinuousClock.Instant?
-        }
-
-        let election = Mutex(Election())
-        let progress = Mutex(Progress())
-    }
-
-    private static let lease: Duration = .seconds(3)
-    /// How often the reader renews the record, and the others read it.
+    /// How often the lease is renewed or read, and how often while changes are undelivered.
     private static let interval: Duration = .seconds(1)
-    /// How long a record outlasts its last reader.
-    private static let recordLife: Duration = .seconds(7 * 24 * 60 * 60)
-    /// The number of tags from which whole tables are invalidated.
-    private static let maximumTags = CacheLimits.maximumPendingScopes
+    private static let retryInterval: Duration = .milliseconds(200)
+    /// How many new positions another reader stores until one is from after the first look at its record.
+    private static let advancesToCatchUp = 3
     /// How long a renewal waits for the bus.
     private static let busTimeout: Duration = .milliseconds(500)
 
-    private let inbox: FeedInbox
+    let cache: any ErasedCache
+    private let tierClient: TierClient
+    private let bus: BusPort
     private let follower: ChangeLogFollower
-    /// The record as it was last read or written.
-    private var stored: (record: Record, version: UInt64)?
-    /// Until when another process is relied on.
-    private var leaseEnd: ContinuousClock.Instant
-    private let exchange = Exchange()
+    private let state: Mutex<State>
+    private let news = Wakeup()
+    private let earlyElection = Wakeup()
 
-    init(of inbox: FeedInbox, in follower: ChangeLogFollower) {
-        (self.inbox, self.follower, self.leaseEnd) = (inbox, follower, follower.clock.now + Self.lease)
+    /// Returns `nil` if the processes of a cache cannot rely on one of them.
+    ///
+    /// That takes a bus, and one tier for all in which Holdfast may keep a record.
+    init?(of cache: any ErasedCache, at position: FeedPosition, in follower: ChangeLogFollower) {
+        guard let tierClient = cache.tierClient, let bus = tierClient.bus, !tierClient.tier.traits.hasFallback,
+            !tierClient.tier.traits.servers.contains(where: \.hasForeignKeys)
+        else { return nil }
+        self.cache = cache
+        self.tierClient = tierClient
+        self.bus = bus
+        self.follower = follower
+        self.state = Mutex(State(inbox: FeedBatch(upTo: position)))
     }
 
-    private var id: String { self.follower.id }
-    private var now: ContinuousClock.Instant { self.follower.clock.now }
-    private var position: FeedPosition? { self.exchange.progress.withLock { $0.position } }
+    /// Whether this process reads for the cache.
+    var isReading: Bool { self.state.withLock { $0.isReading } }
+
+    private var id: String { self.follower.invalidator.id }
+    private var tags: TableTags { self.follower.invalidator.tags }
+    private var clock: any LeaseClock { self.follower.clock }
+    private var step: FeedHealth.Step { .tier(of: ObjectIdentifier(self)) }
 
     /// Takes part until the task is cancelled or the feed fails, and then hands over.
     func run() async throws {
+        let lease = ReaderLease(for: self.id, in: self.tierClient.tier, clock: self.clock)
+        defer { self.follower.health.finish(self.step) }
         // The service runs the tier.
-        while !self.inbox.cache.cacheService.isRunning, self.now < self.leaseEnd {
-            try await self.follower.clock.sleep(for: self.follower.log.pollInterval)
+        while !self.cache.service.isRunning, !lease.isWon {
+            try await self.clock.sleep(for: self.follower.log.pollInterval)
         }
         // Side by side, so that with a slow tier no change waits for a renewal, and no renewal for changes.
         try await withThrowingDiscardingTaskGroup { group in
-            group.addTask {
-                var candidate = self
-                await candidate.holdElections()
-                await candidate.handOver()
-            }
-            try await self.readWhileElected()
+            group.addTask { await self.resign(from: self.holdElections(for: lease)) }
+            try await self.followElections()
         }
-    }
-
-    // MARK: - The election
-
-    private mutating func holdElections() async {
-        while !Task.isCancelled {
-            // The tier reports its own failure, and without it the lease decides.
-            try? await self.campaign()
-            let election = Exchange.Election(
-                isWon: self.now >= self.leaseEnd,
-                storedPosition: self.stored?.record.position
-            )
-            self.exchange.election.withLock { $0 = election }
-            self.inbox.wakeup.wake(.signal)
-            let next = self.now + Self.interval
-            try? await self.follower.clock.sleep(until: election.isWon ? next : min(next, self.leaseEnd))
-        }
-    }
-
-    /// Resigns in a task of the cache service, because this one is cancelled.
-    private func handOver() async {
-        let (service, ended) = (self.inbox.cache.cacheService, Wakeup())
-        let job: CacheService.Job = {
-            var reader = self
-            await reader.resign()
-            ended.wake(.finished)
-        }
-        guard service.isRunning, service.tasks.add(job) else { return }
-        _ = await ended.waitUncancelled()
-    }
-
-    /// Follows the lease of another process, or else takes or renews it.
-    private mutating func campaign() async throws {
-        // After a refused write, the second read shows who has won.
-        for _ in 0..<2 {
-            let record = try await self.readRecord()
-            if let reader = record.reader, reader != self.id, self.now < self.leaseEnd { return }
-            self.leaseEnd = self.now
-            let position = self.position ?? record.position
-            guard try await self.hasDelivered() else { return }
-            if try await self.write(Record(reader: self.id, position: position)) { return }
-        }
-    }
-
-    /// If this fails, the lease ends by itself.
-    private mutating func resign() async {
-        guard let record = self.stored?.record, record.reader == self.id, !self.inbox.tier.isDown else { return }
-        var position = self.position
-        if (try? await self.hasDelivered()) != true { position = nil }
-        _ = try? await self.write(Record(reader: nil, position: position ?? record.position))
-    }
-
-    private var key: String {
-        let feed = FNV1a.hash("\(self.inbox.source)\n\(self.follower.invalidator.tags.anyChange)".utf8)
-        return "feed/\(self.inbox.cache.name)/\(String(feed, radix: 16))"
-    }
-
-    private mutating func readRecord() async throws -> Record {
-        let key = self.key
-        let reading = try await self.inbox.tier.probe {
-            try await $0.read([key], in: ClaimRecords.namespace, for: .lookup)
-        }
-        let entry = reading.entries.first ?? .absent
-        let record = entry.payload.flatMap { try? JSONCacheCodec<Record>().decode($0[...]) } ?? Record()
-        if entry.version != self.stored?.version {
-            // Some tiers know the age only to a second or two, so it counts only without an earlier read.
-            self.leaseEnd = self.now + Self.lease - (self.stored == nil ? entry.age : .zero)
-        }
-        self.stored = (record, entry.version)
-        return record
-    }
-
-    /// Replaces the record, and returns `false` if another process has changed it.
-    private mutating func write(_ record: Record) async throws -> Bool {
-        let write = TierWrite(
-            key: self.key,
-            payload: try JSONCacheCodec<Record>().encode(record),
-            timeToLive: Self.recordLife,
-            condition: .version(self.stored?.version ?? 0)
-        )
-        let replies = try await self.inbox.tier.probe {
-            try await $0.write([write.expendable], in: ClaimRecords.namespace)
-        }
-        guard case .written(let version)? = replies.first else { return false }
-        self.stored = (record, version)
-        return true
     }
 
     // MARK: - Reading
 
-    private func readWhileElected() async throws {
-        while true {
-            _ = await self.inbox.wakeup.wait()
-            try Task.checkCancellation()
+    /// Takes the next changes, which memory follows at once if this process reads.
+    func add(_ batch: FeedBatch) {
+        let isReading = self.state.withLock { state in
+            state.inbox.position = batch.position
+            if state.isReading { state.inbox.changes.formUnion(batch.changes) }
+            return state.isReading
+        }
+        guard isReading, !batch.changes.isEmpty else { return }
+        self.invalidateInMemory(self.tags.invalidated(by: batch.changes))
+        self.news.wake(.signal)
+    }
+
+    private func invalidateInMemory(_ tags: Set<String>) {
+        for tag in tags {
+            self.cache.invalidate(.tag(tag), generation: .max, from: .suspicion)
+        }
+    }
+
+    private func followElections() async throws {
+        // The advances of other readers when this process took its role, and at its last look.
+        var advances: ClosedRange<Int>?
+        while await !self.news.wait().contains(.cancelled) {
+            let election = self.state.withLock { $0.election.take() }
+            let mayRetry = election?.isWon == true && election?.hasReachedTier == true
+            // The stored position may tell what a process could not know that has started during an outage.
+            let beginsAnew = mayRetry && self.state.withLock { $0.undelivered.mayBeIncomplete }
             // A process that has lost the election still sends what it has read, which its successor would do later.
-            if self.inbox.isOpen { await self.invalidate(self.inbox.take()) }
-            let election = self.exchange.election.withLock { $0 }
-            guard election.isWon != self.inbox.isOpen else { continue }
-            // The inbox is opened first, so that it has all that the read below does not.
-            self.inbox.isOpen = election.isWon
-            self.exchange.progress.withLock { $0.position = nil }
-            if election.isWon { await self.invalidate(try await self.follower.read(after: election.storedPosition)) }
-        }
-    }
-
-    /// Sends changes to the tier, and leaves to the recovery what fails.
-    private func invalidate(_ batch: FeedBatch) async {
-        let (cache, names) = (self.inbox.cache, self.follower.invalidator.tags)
-        let tags = [batch.changes, batch.changes.ofWholeTables].lazy.map(names.invalidated)
-            .first { $0.count <= Self.maximumTags }
-        await self.inbox.tier.tier.forEachBatch(of: (tags ?? [names.anyChange]).map { .tag($0) }) { scopes in
-            self.exchange.progress.withLock { $0.sentAt = self.now }
-            do {
-                try await cache.invalidate(batch: scopes)
-            } catch {
-                for scope in scopes { cache.invalidationRecovery.begin(scope) }
-                self.exchange.progress.withLock { $0.awaitsRecovery = true }
+            if self.isReading, !beginsAnew { await self.deliverInbox(retrying: mayRetry) }
+            guard let election else { continue }
+            let latest = election.lease.advances
+            guard let known = advances, election.isWon == self.isReading, !beginsAnew else {
+                advances = latest...latest
+                try await self.takeRole(by: election)
+                continue
             }
-            return true
+            guard !election.isWon, latest > known.upperBound else { continue }
+            advances = known.lowerBound...latest
+            if latest - known.lowerBound >= Self.advancesToCatchUp { self.tierClient.feeds[self.id] = nil }
+            try await self.narrowBacklog(toChangesAfter: election.lease.record.position)
         }
-        self.exchange.progress.withLock { progress in
-            progress.position = batch.position
-            progress.sentAt = nil
+        throw CancellationError()
+    }
+
+    /// Reads what was committed since the stored position; the reader delivers it, and any other process hides it.
+    private func takeRole(by election: Election) async throws {
+        // The inbox is opened first, so that it has all that the read below does not.
+        self.state.withLock { state in
+            state.isReading = election.isWon
+            state.inbox.changes = TableChanges()
+            state.undelivered = TableChanges()
+            state.position = nil
+            state.sentAt = election.isWon ? self.clock.now : nil
+        }
+        let position = election.lease.record.position
+        self.follower.health.begin(self.step)
+        guard election.isWon else { return try await self.narrowBacklog(toChangesAfter: position) }
+        let batch = try await self.follower.read(after: position)
+        guard election.hasReachedTier else { return self.keep(batch) }
+        // A process that starts now needs a position.
+        if await self.deliver(batch) { self.earlyElection.wake(.signal) }
+    }
+
+    private func narrowBacklog(toChangesAfter position: FeedPosition?) async throws {
+        if var backlog = self.tierClient.feeds[self.id] {
+            backlog.tags = self.tags.invalidated(by: try await self.follower.log.read(after: position).changes)
+            self.tierClient.feeds[self.id] = backlog.tags.isEmpty ? nil : backlog
+        }
+        self.follower.health.finish(self.step)
+    }
+
+    private func deliverInbox(retrying: Bool) async {
+        var batch = self.state.withLock { exchange(&$0.inbox, with: FeedBatch(upTo: $0.inbox.position)) }
+        let new = batch.changes
+        if retrying {
+            batch.changes.formUnion(self.state.withLock { $0.undelivered }, limit: CacheLimits.maximumPendingScopes)
+        }
+        guard await !self.deliver(batch, includesUndelivered: retrying) else { return }
+        // The bus can be on another server.
+        for tag in self.tags.invalidated(by: new) {
+            self.tierClient.publish(.invalidated(.tag(tag), generation: .max))
         }
     }
 
-    /// Returns whether the tier has all invalidations of this reader, and the bus has sent them.
-    private func hasDelivered() async throws -> Bool {
-        let progress = self.exchange.progress.withLock { progress in
-            progress.awaitsRecovery = progress.awaitsRecovery && self.inbox.cache.invalidationRecovery.pending.count > 0
-            return progress
+    /// Sends changes to the tier, and returns `false` after an outage.
+    private func deliver(_ batch: FeedBatch, includesUndelivered: Bool = false) async -> Bool {
+        let scopes = self.tags.invalidated(by: batch.changes).map(InvalidationScope.tag)
+        self.follower.health.begin(self.step)
+        guard await self.tierClient.tier.tier.forEachBatch(of: scopes, send: self.send) else {
+            self.keep(batch)
+            return false
         }
-        guard !progress.awaitsRecovery else { return false }
-        if let sentAt = progress.sentAt, self.now >= sentAt + Self.lease { return false }
-        let queued = self.inbox.bus.removalCounts(of: self.inbox.cache.name).queued
-        let deadline = self.now + Self.busTimeout
-        while self.inbox.bus.removalCounts(of: self.inbox.cache.name).sent < queued {
-            guard self.now < deadline else { return false }
-            try await self.follower.clock.sleep(for: .milliseconds(5))
+        let hasCaughtUp = self.state.withLock { state in
+            if includesUndelivered { state.undelivered = TableChanges() }
+            if state.undelivered.isEmpty { state.position = batch.position }
+            state.sentAt = nil
+            return state.undelivered.isEmpty
+        }
+        if hasCaughtUp {
+            self.tierClient.feeds[self.id] = nil
+            self.follower.health.finish(self.step)
+        }
+        return true
+    }
+
+    /// Keeps changes until the tier is back, and hides their entries meanwhile.
+    private func keep(_ batch: FeedBatch) {
+        let undelivered = self.state.withLock { state in
+            state.undelivered.formUnion(batch.changes, limit: CacheLimits.maximumPendingScopes)
+            state.sentAt = nil
+            return state.undelivered
+        }
+        self.tierClient.feeds[self.id] = FeedBacklog(tags: self.tags.invalidated(by: undelivered), time: .max)
+        self.invalidateInMemory(self.tags.invalidated(by: batch.changes))
+    }
+
+    @Sendable private func send(_ scopes: [InvalidationScope]) async -> Bool {
+        self.state.withLock { $0.sentAt = self.clock.now }
+        var change = TierChange(self.cache, tierClient: self.tierClient)
+        change.onFailure = .ignore
+        do {
+            _ = try await self.cache.counting(.change) { try await change.invalidate(scopes) }
+        } catch {
+            if (error as? CacheError)?.isTierOutage == true || Task.isCancelled { return false }
+            change.onFailure = .remove
+            for scope in scopes {
+                change.commit(.invalidated(scope, generation: .max), of: nil, failure: error)
+            }
+            self.state.withLock { $0.awaitsRecovery = true }
+        }
+        return true
+    }
+
+    // MARK: - The election
+
+    private var key: String {
+        let feed = FNV1a.hash("\(self.state.withLock { $0.inbox.position.source })\n\(self.tags.anyChange)".utf8)
+        return "feed/\(self.cache.name)/\(String(feed, radix: 16))"
+    }
+
+    private func holdElections(for lease: ReaderLease) async -> ReaderLease {
+        var lease = lease
+        while !Task.isCancelled {
+            var hasReachedTier = true
+            do {
+                try await self.campaign(for: &lease)
+            } catch {
+                // The tier reports its own failure, and without it the time decides.
+                hasReachedTier = (error as? CacheError)?.isTierOutage != true
+            }
+            let election = Election(lease: lease, isWon: lease.isWon, hasReachedTier: hasReachedTier)
+            let pause = self.state.withLock { state in
+                state.election = election
+                return state.undelivered.isEmpty ? Self.interval : Self.retryInterval
+            }
+            self.news.wake(.signal)
+            let next = self.clock.now + pause
+            _ = await self.earlyElection.wait(until: election.isWon ? next : min(next, lease.end), on: self.clock)
+        }
+        return lease
+    }
+
+    /// Follows the lease of another process, or else takes or renews it.
+    private func campaign(for lease: inout ReaderLease) async throws {
+        // After a refused write, the second read shows who has won.
+        for _ in 0..<2 {
+            try await lease.read(at: self.key)
+            let position = self.state.withLock { $0.position } ?? lease.record.position
+            guard lease.isWon, try await self.hasDelivered() else { return }
+            if try await lease.write(.init(reader: self.id, position: position), at: self.key) { return }
+        }
+    }
+
+    /// Resigns in a task of the cache service, because this one is cancelled; if that fails, the lease ends by itself.
+    private func resign(from lease: ReaderLease) async {
+        guard lease.record.reader == self.id, !self.tierClient.tier.isDown, self.cache.service.isRunning else { return }
+        let ended = Wakeup()
+        let isAdded = self.cache.service.tasks.add {
+            var lease = lease
+            var position = self.state.withLock { $0.position }
+            if (try? await self.hasDelivered()) != true { position = nil }
+            _ = try? await lease.write(.init(reader: nil, position: position ?? lease.record.position), at: self.key)
+            ended.wake(.finished)
+        }
+        if isAdded { _ = await ended.waitUncancelled() }
+    }
+
+    /// Returns whether the tier has all invalidations of this reader, the bus has sent them, and no call hangs.
+    private func hasDelivered() async throws -> Bool {
+        let readAt = self.follower.health.start(of: .source)
+        let isBehind = self.state.withLock { state in
+            state.awaitsRecovery = state.awaitsRecovery && self.tierClient.recovery.pending.count > 0
+            let hangs = [state.sentAt, readAt].compactMap(\.self).contains {
+                self.clock.now >= $0 + ReaderLease.duration
+            }
+            return state.awaitsRecovery || hangs || !state.undelivered.isEmpty
+        }
+        guard !isBehind else { return false }
+        let queued = self.bus.removalCounts(of: self.cache.name).queued
+        let deadline = self.clock.now + Self.busTimeout
+        while self.bus.removalCounts(of: self.cache.name).sent < queued {
+            guard self.clock.now < deadline else { return false }
+            try await self.clock.sleep(for: .milliseconds(5))
         }
         return true
     }

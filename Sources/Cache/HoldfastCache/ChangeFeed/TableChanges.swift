@@ -22,7 +22,7 @@ public struct TableChanges: Sendable, Hashable {
     public static let maximumRows = 64
 
     /// The same for the statements that a feed reads together, so that a short delay does not invalidate a busy table.
-    private static let maximumCombinedRows = 1024
+    package static let maximumCombinedRows = 1024
 
     /// A change of which nothing is known, because a feed may have missed messages: any table may have changed.
     public static let unknown: TableChanges = {
@@ -62,13 +62,13 @@ public struct TableChanges: Sendable, Hashable {
         return changes
     }
 
-    /// Adds other changes.
-    package mutating func formUnion(_ other: TableChanges) {
+    /// Adds other changes, and keeps some number of rows apart for each table.
+    package mutating func formUnion(_ other: TableChanges, limit: Int = maximumCombinedRows) {
         if other.mayBeIncomplete { self.mayBeIncomplete = true }
         for (table, rows) in other.tables {
             switch rows {
             case .unknown: self.insert(table: table)
-            case .ids(let rows): for row in rows { self.insert(row: row, of: table, limit: Self.maximumCombinedRows) }
+            case .ids(let rows): for row in rows { self.insert(row: row, of: table, limit: limit) }
             }
         }
     }

@@ -8,6 +8,8 @@ package final class TableInvalidator: Sendable {
     package let tags: TableTags
     /// The caches whose loaders have read the tables, named or not.
     package let dependents = DependentCaches()
+    /// Names the feed in this process and in elections; it outlasts a subscription, so that no reader waits for its own lease.
+    let id = String(UInt64.random(in: 0 ... .max), radix: 16)
     private let targets: [Target]
 
     /// Creates an invalidator.
@@ -20,29 +22,43 @@ package final class TableInvalidator: Sendable {
         self.tags = tags
     }
 
-    /// The caches that are invalidated.
-    var caches: [any TaggedCache] { self.targets.map(\.cache) }
+    var cacheCount: Int { self.targets.count }
 
-    /// Tells the services of the caches why changes are not noticed; `nil` if they are.
-    func report(failure: (any Error)?) {
-        for cache in self.caches {
-            let service = (cache as? any TieredCache)?.cacheService ?? (cache as? any ErasedCache)?.service
-            service?.state.withLock { $0.feedErrors[ObjectIdentifier(self)] = failure }
+    /// The caches that are not of a user's type.
+    var ownCaches: [any ErasedCache] { self.targets.compactMap(\.own) }
+
+    /// Shows a feed to the services of the caches; `nil` at its end.
+    func report(_ health: FeedHealth?) {
+        for cache in self.ownCaches {
+            cache.service.state.withLock { $0.feeds[self.id] = health }
+        }
+    }
+
+    /// Hides what the tiers have from before now; reads wait for a feed that can tell which of it has changed.
+    func distrustOlderEntries(until feed: (any ResumableChangeFeed)?) {
+        for cache in self.ownCaches {
+            guard let feeds = cache.tierClient?.feeds else { continue }
+            feeds[self.id] = FeedBacklog(tags: [self.tags.anyChange], time: cache.now)
+            if let feed { feeds.expect(self.id, orphans: self.tags.formerTags(of: feed.tables)) }
+            cache.invalidate(.tag(self.tags.anyChange), generation: .max, from: .suspicion)
+        }
+    }
+
+    /// Invalidates all that may have been committed before a subscription.
+    func catchUp(except others: [any ErasedCache] = []) {
+        self.invalidate(.unknown, except: others)
+        for cache in self.ownCaches where !others.contains(where: { $0 === cache }) {
+            cache.tierClient?.feeds[self.id] = nil
         }
     }
 
     /// Returns the name of a loader's cache if its entries would miss changes.
     ///
     /// A local cache is found when its loader reads the tables. The entries of a shared one outlive this process, and
-    /// are made by others, so it must be among ``caches``.
+    /// are made by others, so it must be named.
     package func uncoveredCache(of loader: RunningLoader, mayBeFound: Bool) -> String? {
         guard let cache = loader.cache as? any ErasedCache else { return nil }
-        let isCovered =
-            if let recovery = cache.tierClient?.recovery {
-                self.caches.contains { ($0 as? any TieredCache)?.invalidationRecovery === recovery }
-            } else {
-                mayBeFound || self.caches.contains { $0 === cache }
-            }
+        let isCovered = mayBeFound && !cache.isShared || self.targets.contains { $0.own === cache }
         return isCovered ? nil : cache.name
     }
 
@@ -50,10 +66,10 @@ package final class TableInvalidator: Sendable {
     package func invalidate(_ changes: TableChanges) { self.invalidate(changes, except: []) }
 
     /// Does the same, but for caches that learn of the changes in another way.
-    func invalidate(_ changes: TableChanges, except others: [any TaggedCache]) {
+    func invalidate(_ changes: TableChanges, except others: [any ErasedCache]) {
         guard !changes.isEmpty else { return }
         let tags = self.tags.invalidated(by: changes)
-        for target in self.targets where !others.contains(where: { $0 === target.cache }) {
+        for target in self.targets where !others.contains(where: { $0 === target.own }) {
             let own = target.isBehind(with: tags.count) ? self.tags.invalidated(by: changes.ofWholeTables) : tags
             target.invalidate(own, orAll: self.tags.anyChange)
         }
@@ -81,16 +97,24 @@ private final class Target: Sendable {
     private static let maximumWaiting = 256
     /// The number of invalidations on their way to a tier from which rows are not kept apart.
     private static let maximumUnsent = 128
+    /// The same for one change.
+    private static let maximumNew = 512
 
     let cache: any TaggedCache
+    let own: (any ErasedCache)?
     private let waiting = Mutex<[String: ScheduledInvalidation]>([:])
 
-    init(_ cache: any TaggedCache) { self.cache = cache }
+    init(_ cache: any TaggedCache) {
+        self.cache = cache
+        self.own = (cache as? any OwnTaggedCache)?.erased
+    }
 
     /// Whether rows change faster than the tier takes their invalidations.
     func isBehind(with newTags: Int) -> Bool {
-        guard let unsent = (self.cache as? any TieredCache)?.invalidationRecovery.pending.unsent else { return false }
-        return unsent.scopes.count >= Self.maximumUnsent || newTags > CacheLimits.maximumPendingScopes / 2
+        guard let recovery = self.own?.tierClient?.recovery else { return false }
+        // An outage says nothing about the speed of the tier.
+        let limit = recovery.error == nil ? Self.maximumUnsent : CacheLimits.maximumPendingScopes / 2
+        return recovery.pending.unsent.scopes.count >= limit || newTags > Self.maximumNew
     }
 
     /// Invalidates tags.

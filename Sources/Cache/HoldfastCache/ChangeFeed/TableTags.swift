@@ -14,7 +14,7 @@ import HoldfastCore
 /// }
 /// ```
 ///
-/// Names of tables count as equal if they differ only in case, as in SQLite.
+/// Write the name of a table as in SQL. Its schema, its quotes and its case make no difference.
 public struct TableTags: Sendable, Hashable {
     private let prefix: String
 
@@ -30,7 +30,7 @@ public struct TableTags: Sendable, Hashable {
     ///
     /// - Parameter name: The name of the table.
     /// - Returns: Two tags.
-    public func table(_ name: String) -> Set<String> { [self.anyChange, self.tag(of: name)] }
+    public func table(_ name: String) -> Set<String> { [self.anyChange, self.tag(of: TableName.canonical(name))] }
 
     /// Returns the tags of an entry that is invalid when one row of a table changes.
     ///
@@ -39,7 +39,8 @@ public struct TableTags: Sendable, Hashable {
     ///   - table: The name of the table.
     /// - Returns: Three tags.
     public func row(_ id: some CustomStringConvertible, of table: String) -> Set<String> {
-        [self.anyChange, self.tag(of: table, row: "*"), self.tag(of: table, row: id.description)]
+        let table = TableName.canonical(table)
+        return [self.anyChange, self.tag(of: table, row: "*"), self.tag(of: table, row: id.description)]
     }
 
     // MARK: - Invalidated tags
@@ -52,22 +53,31 @@ public struct TableTags: Sendable, Hashable {
         // All entries carry this tag.
         if changes.mayBeIncomplete { return [self.anyChange] }
         var tags: Set<String> = []
-        for (table, rows) in changes.tables {
-            tags.insert(self.tag(of: table))
-            switch rows {
-            case .unknown: tags.insert(self.tag(of: table, row: "*"))
-            case .ids(let rows): for row in rows { tags.insert(self.tag(of: table, row: row)) }
+        for (name, rows) in changes.tables {
+            // A feed can report a name that has dots or quotes of its own, and programs of 0.4 take all names that way.
+            for table in Set([TableName.canonical(name), name.lowercased()]) {
+                tags.insert(self.tag(of: table))
+                switch rows {
+                case .unknown: tags.insert(self.tag(of: table, row: "*"))
+                case .ids(let rows): tags.formUnion(rows.map { self.tag(of: table, row: $0) })
+                }
             }
         }
         return tags
+    }
+
+    /// Returns tags by which the entries of 0.4 are known that name tables with a schema or with quotes.
+    func formerTags(of tables: [String]) -> Set<String> {
+        let names = tables.map { $0.lowercased() }.filter { $0 != TableName.canonical($0) }
+        return Set(names.flatMap { [self.tag(of: $0), self.tag(of: $0, row: "*")] })
     }
 
     /// The tag of all entries that are made from tables.
     package var anyChange: String { Self.fit(self.prefix + "*") }
 
     private func tag(of table: String, row: String? = nil) -> String {
-        let tag = self.prefix + table.lowercased()
-        return Self.fit(row.map { "\(tag)/\($0)" } ?? tag)
+        let tag = self.prefix + table
+        return Self.fit(row.map { tag + "/" + $0 } ?? tag)
     }
 
     /// Shortens a tag that is longer than a shared tier accepts.

@@ -21,7 +21,14 @@ public protocol TaggedCache: AnyObject, Sendable {
     func invalidateInTier(tag: String) async throws
 }
 
-extension Cache: TaggedCache {
+/// `Cache` and `SharedCache`, whatever their keys and values are.
+protocol OwnTaggedCache {
+    var erased: any ErasedCache { get }
+}
+
+extension Cache: TaggedCache, OwnTaggedCache {
+    var erased: any ErasedCache { self }
+
     /// Invalidates a tag before it returns.
     ///
     /// - Parameter tag: The tag.
@@ -39,7 +46,9 @@ extension Cache: TaggedCache {
     public func invalidateInTier(tag: String) async {}
 }
 
-extension SharedCache: TaggedCache {
+extension SharedCache: TaggedCache, OwnTaggedCache {
+    var erased: any ErasedCache { self.memory }
+
     /// Invalidates a tag in this process before it returns, and in all others in a task of the cache service.
     ///
     /// - Parameter tag: The tag.

@@ -8,8 +8,8 @@ import HoldfastSupport
 ///
 /// | the service has | the claim of a key is |
 /// |---|---|
-/// | a lock service, unless it commits each grant and the server of the tier is a ``ClaimingTier`` | a lock |
-/// | a ``ClaimingTier`` that no other tier wraps | a part of the entry |
+/// | a ``ClaimingTier`` that no other tier wraps, and that replaces the locks or ``CacheTier/keepsLoadLocks`` without any | kept with the entry |
+/// | a lock service, unless it commits each grant and a wrapped ``ClaimingTier`` replaces it | a lock |
 /// | a tier that ``CacheTier/keepsLoadLocks`` | one of the ``ClaimRecords`` |
 /// | none of these | not taken: each process loads |
 package final class ClaimLocator: Sendable {
@@ -19,21 +19,22 @@ package final class ClaimLocator: Sendable {
         case records(ClaimRecords)
     }
 
-    /// The lock service, if loads use it.
-    let locks: GuardedLocks?
+    /// The lock service, if loads may use it.
+    private let locks: GuardedLocks?
+    private let replacesLocks: Bool
     /// `nil` if the keys of the tier belong to another program.
     let records: ClaimRecords?
-    let rechecks: (any RecheckingTier)?
     let owner: Claimant.Owner
     private let tier: any CacheTier
     private let entries: (any ClaimingTier)?
 
     init(tier: any CacheTier, locks: GuardedLocks?, process: ProcessIdentity, clock: CacheClock) {
         let servers = tier.traits.servers
-        let hasCheapClaims = tier.keepsLoadLocks && servers.first?.tier is any ClaimingTier
-        self.locks = hasCheapClaims && locks?.commitsEachGrant == true ? nil : locks
+        let server = servers.first?.tier as? any ClaimingTier
+        self.replacesLocks = locks.flatMap { server?.replacesLocks(of: $0.capabilities) } ?? false
+        let prefersRecords = self.replacesLocks && tier.keepsLoadLocks && locks?.capabilities.commitsEachGrant == true
+        self.locks = prefersRecords ? nil : locks
         self.records = servers.contains(where: \.hasForeignKeys) ? nil : ClaimRecords(tier: tier, clock: clock)
-        self.rechecks = tier as? any RecheckingTier
         self.owner = Claimant.Owner(OwnerID(process: process, serial: 0, label: TierClient.lockLabel))
         self.tier = tier
         self.entries = tier as? any ClaimingTier
@@ -46,18 +47,23 @@ package final class ClaimLocator: Sendable {
 
     /// Where a key is claimed now; a tier can decide on that with its first read.
     var location: Location? {
+        if self.replacesLocks || self.locks == nil && self.tier.keepsLoadLocks, let claims = self.entries?.claims {
+            return .entries(claims)
+        }
         if let locks = self.locks { return .lockService(locks) }
-        if let claims = self.entries?.claims { return .entries(claims) }
         return self.tier.keepsLoadLocks ? self.records.map(Location.records) : nil
     }
 
     /// Returns who has claimed a key; `nil` if claims may be in a lock service that this locator lacks.
     package func status(of key: String, in namespace: String) async throws -> ResourceStatus? {
         let resource = Resource(loadOf: key, in: namespace)
-        if let locks = self.locks { return try await locks.status(of: resource) }
+        if let locks = self.locks {
+            let status = try await locks.status(of: resource)
+            guard self.replacesLocks, status.holders.isEmpty else { return status }
+        }
         // Programs of 0.3, and those that wrap the tier, have records where others claim the entry.
         var holders = try await self.records?.holders(of: [key], in: namespace, isWaiting: false) ?? []
-        holders += try await self.entries?.claims?.holders(of: [key], in: namespace, isWaiting: false) ?? []
+        holders += try await self.entries?.visibleClaims?.holders(of: [key], in: namespace, isWaiting: false) ?? []
         let status = ResourceStatus(resource: resource, holders: holders.compactMap(\.self), waiters: [])
         return status.holders.isEmpty && self.location == nil ? nil : status
     }

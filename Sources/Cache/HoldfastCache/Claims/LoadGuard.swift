@@ -72,14 +72,13 @@ final class LoadGuard: Sendable {
         return claims
     }
 
+    /// For whom reads of the tier take claims, and writes end them.
+    var claimant: Claimant? { self.claims?.claimantOfReads }
+
     /// The purpose of the read before ``claim(_:)``, which lets the tier save a round trip.
     var readPurpose: TierReadPurpose {
         var purpose = TierReadPurpose.load(timeout: self.context.hardTimeout)
-        switch self.context.locator.location {
-        case .entries?: purpose.claimant = self.claims?.claimantOfReads
-        case .lockService?, .records?: purpose.reservesMissingKeys = self.context.locator.rechecks == nil
-        case nil: break
-        }
+        if case .entries? = self.context.locator.location { purpose.claimant = self.claimant }
         return purpose
     }
 
@@ -92,7 +91,7 @@ final class LoadGuard: Sendable {
         var answers: [Claim] = []
         for batch in requests.batches {
             let dismissed = await self.dismissals(of: batch, in: claims)
-            let open = batch.filter { dismissed[$0.key] == nil }.map(self.withRecheck)
+            let open = batch.filter { dismissed[$0.key] == nil }
             var replies = await claims.claim(open)[...]
             answers += batch.map { request in
                 dismissed[request.key].map { .alone(after: $0) } ?? replies.removeFirst()
@@ -114,14 +113,6 @@ final class LoadGuard: Sendable {
         let found = try? await claims.outcomes(of: keys, within: .nanoseconds(self.context.now - start))
         for (key, outcome) in zip(keys, found ?? []) { outcomes[key] = outcome }
         return outcomes
-    }
-
-    private func withRecheck(_ request: ClaimRequest) -> ClaimRequest {
-        guard let tier = self.context.locator.rechecks, let seen = request.seen else { return request }
-        let purpose = TierReadPurpose.load(timeout: self.context.hardTimeout)
-        var request = request
-        request.recheck = tier.recheck(of: request.key, in: self.context.namespace, seen: seen, for: purpose)
-        return request
     }
 
     /// Waits until one of the keys may have a value or be free, or the task is cancelled.
@@ -171,7 +162,7 @@ final class LoadGuard: Sendable {
             state.isReleaseScheduled = false
             return exchange(&state.ended, with: [:])
         }
-        for outcome in ClaimOutcome.allCases {
+        for outcome in ClaimOutcome.allCases where ended.values.contains(outcome) {
             // A waiter for many keys watches the lowest one, which is therefore released last.
             for keys in ended.compactMap({ $1 == outcome ? $0 : nil }).sorted(by: >).batches {
                 await self.claims?.release(keys, with: outcome)
@@ -211,4 +202,7 @@ struct ClaimContext: Sendable {
 
     /// The timeout budget of a call; where a claim is required, a silent tier does not shorten it.
     var claimBudget: TimeoutBudget { self.requiresClaim ? TimeoutBudget() : self.budget }
+
+    /// Sends the news of a load with a version that replaces nothing.
+    func wakeOtherProcesses(waitingFor key: String) { self.tierClient.publish(.refreshed(key: key, version: 1)) }
 }

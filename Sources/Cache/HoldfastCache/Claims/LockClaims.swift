@@ -66,18 +66,16 @@ final class LockClaims: Claims {
                 return .elsewhere
             }
             self.state.withLock { $0.leases[request.key] = lease }
-            return .own(.init(owner: lease.owner, token: lease.fencingToken), version: request.recheck?.version)
+            return .own(.init(owner: lease.owner, token: lease.fencingToken), version: nil)
         } catch {
             return .unknown(error)
         }
     }
 
     private func tryAcquire(_ request: ClaimRequest) async throws -> Lease? {
-        var options = self.options
-        options.companion = request.recheck?.companion
-        return try await self.locks.tryAcquire(
+        try await self.locks.tryAcquire(
             self.resource(request.key),
-            options: options,
+            options: self.options,
             by: self.context.claimBudget
         )
     }
@@ -143,8 +141,8 @@ final class LockClaims: Claims {
     func stopWaiting() async {
         guard let queued = self.state.withLock({ $0.queued.take() }) else { return }
         guard case .success(let lease)? = queued.result else { return queued.work.cancel() }
-        // The holder knew of no waiters, so the first one wakes the others, with a version that replaces nothing.
-        if !queued.wasTold { self.context.tierClient.publish(.refreshed(key: queued.key, version: 1)) }
+        // The holder knew of no waiters, so the first one wakes the others.
+        if !queued.wasTold { self.context.wakeOtherProcesses(waitingFor: queued.key) }
         _ = await lease.release()
     }
 

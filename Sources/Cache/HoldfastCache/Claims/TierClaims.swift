@@ -16,6 +16,8 @@ final class TierClaims: Claims {
     /// Without signals, a waiter polls after an eighth of the time that it has waited, within these limits.
     private static let shortestPoll: Duration = .milliseconds(10)
     private static let longestPoll: Duration = .milliseconds(250)
+    /// The interval of a waiter that expects a message, which a holder without a bus cannot send.
+    private static let checkInterval: Duration = .seconds(1)
 
     private let store: any ClaimStore
     private let context: ClaimContext
@@ -29,7 +31,8 @@ final class TierClaims: Claims {
             id: RequestID(high: context.service.random(), low: context.locator.owner.id.process.instance),
             owner: context.locator.owner,
             namespace: context.namespace,
-            lease: context.tierClient.loadLease
+            lease: context.tierClient.loadLease,
+            hardTimeout: context.hardTimeout
         )
     }
 
@@ -117,10 +120,17 @@ final class TierClaims: Claims {
                 let reasons = await self.timers.wait(for: event, until: self.context.now.after(pause))
                 guard reasons.isDisjoint(with: [.signal, .cancelled]) else { return }
             }
-            let isSignalling = self.store.isSignalling
+            let poll = self.pollInterval(since: start)
             guard let lease = try? await self.shortestLease(of: watched) else { return }
-            let poll = min(.nanoseconds(self.context.now - start) / 8, Self.longestPoll)
-            pause = max(Self.shortestPoll, isSignalling ? lease : min(lease, poll))
+            pause = max(Self.shortestPoll, min(lease, poll))
+        }
+    }
+
+    private func pollInterval(since start: Int64) -> Duration {
+        switch self.store.endOfClaim {
+        case .signalOfStore: self.claimant.lease
+        case .messageOfHolder where self.context.service.isListening: Self.checkInterval
+        case .messageOfHolder, .none: min(.nanoseconds(self.context.now - start) / 8, Self.longestPoll)
         }
     }
 
@@ -154,6 +164,7 @@ final class TierClaims: Claims {
         self.scheduleRenewal()
         @Sendable func end() async throws {
             try await self.store.end(keys, for: self.claimant, with: outcome)
+            for key in self.claimant.takeAwaitedKeys() { self.context.wakeOtherProcesses(waitingFor: key) }
             // Another operation of this process may wait.
             for key in keys { self.context.tierClient.watches.notify(key, version: 0, isChange: false) }
         }

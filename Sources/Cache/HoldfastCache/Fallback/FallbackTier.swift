@@ -652,8 +652,8 @@ extension FallbackTier {
         in namespace: String,
         progress: () throws -> Void
     ) async throws {
-        for scope in log.scopes {
-            _ = try await tier.invalidate(scope, in: namespace, keepFor: CacheLimits.markLife)
+        for scopes in log.scopes.chunked(by: (tier as? any BatchInvalidatingTier)?.maximumInvalidations ?? 1) {
+            _ = try await tier.invalidate(batch: scopes, in: namespace)
             try progress()
         }
         for batch in log.keys.batches {

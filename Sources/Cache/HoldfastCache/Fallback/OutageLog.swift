@@ -13,9 +13,7 @@ struct OutageLog: Sendable, Hashable {
     }
 
     /// The maximum number of changes.
-    ///
-    /// Replaying a tag or prefix needs a round trip each.
-    static let most = 1024
+    static let most = CacheLimits.maximumPendingScopes
 
     private static let (key, tag, prefix, everything) = (
         UInt8(ascii: "k"), UInt8(ascii: "t"), UInt8(ascii: "p"), UInt8(ascii: "a")

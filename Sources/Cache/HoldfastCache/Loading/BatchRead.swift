@@ -57,7 +57,6 @@ struct BatchRead {
             let deadline = self.deadline ?? self.cache.now.after(self.options.hardTimeout)
             try await self.lookUp(exchange(&reads, with: []))
             reads = try await self.finish(by: deadline)
-            self.deadline = deadline
         }
         return self.contents
     }
@@ -92,18 +91,24 @@ struct BatchRead {
         // One soft timeout for all keys together.
         let soft = self.options.softTimeout.map { self.cache.now.after($0) }
         var again: [KeyRead] = []
+        var hasWaitedInVain = false
         while !self.waits.isEmpty {
             var blocked: [(read: KeyRead, stale: StaleValue?)] = []
-            while let (read, step) = self.waits.popFirst() {
+            while case (var read, let step)? = self.waits.popFirst() {
                 switch try await read.finish(step, by: deadline, isFirst: self.deadline == nil, soft: soft) {
                 case .content(let content): self.contents[read.key] = content
                 case .readAgain: again.append(read)
+                case .outdated(let isChangingFast):
+                    hasWaitedInVain = true
+                    read.isUrgent = isChangingFast
+                    again.append(read)
                 case .blocked(let stale): blocked.append((read, stale))
                 }
             }
             let steps = await KeyRead.loadAsHolder(blocked, options: self.options)
             self.waits = zip(blocked, steps).map { ($0.read, $1) }[...]
         }
+        self.deadline = hasWaitedInVain ? self.cache.now.after(self.options.hardTimeout) : deadline
         return again
     }
 }

@@ -2,6 +2,7 @@
 
 import Holdfast
 import HoldfastCore
+import Synchronization
 
 /// One caller's read of a key.
 ///
@@ -12,7 +13,7 @@ struct KeyRead: Sendable {
         /// Return a value that is in memory.
         case serve(BoxedContent)
         /// Wait for a load.
-        case wait(InFlightLoad, caller: Int, stale: StaleValue?, RecheckReason? = nil)
+        case wait(InFlightLoad, caller: Int, stale: StaleValue?, Recheck? = nil)
     }
 
     /// How a step ends.
@@ -20,35 +21,10 @@ struct KeyRead: Sendable {
         case content(BoxedContent)
         /// The load has timed out before the caller, or its result may be older than the call.
         case readAgain
+        /// The result was invalidated before the call, and perhaps since too. The caller's timeout begins anew.
+        case outdated(isChangingFast: Bool)
         /// The load waits for a lock that the caller holds.
         case blocked(stale: StaleValue?)
-    }
-
-    /// Why the result of a load that began earlier may not be right for a caller that joins it.
-    enum RecheckReason: Sendable {
-        /// Messages may have been lost since, so the tier has to confirm the value.
-        case lostMessages
-        /// Something was invalidated since, which may turn out to be a tag of the value.
-        case invalidation
-        /// The load is a prefetch, so only a value counts.
-        case prefetch
-
-        init?(joining load: InFlightLoad, at generation: UInt64, revalidateBelow: UInt64) {
-            switch load.generation {
-            case ..<revalidateBelow: self = .lostMessages
-            case ..<generation: self = .invalidation
-            case _ where load.isPrefetch: self = .prefetch
-            default: return nil
-            }
-        }
-
-        /// Whether the caller has to read again.
-        func rejects(_ outcome: InFlightLoad.Outcome, of load: InFlightLoad) -> Bool {
-            // An error, too, may be the answer of the source before its change.
-            if self == .invalidation, !load.isCurrent { return true }
-            guard case .content(let content) = outcome else { return load.isPrefetch }
-            return self == .lostMessages || load.isPrefetch && content.isNegative
-        }
     }
 
     /// The result of reading memory under the lock of a shard.
@@ -79,6 +55,8 @@ struct KeyRead: Sendable {
     var function: FunctionFingerprint?
     /// What the read demands of a load; ``ConsistentRead`` has the steps before those of a strict read.
     var requirement = Requirement.none
+    /// Whether the caller has waited for one load in vain, and that of another process would probably be no better.
+    var isUrgent = false
 
     /// The tags of this key of a batch, which its options include.
     var ownTags: Set<String> = [] { didSet { self.options.tags.formUnion(self.ownTags) } }
@@ -111,10 +89,11 @@ struct KeyRead: Sendable {
 
     private func readOrLoad() async throws -> BoxedContent {
         var deadline: Int64?
+        var read = self
         while true {
             let id = self.cache.service.nextLoad()
             let isFirst = deadline == nil
-            let (step, request) = try await self.lookUp(isFirst: isFirst, as: id)
+            let (step, request) = try await read.lookUp(isFirst: isFirst, as: id)
             if let request {
                 await LoadOperation(for: self.cache, requests: [request], options: self.options, loader: self.loader)
                     .start()
@@ -127,6 +106,10 @@ struct KeyRead: Sendable {
             }
             if case .content(let content) = ending { return content }
             deadline = end
+            if case .outdated(let isChangingFast) = ending {
+                read.isUrgent = isChangingFast
+                deadline = self.cache.now.after(self.options.hardTimeout)
+            }
         }
     }
 
@@ -154,6 +137,7 @@ struct KeyRead: Sendable {
             case .proceed(let step, let reason):
                 if let reason { cache.countStale(reason, of: self.key) }
                 if reason == .bulkhead { service.observe(.bulkheadFull(cache: cache.name)) }
+                if case .wait(let load, _, _, let recheck) = step { self.alert(load, to: recheck) }
                 return (step, nil)
             case .beginLoad(let load, let step, let stale, let reason):
                 if let reason { cache.countStale(reason, of: self.key) }
@@ -170,7 +154,20 @@ struct KeyRead: Sendable {
         }
     }
 
+    /// Makes a load that waits for another process read the tier, if that can spare this caller a further load.
+    private func alert(_ load: InFlightLoad, to recheck: Recheck?) {
+        guard let tierClient = self.cache.tierClient, recheck != nil || self.isUrgent else { return }
+        if self.isUrgent {
+            load.isUrgent.store(true, ordering: .relaxed)
+        } else {
+            let seen = load.seenGeneration.load(ordering: .relaxed)
+            if load.tags?.admits(seen) ?? (seen == self.cache.generations.current) { return }
+        }
+        tierClient.watches.notify(self.key.name, version: 0, isChange: false)
+    }
+
     func request(_ load: InFlightLoad, stale: StaleValue?) -> LoadRequest {
+        if self.isUrgent { load.isUrgent.store(true, ordering: .relaxed) }
         let alarm = self.cache.scheduleTimeout(load, after: self.options.hardTimeout)
         return LoadRequest(load: load, stale: stale, alarm: alarm, tags: self.ownTags)
     }
@@ -226,7 +223,7 @@ struct KeyRead: Sendable {
             let present = self.loadToJoin(in: table.loads).flatMap {
                 self.requirement.isMet(by: $0.requirement) ? $0 : nil
             }
-            key.isUnconfirmed = found?.generation ?? .max < threshold
+            key.isUnconfirmed = found.map { cache.mayHaveMissedChange($0, below: threshold, at: now) } ?? false
             (key.hasFailure, key.hasLoad) = (failure != nil, present != nil)
             let decision = ReadDecision(key)
             if counts { table.counts.count(decision, isNegative: found?.content.isNegative ?? false) }
@@ -245,11 +242,7 @@ struct KeyRead: Sendable {
                 guard let load = present else { return .notRunning }
                 if let conflict = self.function?.conflict(with: load.entityTag) { return .fail(conflict) }
                 let stale = keepsStale && !self.requirement.isStrict ? found?.asStale(at: now) : nil
-                let reason = RecheckReason(
-                    joining: load,
-                    at: generation,
-                    revalidateBelow: key.isTierDown ? 0 : threshold
-                )
+                let reason = Recheck.joining(load, at: generation, revalidateBelow: key.isTierDown ? 0 : threshold)
                 // A load that the caller finds when it reads again began after its call.
                 let matters = isFirst && !self.isPrefetch && !self.requirement.isStrict
                 return .proceed(.wait(load, caller: load.join(), stale: stale, matters ? reason : nil), nil)
@@ -259,7 +252,9 @@ struct KeyRead: Sendable {
                 guard let load = begin(in: &table.loads, isBackground: false) else {
                     return self.refusal(stale: fallback)
                 }
-                return .beginLoad(load, .wait(load, caller: load.join(), stale: fallback), stale: stale, nil)
+                let confirms = isFirst && key.entry == .revalidating
+                let recheck = confirms ? Recheck(reason: .confirmation, generation: generation) : nil
+                return .beginLoad(load, .wait(load, caller: load.join(), stale: fallback, recheck), stale: stale, nil)
             }
         }
     }
@@ -276,12 +271,11 @@ struct KeyRead: Sendable {
         self.requirement.level == .confirmed && self.cache.tierClient == nil && entry?.isFresh(at: now) == true
     }
 
-    /// The load in progress, unless it began before an invalidation that concerns this caller.
+    /// The load in progress, unless it would store a value that only the tags of this caller show to be outdated.
     private func loadToJoin(in loads: LoadTable) -> InFlightLoad? {
         guard let load = loads.open(self.key) else { return nil }
-        let generations = self.cache.generations
-        if load.generation == generations.current { return load }
-        return load.isCurrent && generations.admits(load.generation, tags: self.options.tags) ? load : nil
+        if self.cache.generations.admits(load.generation, tags: self.options.tags) { return load }
+        return load.tags?.admits(load.generation) == false ? load : nil
     }
 
     /// Whether another load of the key may begin.
@@ -340,14 +334,16 @@ struct KeyRead: Sendable {
         case .serve(let content): return .content(content)
         case .wait(let load, let caller, let stale, let recheck):
             // The stale value that the load has found in the tier is as doubtful as its result.
-            let takesOffer = recheck != .lostMessages && !self.requirement.isStrict
+            let takesOffer = recheck?.reason != .lostMessages && !self.requirement.isStrict
             let fallback = Fallback(stale: stale, takesOffer: takesOffer, soft: soft)
             let end = try await self.wait(for: load, as: caller, fallback: fallback, until: isFirst ? nil : deadline)
             if case .blocked = end {
                 self.cache.leave(load, abandonment: self.options.abandonment)
                 return .blocked(stale: stale)
             }
-            if case .outcome(let outcome) = end, recheck?.rejects(outcome, of: load) ?? false { return .readAgain }
+            if case .outcome(let outcome) = end, let ending = recheck?.rejection(of: outcome, from: load, for: self) {
+                return ending
+            }
             let offer = takesOffer ? self.cache.staleValue(offeredBy: load) : nil
             let result = Result { try self.result(of: load, after: end, stale: stale ?? offer) }
             try self.noteOrigin(load, offer: end.stale ?? offer)

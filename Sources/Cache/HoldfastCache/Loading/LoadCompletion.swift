@@ -19,9 +19,11 @@ struct LoadCompletion {
 
     private var key: BoxedKey { self.load.key }
     private var options: CacheOptions { self.result.settings.options }
+    private var generation: UInt64 { self.result.generation ?? self.load.generation }
 
     /// Ends the load.
     func run() {
+        self.load.resultGeneration.store(self.generation, ordering: .relaxed)
         guard self.result.source != .otherProcess else { return self.leaveToOtherProcess() }
         switch self.result.content {
         case .success(let content): self.succeed(with: content)
@@ -46,8 +48,10 @@ struct LoadCompletion {
         if self.result.source == .memory { self.cache.countStale(.tierOutage, of: self.key) }
         let duration = Duration.nanoseconds(self.now - self.load.startedAt)
         let isLoaded = self.result.source == .loader
+        let callers = self.load.callers
         self.cache.counts.withLock { counts in
             counts.ended(self.load, wasAbandoned: wasAbandoned)
+            counts.spared.furtherCallers += Int64(callers - 1)
             guard isLoaded else { return }
             counts.loads &+= 1
             counts.silence.end(at: self.now)
@@ -77,7 +81,7 @@ struct LoadCompletion {
         let settings = self.result.settings
         let isNegative = content.isNegative
         let isCached = settings.keeps(isNegative: isNegative)
-        let tags = cache.generations.tags(settings.options.tags)
+        let tags = load.tags?.ifNamed(settings.options.tags) ?? cache.generations.tags(settings.options.tags)
         load.carry(tags)
         let weight = isCached ? cache.weight(of: key, content: content) : 0
         var isSuperseded = false
@@ -98,7 +102,7 @@ struct LoadCompletion {
             let hasNewer =
                 (wasAbandoned || cache.tierClient != nil) && self.isNewer(entry.present?.record, than: version)
             guard !self.result.isOutdated, !load.isSuperseded, !hasNewer,
-                cache.generations.admits(load.generation, keyText: cache.text(of: key), tags: tags)
+                cache.generations.admits(self.generation, keyText: cache.text(of: key), tags: tags)
             else {
                 table.history.note(.init(.superseded, at: now), of: hash)
                 isSuperseded = true
@@ -115,7 +119,7 @@ struct LoadCompletion {
             let attributes = EntryTable.Attributes(
                 weight: weight,
                 version: version,
-                generation: load.generation,
+                generation: self.generation,
                 storedAt: now,
                 lifetime: cache.tierClient == nil
                     ? lifetime : cache.lifetimeInMemory(of: lifetime, options: settings.options, at: now),
@@ -248,12 +252,16 @@ struct LoadResult: Sendable {
     var source = Source.loader
     /// The version in the tier; `nil` for a version of this process.
     var version: UInt64?
+    /// The invalidation generation up to which the result is valid; `nil` for that in which the load began.
+    var generation: UInt64?
     /// The claim under which the loader was called.
     var grant: LoadGuard.Grant?
     /// The lifetime, if it is known already.
     var lifetime: Lifetime?
-    /// Whether the tier has a newer value, or an inherited tag was invalidated, so that this value is not stored.
+    /// Whether the tier has a newer value, or a tag was invalidated, so that this value is not stored.
     var isOutdated = false
+    /// Whether that tag may be inherited, so that not even the processes that wait get the value.
+    var hasOutdatedParts = false
     /// The change of the tier, and whether the other processes are told of it.
     var change: BusMessage.Change?
     var isAnnounced = true

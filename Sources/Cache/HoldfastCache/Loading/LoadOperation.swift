@@ -36,6 +36,7 @@ final class LoadOperation: Sendable {
         var needsRead = false
         /// The claim, if this process has it.
         var grant: LoadGuard.Grant?
+        var history = WaitHistory()
 
         /// The name of the key in the tier.
         var name: String { self.request.key.name }
@@ -204,12 +205,16 @@ final class LoadOperation: Sendable {
         let isFirst = items[0].lookup == nil
         var beforeLoader = TierReadPurpose.load(timeout: self.options.hardTimeout)
         beforeLoader.followsMiss = !isFirst
-        let purpose = purpose ?? beforeLoader
+        var purpose = purpose ?? beforeLoader
+        if !isFirst, self.level != .source {
+            purpose.oldestUsableGeneration = items.compactMap(\.history.oldestUsableGeneration).min()
+        }
         let items = items.map { item in
             var item = item
             item.readAt = self.cache.now
             item.generation = self.cache.generations.current
             item.supersessions = item.request.load.supersessions
+            item.request.load.seenGeneration.store(item.generation, ordering: .relaxed)
             return item
         }
         let lookups = await tierClient.lookUp(
@@ -220,19 +225,37 @@ final class LoadOperation: Sendable {
         )
         return zip(items, lookups).compactMap { item, found in
             var item = item
-            let lookup = self.limitingAge(found, of: item, in: tierClient)
+            var lookup = self.limitingAge(found, of: item, in: tierClient)
+            if case .found(let value) = lookup, value.isInvalidated {
+                if self.end(item, withInvalidated: value) { return nil }
+                lookup = .nothing(value.keyState)
+            }
             let awaited = self.awaitedValue(in: lookup, of: item)
             item.lookup = lookup
             item.request.load.seenVersion.store(lookup.keyState?.version ?? 0, ordering: .relaxed)
-            item.needsRead = !purpose.reservesMissingKeys && lookup.keyState?.version == 0
-            self.cache.dropUnconfirmed(item.request.key, by: lookup, since: item.request.load.generation)
+            item.needsRead = false
+            self.cache.dropUnconfirmed(item.request.key, by: lookup, since: item.generation)
             let result = awaited.map(self.result(of:)) ?? self.result(of: lookup, for: item.request)
             // To find the same again is no further miss.
-            if isFirst || result != nil || lookup.keyState == nil { self.cache.count(lookup) }
-            guard let result else { return item }
+            if isFirst || result != nil || lookup.keyState == nil { self.cache.count(lookup, among: items.count) }
+            guard var result else { return item }
+            if result.source == .tier { result.generation = item.generation }
             self.end(item.request, with: result)
             return nil
         }
+    }
+
+    /// Ends a load with a value that is invalid on arrival, if that was valid at the time of an earlier read.
+    private func end(_ item: Item, withInvalidated value: TierValue) -> Bool {
+        guard value.freshness == .fresh || self.awaitedValue(in: .found(value), of: item) != nil,
+            let generation = item.history.lastValidGeneration(of: value)
+        else { return false }
+        var result = self.result(of: value)
+        result.generation = generation
+        result.isOutdated = true
+        self.cache.count(.found(value), among: self.requests.count)
+        self.end(item.request, with: result)
+        return true
     }
 
     /// Makes an entry that was written during a load no older than that load.
@@ -267,14 +290,16 @@ final class LoadOperation: Sendable {
         var keys = Division()
         guard !items.isEmpty else { return keys }
         let span = self.cache.begin(.store, of: items.map(\.request.key))
+        let start = self.cache.now
         let claims = await loadGuard.claim(
             items.map { ClaimRequest(key: $0.name, seen: $0.lookup?.keyState?.version, readAt: $0.readAt) }
         )
         span?.end()
+        tierClient.meter.recordClaim(since: start)
         for (var item, claim) in zip(items, claims) {
             if let result = self.apply(claim, to: &item) {
                 self.end(item.request, with: result)
-            } else if case .elsewhere = claim {
+            } else if case .elsewhere = claim, self.mayWait(for: item) {
                 keys.elsewhere.append(item)
             } else {
                 keys.own.append(item)
@@ -284,6 +309,16 @@ final class LoadOperation: Sendable {
         let missing = await self.read(keys.own.filter(\.needsRead), from: tierClient, for: nil)
         keys.own = keys.own.filter { !$0.needsRead } + missing
         return keys
+    }
+
+    /// Whether to wait for another process, which is of no use while a key changes faster than it is loaded.
+    private func mayWait(for item: Item) -> Bool {
+        let load = item.request.load
+        guard self.options.lockOutage != .fail else { return true }
+        let setbacks = max(item.history.setbacks, load.supersessions)
+        // No value of another process ends a read from the source.
+        let patience = self.level == .source ? 1 : WaitHistory.patience
+        return setbacks < patience && !load.isUrgent.load(ordering: .relaxed)
     }
 
     /// Applies the answer of the guard to a key, and returns a result if that ends its load.
@@ -296,14 +331,11 @@ final class LoadOperation: Sendable {
             guard let supersessions, supersessions == 0 || load.callers > 0 else { return self.cancellation() }
             item.grant = grant
             item.needsRead = version == nil || supersessions != item.supersessions
-            if let version, case .nothing(var keyState)? = item.lookup {
-                keyState.version = version
-                item.lookup = .nothing(keyState)
-            }
             return nil
         case .elsewhere:
             if load.isBackground, self.hasNoCallers(item.request) { return self.cancellation(from: .otherProcess) }
             load.lockWaits.add(.unknown)
+            item.history.note(item.lookup, readIn: item.generation)
             return nil
         // A stale value replaces the error of another process too.
         case .alone(let outcome): return outcome == .failed ? self.keptResult(for: item, because: .error) : nil
@@ -357,9 +389,12 @@ final class LoadOperation: Sendable {
     /// Calls the loader once for several keys, and ends their loads.
     private func load(_ items: [Item]) async {
         guard let items = self.admit(items) else { return }
-        let (cache, running) = (self.cache, self.prepareLoader(for: items))
+        let cache = self.cache
+        // Before the stale value is checked, which the loader may return.
+        let generation = cache.generations.current
+        let running = self.prepareLoader(for: items)
         let observer = LockWait.Observer { for load in running.loads { load.lockWaits.add($0) } }
-        let (generation, start) = (cache.generations.current, cache.now)
+        let start = cache.now
         let span = cache.begin(.loader, of: items.map(\.request.key))
         var contents: Result<[BoxedContent], any Error>
         do {
@@ -374,7 +409,7 @@ final class LoadOperation: Sendable {
         if Task.isCancelled, case .success = contents { contents = .failure(CancellationError()) }
         self.loaders.end()
         span?.end()
-        cache.countLoader(since: start)
+        cache.countLoader(since: start, result: contents)
         var results = self.results(contents, of: running, for: items, since: generation)
         if let tierClient = cache.tierClient {
             await self.write(&results, of: items, to: tierClient)
@@ -425,6 +460,8 @@ final class LoadOperation: Sendable {
         return items.indices.map { index in
             var result = LoadResult(contents.map { $0[index] }, settings: settings)
             result.isOutdated = isOutdated
+            result.hasOutdatedParts = isOutdated
+            result.generation = generation
             let item = items[index]
             if case .success(let content) = result.content, content.isNegative, item.hadValue {
                 result.settings.endsStaleValue = true
@@ -452,6 +489,7 @@ final class LoadOperation: Sendable {
         if case .failure(let error) = result.content { return error is CancellationError ? .abandoned : .failed }
         // A stale value of the tier has replaced the error.
         if result.source == .tier { return .failed }
+        if result.hasOutdatedParts { return .unshareable }
         return result.isOutdated || item.lookup?.keyState == nil ? .abandoned : .unshareable
     }
 
@@ -536,8 +574,9 @@ final class LoadOperation: Sendable {
             switch value.freshness {
             case .fresh where self.mayUse(lookup) && self.isNewEnough(value, for: request):
                 return self.result(of: value)
-            // The next read loads the key in the background.
-            case .revalidating where !request.isBackground && self.level == .memory: return self.result(of: value)
+            case .revalidating where !request.isBackground && self.level == .memory:
+                request.load.needsRefresh.store(true, ordering: .relaxed)
+                return self.result(of: value)
             default:
                 self.offer(value, to: request)
                 return nil
@@ -577,7 +616,10 @@ final class LoadOperation: Sendable {
     /// Provides a stale value of the tier to the callers, for when the load takes too long.
     private func offer(_ value: TierValue, to request: LoadRequest) {
         let kept = value.metadata.keptFor
-        guard let stale = self.stale(value, of: request) else { return }
+        // Callers may have joined after an invalidation that the read has not seen.
+        guard let stale = self.stale(value, of: request),
+            self.cache.generations.admits(request.load.generation, tags: Set(stale.tags))
+        else { return }
         request.load.offer(stale, until: kept == .max ? .max : self.cache.now.after(.nanoseconds(kept - value.age)))
     }
 
@@ -709,7 +751,10 @@ final class LoadOperation: Sendable {
             )
         {
             write.token = item.grant?.token.rawValue ?? 0
-            if item.grant != nil { write.timeToLive = max(write.timeToLive, Self.handOverTime) }
+            if item.grant != nil {
+                write.timeToLive = max(write.timeToLive, Self.handOverTime)
+                write.claimant = self.loadGuard?.claimant
+            }
             // A first load replaces nothing in other processes, and those that wait learn of it by the claim.
             if case .nothing = lookup { result.isAnnounced = item.hadValue || self.level == .source }
             return write.expendable

@@ -17,15 +17,15 @@ final class Generations: Sendable {
         /// The generations of invalidated prefixes, at most ``CacheLimits/maximumPrefixes``.
         var prefixes: [(prefix: String, generation: UInt64)] = []
         var all: UInt64 = 0
-        /// The highest generation that was dropped to bound the tables.
-        ///
-        /// Loads that began before it are not stored.
-        var forgotten: UInt64 = 0
+        var dropped = DroppedTags()
         /// The number of tags from which unused ones are dropped.
         var tagLimit = 1024
         /// Whether a tag was dropped that a load had inherited.
         var hasDroppedInherited = false
     }
+
+    /// The number of tags from which unused ones are dropped although entries of the tier have inherited them.
+    private static let maximumInherited = 100_000
 
     /// The number of the last invalidation.
     @usableFromInline
@@ -76,7 +76,8 @@ final class Generations: Sendable {
             state.prefixes.removeAll { $0.prefix.utf8.elementsEqual(prefix.utf8) }
             state.prefixes.append((prefix, generation))
             if state.prefixes.count > CacheLimits.maximumPrefixes {
-                state.forgotten = max(state.forgotten, state.prefixes.removeFirst().generation)
+                let oldest = state.prefixes.removeFirst().prefix
+                state.prefixes[0].prefix = oldest.prefix(sharedWith: state.prefixes[0].prefix)
             }
             return generation
         }
@@ -109,7 +110,7 @@ final class Generations: Sendable {
         }
     }
 
-    /// Records that a load in progress has inherited tags.
+    /// Records that a load of a shared cache has inherited tags.
     func noteInherited(_ names: Set<String>) {
         self.state.withLock { state in
             for name in names { state.tags[name]?.isInherited.store(true, ordering: .relaxed) }
@@ -146,6 +147,9 @@ final class Generations: Sendable {
         self.state.withLock { $0.tags[tag]?.applied.load(ordering: .relaxed) ?? 0 }
     }
 
+    /// Forgets unused tags whose invalidations no load can need.
+    func forgetTags(upTo oldestLoad: UInt64) { self.state.withLock { $0.dropped.forget(upTo: oldestLoad) } }
+
     /// The number of tags that are remembered.
     var tagCount: Int { self.state.withLock { $0.tags.count } }
 
@@ -153,7 +157,10 @@ final class Generations: Sendable {
     func admits(_ generation: UInt64, tags names: Set<String>) -> Bool {
         if names.isEmpty || self.current == generation { return true }
         return self.state.withLock { state in
-            names.allSatisfy { generation >= state.tags[$0]?.generation.load(ordering: .acquiring) ?? state.forgotten }
+            names.allSatisfy { name in
+                generation
+                    >= (state.tags[name]?.generation.load(ordering: .acquiring) ?? state.dropped.generation(of: name))
+            }
         }
     }
 
@@ -169,7 +176,7 @@ final class Generations: Sendable {
         if self.current == generation { return true }
         let keyText = keyText()
         return self.state.withLock { state in
-            guard generation >= state.all, generation >= state.forgotten else { return false }
+            guard generation >= state.all else { return false }
             guard let keyText else { return true }
             return state.prefixes.allSatisfy {
                 generation >= $0.generation || !keyText.utf8.starts(with: $0.prefix.utf8)
@@ -180,20 +187,20 @@ final class Generations: Sendable {
     private static func record(_ tag: String, state: inout State) -> TagRecord {
         if let record = state.tags[tag] { return record }
         if state.tags.count >= state.tagLimit {
-            // Tags without entries matter only to loads in progress, for which `forgotten` stands in.
+            let keepsInherited = state.tags.count < Self.maximumInherited
             for (tag, record) in state.tags where record.users.load(ordering: .acquiring) == 0 {
                 if record.isInherited.load(ordering: .relaxed) {
-                    // This one stands for the others.
-                    if tag.hasPrefix(CacheLimits.sourceTagPrefix) { continue }
+                    // The tag of the source stands for the others.
+                    if keepsInherited || tag.hasPrefix(CacheLimits.sourceTagPrefix) { continue }
                     state.hasDroppedInherited = true
                 }
-                state.forgotten = max(state.forgotten, record.generation.load(ordering: .acquiring))
+                state.dropped.add(tag, generation: record.generation.load(ordering: .acquiring))
                 state.tags[tag] = nil
             }
             state.tagLimit = max(1024, state.tags.count * 2)
         }
         // The tag may have been dropped before.
-        let record = TagRecord(generation: state.forgotten)
+        let record = TagRecord(generation: state.dropped.generation(of: tag))
         state.tags[tag] = record
         return record
     }
@@ -229,6 +236,11 @@ final class TagSet: Sendable {
     }
 
     deinit { for record in self.records { record.users.subtract(1, ordering: .acquiringAndReleasing) } }
+
+    /// Returns this set if it has exactly some names, which saves looking them up again.
+    func ifNamed(_ names: Set<String>) -> TagSet? {
+        names.count == self.names.count && names.allSatisfy(self.names.contains) ? self : nil
+    }
 
     /// Whether no tag was invalidated after a generation.
     @usableFromInline

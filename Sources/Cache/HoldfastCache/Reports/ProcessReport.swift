@@ -104,6 +104,8 @@ package struct CacheFigures: Codable, Sendable {
         case readsPerSecond = "reads_per_s"
         case loadFailures = "load_failures"
         case loadMilliseconds = "load_ms"
+        case savedMilliseconds = "saved_ms"
+        case costMilliseconds = "cost_ms"
         case tierHits = "tier_hits"
         case tierMisses = "tier_misses"
         case tierFailures = "tier_failures"
@@ -126,6 +128,8 @@ package struct CacheFigures: Codable, Sendable {
         ]
         for (name, number) in counters { self[name] = Int64(clamping: number) }
         self[.loadMilliseconds] = statistics.loadTimes.total.millisecondsRoundedUp
+        self[.savedMilliseconds] = statistics.balance.saved.millisecondsRoundedUp
+        self[.costMilliseconds] = statistics.balance.cost.millisecondsRoundedUp
         (self[.entries], self[.bytes]) = (Int64(statistics.count), Int64(statistics.bytes))
         (self[.pendingWrites], self[.deadLetters]) = (Int64(statistics.pendingWrites), Int64(statistics.deadLetters))
     }
@@ -149,10 +153,21 @@ package struct CacheFigures: Codable, Sendable {
     /// The fraction of reads that memory answered with a fresh value; `nil` without reads.
     package var hitRatio: Double? { self[.reads] == 0 ? nil : min(1, Double(self[.hits]) / Double(self[.reads])) }
 
+    /// What the cache has saved and cost.
+    package var balance: CacheBalance {
+        CacheBalance(
+            saved: .milliseconds(self[.savedMilliseconds]),
+            cost: .milliseconds(self[.costMilliseconds]),
+            loads: UInt64(self[.loads]),
+            loadTime: .milliseconds(self[.loadMilliseconds])
+        )
+    }
+
     var members: JSONObject {
         var members: JSONObject = [:]
         for name in Name.allCases { members[name.rawValue] = .integer(self[name]) }
         members["hit_ratio"] = self.hitRatio.map { .decimal($0, places: 4) } ?? .null
+        members["advice"] = .optional(self.balance.advice)
         return members
     }
 }

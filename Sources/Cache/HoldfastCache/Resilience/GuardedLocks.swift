@@ -48,8 +48,7 @@ final class GuardedLocks: Sendable {
     /// Whether the store is known to use microseconds since 1970 as fencing tokens.
     var hasTimesAsTokens: Bool { self.locks.capabilities.hasTimesAsTokens == true }
 
-    /// Whether each grant costs the store a durable commit.
-    var commitsEachGrant: Bool { self.locks.capabilities.commitsEachGrant == true }
+    var capabilities: StoreCapabilities { self.locks.capabilities }
 
     /// Acquires a lock if it is free.
     ///

@@ -30,6 +30,14 @@ package enum EntryVerdict: Sendable {
     /// The entry, even if it is invalid.
     package var envelope: Envelope? { if case .entry(let envelope, _) = self { envelope } else { nil } }
 
+    /// The verdict for a reader that need not see the invalidations after a generation.
+    func asOf(_ generation: UInt64?) -> EntryVerdict {
+        guard let generation, case .entry(let envelope, let invalidation?) = self, !invalidation.isDamage,
+            envelope.generation >= generation
+        else { return self }
+        return .entry(envelope, nil)
+    }
+
     /// Opens an entry, without regard to invalidations.
     fileprivate init(_ entry: TierEntry, for key: String, in namespace: String, limit: Int) {
         do throws(Envelope.Fault) {
@@ -109,7 +117,7 @@ extension TierReading {
         var view = InvalidationView(marks: self.marks)
         let tags = opened.flatMap { $0.envelope?.tags ?? [] }
         if let known = self.generationOfTag { for tag in tags { view.tags[Array(tag.utf8)] = known(tag) } }
-        try await view.read(tags, by: marks)
+        if !tags.isEmpty { try await view.read(tags, by: marks) }
         view.pending = pending.unreached
         return zip(opened, keys).map { opened, key in opened.envelope.map { view.verdict(on: $0, for: key) } ?? opened }
     }

@@ -3,10 +3,12 @@
 /// The removals and invalidations of a cache that have not reached its tier.
 ///
 /// Each has a number. A call of the tier acknowledges only those that were pending when it began, because a later one may
-/// concern a value that was written after the call. Too many are replaced by an invalidation of everything.
+/// concern a value that was written after the call. Too many are replaced by one that covers them.
 struct PendingInvalidations: Sendable {
     private(set) var keys: [String: UInt64] = [:]
     private(set) var scopes: [InvalidationScope: UInt64] = [:]
+    /// The prefixes among the scopes, so that a read need not look at all tags.
+    private var prefixes: Set<String> = []
     /// The number of the last one that was added.
     private(set) var last: UInt64 = 0
 
@@ -15,39 +17,45 @@ struct PendingInvalidations: Sendable {
 
     /// Adds the removal of a key.
     mutating func add(key: String) {
-        guard self.scopes[.all] == nil, self.keys.count < CacheLimits.maximumPendingKeys || self.keys[key] != nil else {
-            return self.add(.all)
-        }
+        guard self.scopes[.all] == nil else { return self.add(.all) }
         self.last += 1
         self.keys[key] = self.last
+        guard self.keys.count > CacheLimits.maximumPendingKeys else { return }
+        let prefix = exchange(&self.keys, with: [:]).keys.reduce(key) { $0.prefix(sharedWith: $1) }
+        self.add(prefix.isEmpty ? .all : .prefix(prefix))
     }
 
     /// Adds an invalidation.
     mutating func add(_ scope: InvalidationScope) {
         self.last += 1
         self.scopes[scope] = self.last
+        if case .prefix(let prefix) = scope { self.prefixes.insert(prefix) }
         guard self.scopes[.all] != nil || self.scopes.count > CacheLimits.maximumPendingScopes else { return }
-        (self.keys, self.scopes) = ([:], [.all: self.last])
+        self.keys = [:]
+        self.prefixes = []
+        self.scopes = [.all: self.last]
     }
 
     /// Records that the tier has a change from a call that began after the given number.
     mutating func acknowledge(_ change: BusMessage.Change, upTo number: UInt64) {
         switch change {
         case .changed(let key, _) where self.keys[key, default: .max] <= number: self.keys[key] = nil
-        case .invalidated(let scope, _) where self.scopes[scope, default: .max] <= number: self.scopes[scope] = nil
+        case .invalidated(let scope, _) where self.scopes[scope, default: .max] <= number:
+            self.scopes[scope] = nil
+            if case .prefix(let prefix) = scope { self.prefixes.remove(prefix) }
         default: break
         }
     }
 
     /// Returns an invalidation that concerns an entry of the tier.
     func scope(covering key: String, tags: [String]) -> InvalidationScope? {
-        self.scopes.keys.first { scope in
-            switch scope {
-            case .all: true
-            case .tag(let tag): tags.contains(tag) || tags.contains(CacheLimits.anyTag)
-            case .prefix(let prefix): UnicodeNormalization.forms(prefix).contains { key.utf8.starts(with: $0.utf8) }
-            }
+        let candidates = [InvalidationScope.all] + tags.map { .tag($0) }
+        if let scope = candidates.first(where: { self.scopes[$0] != nil }) { return scope }
+        if tags.contains(CacheLimits.anyTag), self.scopes.count > self.prefixes.count {
+            return .tag(CacheLimits.anyTag)
         }
+        let prefix = self.prefixes.first { UnicodeNormalization.forms($0).contains { key.utf8.starts(with: $0.utf8) } }
+        return prefix.map { .prefix($0) }
     }
 }
 

@@ -60,7 +60,8 @@ extension TierClient {
         // A process that gets no messages does not know what a replica must have.
         guard let tier = self.tier.traits.replicas, self.bus?.isListening != false else { return nil }
         // Read before the time of the last change, because a pending removal may end in between.
-        let pending = self.recovery.pending
+        var context = self.beginRead(for: purpose, by: budget)
+        context.isFinal = false
         guard
             let read = tier.replicaRead(
                 of: names,
@@ -72,7 +73,7 @@ extension TierClient {
         let answer = await self.meter.measure(.tierRead, body: read)
         span?.end()
         guard let reading = answer else { return nil }
-        var lookups = try await self.lookups(of: names, in: reading, besides: pending, budget: budget, isFinal: false)
+        var lookups = try await self.lookups(of: names, in: reading, context: context)
         let misses = lookups.indices.filter { index in
             guard case .found(let value) = lookups[index] else { return true }
             // An entry that depends on any tag needs the current generation of the master.

@@ -261,7 +261,7 @@ extension SharedCache {
     /// Invalidates all entries that carry a tag, in all processes.
     ///
     /// Needs one round trip for any number of entries. Values with the tag that are being loaded in any process are not
-    /// stored. New callers do not join such loads, as described for ``Cache/invalidate(tag:)``.
+    /// stored. New callers do not get them, as described for ``Cache/invalidate(tag:)``.
     ///
     /// - Parameter tag: The tag.
     /// - Throws: As ``remove(_:)-(Key)``.

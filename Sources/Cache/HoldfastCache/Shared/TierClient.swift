@@ -31,6 +31,8 @@ final class TierClient: Sendable {
     let remoteChanges = RecentChanges()
     /// Finds the invalidations whose messages were lost.
     let missed = MissedInvalidations()
+    /// The changes of tables that the tier may lack.
+    let feeds: FeedBacklogs
     /// What the last comparison of memory with the tier has established.
     let checkpoint = Mutex(MemoryCheck.Checkpoint())
     /// Frees the tier of old invalidations; `nil` if the tier has a limit of its own.
@@ -50,6 +52,7 @@ final class TierClient: Sendable {
         self.recovery = InvalidationRecovery(name, tier: tier, retention: self.retention, service: service)
         self.codec = BoxedCodec(codec, validation: configuration.validation)
         self.packing = ValuePacking(configuration)
+        self.feeds = FeedBacklogs(patience: tier.tier.timeout ?? CacheLimits.longestWait, clock: service.clock)
         (self.maximumValue, self.loadLease) = (configuration.maximumSharedValue, configuration.loadLease)
         self.keyNamed = { name in Key(cacheKey: name).map { BoxedKey($0, hash: Cache<Key, Value>.hash($0), name: name) }
         }
@@ -128,6 +131,7 @@ final class TierClient: Sendable {
         by budget: TimeoutBudget? = nil,
         mayUseReplica: Bool = false
     ) async -> [Lookup] {
+        await self.feeds.awaitExpected()
         var lookups: [Lookup] = []
         for batch in names.batches {
             do {
@@ -148,9 +152,31 @@ final class TierClient: Sendable {
     private func lookUpOnce(_ names: [String], for purpose: TierReadPurpose, budget: TimeoutBudget?) async throws
         -> [Lookup]
     {
-        let pending = self.recovery.pending
+        let context = self.beginRead(for: purpose, by: budget)
         let reading = try await self.read(names, for: purpose, by: budget)
-        return try await self.lookups(of: names, in: reading, besides: pending, budget: budget, isFinal: true)
+        return try await self.lookups(of: names, in: reading, context: context)
+    }
+
+    /// What the entries of a read are judged by.
+    struct ReadContext {
+        /// What the tier lacked before the read; it may have got some of that since.
+        let pending: OutstandingInvalidations
+        let backlogs: FeedBacklogs.Snapshot
+        let oldestUsableGeneration: UInt64?
+        let budget: TimeoutBudget?
+        /// Whether no further read follows, so that unreadable entries are counted.
+        var isFinal = true
+    }
+
+    func beginRead(for purpose: TierReadPurpose, by budget: TimeoutBudget?) -> ReadContext {
+        // First, because a feed passes its backlog on to the recovery.
+        let backlogs = self.feeds.snapshot
+        return ReadContext(
+            pending: self.recovery.pending,
+            backlogs: backlogs,
+            oldestUsableGeneration: purpose.oldestUsableGeneration,
+            budget: budget
+        )
     }
 
     /// Reads entries as the tier has them, in one round trip.
@@ -166,46 +192,46 @@ final class TierClient: Sendable {
         return reading
     }
 
-    /// Judges and decodes what was read; unreadable entries are counted if the read is final.
-    func lookups(
-        of names: [String],
-        in reading: TierReading,
-        besides pending: OutstandingInvalidations,
-        budget: TimeoutBudget?,
-        isFinal: Bool
-    ) async throws -> [Lookup] {
+    /// Judges and decodes what was read.
+    func lookups(of names: [String], in reading: TierReading, context: ReadContext) async throws -> [Lookup] {
         let verdicts = try await reading.verdicts(
             on: names,
             in: self.namespace,
             limit: self.maximumValue,
-            pending: pending
+            pending: context.pending
         ) { tags in
-            try await self.ask(.read, about: names, by: budget) { try await $0.marks(of: tags, in: self.namespace) }
+            try await self.ask(.read, about: names, by: context.budget) {
+                try await $0.marks(of: tags, in: self.namespace)
+            }
         }
-        return zip(zip(names, reading.entries), verdicts).map { read, verdict in
-            let (name, entry) = read
+        let isComplete = context.pending.count == 0 && !context.backlogs.hasUndelivered && !self.tier.traits.hasFallback
+        return verdicts.indices.map { index in
+            let name = names[index]
+            let entry = reading.entries[index]
             let keyState = KeyState(
                 version: entry.version,
                 generation: reading.marks.current,
-                isOfSecondary: reading.isOfSecondary
+                isOfSecondary: reading.isOfSecondary,
+                coversEarlierInvalidations: isComplete && reading.marks.current > 0
             )
             do throws(EntryRejection) {
-                guard let decoded = try self.decode(verdict, for: name), let envelope = verdict.valid else {
-                    return .nothing(keyState)
-                }
-                let (metadata, age) = (EntryMetadata(envelope), entry.age.nanoseconds)
+                let verdict = verdicts[index].asOf(context.oldestUsableGeneration)
+                guard let decoded = try self.decode(verdict, for: name), let envelope = verdict.valid,
+                    !context.backlogs.hides(envelope, age: entry.age)
+                else { return .nothing(keyState) }
                 return .found(
                     TierValue(
                         content: decoded.content,
                         encoded: decoded.bytes,
-                        metadata: metadata,
-                        age: age,
+                        metadata: EntryMetadata(envelope),
+                        age: entry.age.nanoseconds,
                         keyState: keyState,
-                        generation: envelope.generation
+                        generation: envelope.generation,
+                        isInvalidated: verdicts[index].valid == nil
                     )
                 )
             } catch {
-                if isFinal { self.meter.reject(error, group: self.group(name)) }
+                if context.isFinal { self.meter.reject(error, group: self.group(name)) }
                 return .unreadable(keyState)
             }
         }

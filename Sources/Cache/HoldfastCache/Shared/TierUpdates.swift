@@ -61,7 +61,7 @@ extension ErasedCache {
         let purpose: TierReadPurpose = level == .confirmed ? .confirmation : .lookup
         let lookups = await tierClient.lookUp(names, for: purpose, mayUseReplica: level == .memory)
         for (index, lookup) in lookups.enumerated() {
-            self.count(lookup)
+            self.count(lookup, among: keys.count)
             if case .unavailable(let error) = lookup { throw error }
             if level == .confirmed, lookup.keyState?.isOfSecondary == true {
                 throw CacheError(
@@ -81,11 +81,17 @@ extension ErasedCache {
         return lookups
     }
 
-    /// Counts a read of the tier.
-    func count(_ lookup: TierClient.Lookup) {
+    /// Counts one of the keys of a read of the tier.
+    func count(_ lookup: TierClient.Lookup, among keys: Int) {
         self.counts.withLock { counts in
             switch lookup {
-            case .found: counts.tierHits &+= 1
+            case .found(let value):
+                counts.tierHits &+= 1
+                guard value.freshness == .fresh else { break }
+                counts.spared.tierHits += 1
+                // Each entry of a batch has the time of all.
+                counts.spared.timeOfTierHits +=
+                    min(.nanoseconds(value.metadata.loadTime), CacheLimits.longestLoad) / keys
             case .nothing: counts.tierMisses &+= 1
             case .unreadable:
                 counts.tierMisses &+= 1
@@ -164,6 +170,7 @@ extension Cache {
         if let peers = self.peers { for change in changes { self.receive(change, from: peers) } }
         guard let tierClient = self.tierClient else { return }
         for change in changes { self.receive(change, tierClient: tierClient) }
+        tierClient.missed.noteMessage(changes)
     }
 
     private func receive(_ change: BusMessage.Change, tierClient: TierClient) {
@@ -270,6 +277,17 @@ extension ErasedCache {
         }
     }
 
+    /// Whether the tier has to confirm an entry: after lost messages, and without a bus after each TTL.
+    func mayHaveMissedChange(_ entry: FoundEntry, below generation: UInt64, at now: Int64) -> Bool {
+        if entry.generation < generation { return true }
+        let expiry = entry.record.lifetime.freshUntil
+        guard now >= expiry, let tierClient = self.tierClient, tierClient.bus == nil,
+            tierClient.tier.traits.servers.first?.isInProcess != true
+        else { return false }
+        let confirmedAt = entry.record.storedAt
+        return confirmedAt < expiry || now >= confirmedAt.after(self.options.timeToLive ?? CacheLimits.longestWait)
+    }
+
     /// Removes an entry that may have missed a change, unless the tier has the same one or cannot be read.
     ///
     /// It must not stay as a stale value: the tier does not report whether it was evicted there or removed.
@@ -282,7 +300,9 @@ extension ErasedCache {
         guard lookup.keyState != nil else { return }
         let (now, threshold) = (self.now, min(generation, self.generations.revalidateBelow))
         self.access(key) { entry, _ in
-            guard let present = entry.present, present.generation < threshold else { return }
+            guard let present = entry.present, self.mayHaveMissedChange(present, below: threshold, at: now) else {
+                return
+            }
             if case .found(let found) = lookup, present.record.version == found.keyState.version { return }
             entry.edit = .remove(.init(.elsewhere, at: now))
         }

@@ -13,6 +13,8 @@ struct TierValue: Sendable {
     let keyState: KeyState
     /// The invalidation generation up to which the entry is valid.
     let generation: UInt64
+    /// Whether it was invalidated since; only a read with an ``TierReadPurpose/oldestUsableGeneration`` finds such entries.
+    var isInvalidated = false
 
     /// How the entry may be used.
     var freshness: EntryFreshness { EntryFreshness(self.metadata, age: self.age) }
@@ -24,6 +26,8 @@ struct KeyState: Sendable, Hashable {
     let generation: UInt64
     /// Whether a secondary store has answered, which cannot confirm a value.
     var isOfSecondary = false
+    /// Whether values of this generation or a higher one are newer than all invalidations from before the read.
+    var coversEarlierInvalidations = false
 
     /// No entry.
     static let empty = KeyState(version: 0, generation: 0)

@@ -15,6 +15,7 @@ final class CacheCounts: Sendable {
         var adjusted: UInt64 = 0
         var unlockedFills: UInt64 = 0
         var tierHits: UInt64 = 0
+        var spared = SparedLoads()
         var tierMisses: UInt64 = 0
         var tierFailures: UInt64 = 0
         var unreadable: UInt64 = 0
@@ -87,6 +88,7 @@ extension Cache {
         statistics.adjustedLoads = counts.adjusted
         statistics.unlockedFills = counts.unlockedFills
         statistics.tierHits = counts.tierHits
+        statistics.spared = counts.spared
         statistics.tierMisses = counts.tierMisses
         statistics.tierFailures = counts.tierFailures
         statistics.unreadable = counts.unreadable
@@ -98,6 +100,7 @@ extension Cache {
             statistics.tierReadTimes = times.tierReads
             statistics.tierWriteTimes = times.tierWrites
             statistics.lockWaitTimes = times.lockWaits
+            statistics.claimTime = times.claims
             statistics.encryptedReads = times.encryptedReads
             statistics.rejections = times.rejections
         }
@@ -133,9 +136,12 @@ extension ErasedCache {
     }
 
     /// Records the duration of a loader.
-    func countLoader(since start: Int64) {
+    func countLoader(since start: Int64, result: Result<[BoxedContent], any Error>) {
         let duration = Duration.nanoseconds(self.now - start)
-        self.counts.withLock { $0.loaderTimes.record(duration) }
+        self.counts.withLock { counts in
+            counts.loaderTimes.record(duration)
+            if case .success = result { counts.spared.loaderTime += duration }
+        }
     }
 
     /// Counts a stale value that was served.

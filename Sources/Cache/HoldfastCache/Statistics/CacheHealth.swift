@@ -20,7 +20,7 @@ public struct CachePart: Sendable, Hashable, CustomStringConvertible {
     public static let writer = CachePart(description: "writer")
     /// Reports to operators: their requests cannot be read from the tier, or the answers cannot be written.
     public static let reports = CachePart(description: "reports")
-    /// A change feed: it cannot read its changes, or cannot watch one of its tables.
+    /// A change feed: it cannot read its changes, cannot watch one of its tables, or is more than 10 s behind.
     public static let feed = CachePart(description: "feed")
 
     /// All parts.
@@ -42,7 +42,7 @@ extension CacheService {
         for cache in self.caches { failures.merge(cache.failures) { first, _ in first } }
         failures[.tier] = self.tier?.error
         failures[.bus] = self.bus?.error
-        failures[.feed] = self.state.withLock { $0.feedErrors.values.first }
+        failures[.feed] = self.state.withLock { $0.feeds }.values.compactMap(\.failure).first
         failures[.reports] = self.responder?.error
         return failures
     }

@@ -105,6 +105,7 @@ public final class CacheMetricsObserver: CacheObserver {
         if let isListening = report.isListening {
             self.set(CacheNames.listening, dimensions: [], to: isListening ? 1 : 0)
         }
+        if let delay = report.feedDelay { self.set(CacheNames.feedDelay, dimensions: [], to: delay / .seconds(1)) }
         if let isOut = report.hasFallenBack { self.set(CacheNames.fallenBack, dimensions: [], to: isOut ? 1 : 0) }
         for (service, circuit) in [("tier", report.tier), ("locks", report.locks)] {
             guard let circuit else { continue }

@@ -133,6 +133,8 @@ public enum CacheNames {
     public static let loadsUnderWay = "holdfast_cache_loads_under_way"
     /// Gauge: 1 while messages of other processes arrive, otherwise 0.
     public static let listening = "holdfast_cache_bus_listening"
+    /// Gauge of ``CacheReport/feedDelay``.
+    public static let feedDelay = "holdfast_cache_feed_delay_seconds"
     /// Gauge: 1 while a secondary tier is in use, otherwise 0.
     public static let fallenBack = "holdfast_cache_tier_fallen_back"
     /// Gauge of a circuit breaker: 0 when closed, 1 when open, 0.5 while one call tries the service.

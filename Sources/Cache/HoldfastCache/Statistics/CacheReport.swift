@@ -21,6 +21,8 @@ public struct CacheReport: Sendable, Hashable {
     public var locks: CircuitState?
     /// The parts that do not work; ``CacheService/failures`` has the reasons.
     public var failing: Set<CachePart>
+    /// For how long the slowest change feed has been trying to read or deliver its changes; `nil` without a feed.
+    public var feedDelay: Duration?
 }
 
 extension CacheService {
@@ -35,7 +37,8 @@ extension CacheService {
             tier: self.tier?.circuit,
             hasFallenBack: self.tier.flatMap { $0.traits.hasFallback ? $0.traits.usesSecondary : nil },
             locks: self.writeLocks?.circuit,
-            failing: Set(self.failures.keys)
+            failing: Set(self.failures.keys),
+            feedDelay: self.state.withLock { $0.feeds }.values.map(\.delay).max()
         )
     }
 }

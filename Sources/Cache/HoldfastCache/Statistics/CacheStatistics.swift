@@ -78,6 +78,9 @@ public struct CacheStatistics: Sendable, Hashable {
     public var tierWriteTimes = LatencyHistogram()
     /// Durations of waits for the lock of a load.
     public var lockWaitTimes = LatencyHistogram()
+    /// The time of all attempts to get the lock of a load.
+    var claimTime = Duration.zero
+    var spared = SparedLoads()
     /// Statistics by groups of keys; empty without ``CacheConfiguration/group``.
     public var groups: [String: CacheGroupStatistics] = [:]
     /// Entries that were evicted.

@@ -19,6 +19,7 @@ final class LayerMeter: Sendable {
         var tierReads = LatencyHistogram()
         var tierWrites = LatencyHistogram()
         var lockWaits = LatencyHistogram()
+        var claims = Duration.zero
         /// How many values each key has decrypted.
         var encryptedReads: [UInt32: UInt64] = [:]
         var rejections: [ValueRejection: UInt64] = [:]
@@ -56,6 +57,12 @@ final class LayerMeter: Sendable {
         self.observer?.observe(
             RejectedValue(cache: self.cache, group: group, reason: rejection.reason, detail: rejection.detail)
         )
+    }
+
+    /// Records an attempt to claim keys that ends now.
+    func recordClaim(since start: Int64) {
+        let duration = Duration.nanoseconds(self.clock.now - start)
+        self.measured.withLock { $0.claims += duration }
     }
 
     /// Records a step that ends now.

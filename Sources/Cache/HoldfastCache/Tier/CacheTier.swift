@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastCore
-
 /// A store that processes share cache entries in: bytes, versions, and invalidations.
 ///
 /// A tier does not know types, lifetimes in memory or loaders. It guarantees:
@@ -312,8 +310,8 @@ public struct TierWrite: Sendable, Hashable {
     public var tombstoneTTL = Duration.zero
     /// Why the entry is written.
     package var purpose = Purpose.storage
-    /// A command that follows the write of a claim.
-    package var companion: RequestCompanion?
+    /// Whose claim in a ``ClaimingTier`` the write ends.
+    package internal(set) var claimant: Claimant?
 
     /// Creates a write.
     public init(key: String, payload: [UInt8], timeToLive: Duration, condition: Condition = .always, token: UInt64 = 0)

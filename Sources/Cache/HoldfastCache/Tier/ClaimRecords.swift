@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Holdfast
 package import HoldfastCore
 import HoldfastSupport
 
@@ -22,17 +21,13 @@ package struct ClaimRecords: ClaimStore {
     ///
     /// An ended claim stays this long, so that a renewal that is still in flight cannot bring it back.
     private static let minimumTTL: Duration = .seconds(2)
-    /// How long waiters have to read an outcome.
-    private static let outcomeTTL: Duration = .seconds(5)
     /// A write is refused when another one was faster, and also when the server has evicted what was read.
     private static let attempts = 2
 
     let tier: any CacheTier
     let clock: CacheClock
 
-    package var isSignalling: Bool { false }
-
-    package func subscribe(_ event: Wakeup) -> SignalSubscription { SignalSubscription {} }
+    package var endOfClaim: ClaimSignal { .none }
 
     package func claim(_ requests: [ClaimRequest], for claimant: Claimant) async throws -> [ClaimReply] {
         var replies = requests.map { _ in ClaimReply.held(by: nil) }
@@ -48,11 +43,7 @@ package struct ClaimRecords: ClaimStore {
                 }
                 open.removeAll { entries[$0].record?.id ?? claimant.id != claimant.id }
             }
-            let writes = try open.map { index in
-                var write = try self.holding(entries[index], for: claimant)
-                write.companion = requests[index].recheck?.companion
-                return write
-            }
+            let writes = try open.map { try self.holding(entries[$0], for: claimant) }
             open = zip(open, try await self.send(writes)).compactMap { index, reply in
                 guard case .written(let written) = reply else { return index }
                 let token = FencingToken(rawValue: entries[index].record?.token ?? written)
@@ -65,8 +56,7 @@ package struct ClaimRecords: ClaimStore {
 
     /// Nobody has loaded a key since a recent read if its claim had no entry, not even an ended one.
     private func version(of request: ClaimRequest, wasUnused: Bool) -> UInt64? {
-        if let recheck = request.recheck { return recheck.version }
-        return wasUnused && self.clock.now < request.readAt.after(Self.minimumTTL - .seconds(1)) ? request.seen : nil
+        wasUnused && self.clock.now < request.readAt.after(Self.minimumTTL - .seconds(1)) ? request.seen : nil
     }
 
     package func renew(_ keys: [String], for claimant: Claimant) async throws {
@@ -97,7 +87,7 @@ package struct ClaimRecords: ClaimStore {
             TierWrite(
                 key: Self.outcomeName(of: key, in: namespace),
                 payload: Array(outcome.rawValue.utf8),
-                timeToLive: Self.outcomeTTL,
+                timeToLive: ClaimOutcome.timeToLive,
                 condition: .version(0)
             )
         }

@@ -21,14 +21,36 @@ package protocol ClaimStore: Sendable {
     func outcomes(of keys: [String], in namespace: String, within time: Duration) async throws -> [ClaimOutcome?]
     /// Wakes an event with the reason `finished` when a claim may have ended.
     func subscribe(_ event: Wakeup) -> SignalSubscription
-    /// Whether those signals arrive, so that waiters need not poll.
-    var isSignalling: Bool { get }
+    /// How waiters learn of the end of a claim at present.
+    var endOfClaim: ClaimSignal { get }
 }
 
-/// A tier whose entries hold the claims, so that a read can claim the keys that it does not find.
+extension ClaimStore {
+    package func subscribe(_ event: Wakeup) -> SignalSubscription { SignalSubscription {} }
+}
+
+/// What tells a waiter that a claim has ended.
+package enum ClaimSignal: Sendable {
+    /// Nothing, so it polls.
+    case none
+    /// See ``ClaimStore/subscribe(_:)``.
+    case signalOfStore
+    /// A message on the bus; see ``Claimant/noteWaiter(for:)``.
+    case messageOfHolder
+}
+
+/// A tier that keeps claims beside its entries, so that a read can claim the keys that it does not find.
 package protocol ClaimingTier: Sendable {
     /// The claims; `nil` until a read has shown that the server can keep them.
     var claims: (any ClaimStore)? { get }
+    /// The claims for those who only look at them.
+    var visibleClaims: (any ClaimStore)? { get }
+    /// Whether loads use the claims instead of the locks of a store.
+    func replacesLocks(of store: StoreCapabilities) -> Bool
+}
+
+extension ClaimingTier {
+    package var visibleClaims: (any ClaimStore)? { self.claims }
 }
 
 /// How a claim has ended.
@@ -42,6 +64,9 @@ package enum ClaimOutcome: String, Sendable, CaseIterable {
     /// The load was cancelled or superseded, so one waiter takes over.
     case abandoned
 
+    /// How long waiters have to read an outcome.
+    package static let timeToLive: Duration = .seconds(5)
+
     /// Whether all waiters go on at once, because the next claim would probably end in the same way.
     package var dismissesWaiters: Bool { self == .failed || self == .unshareable }
 }
@@ -53,8 +78,6 @@ package struct ClaimRequest: Sendable {
     package let seen: UInt64?
     /// When that read began.
     let readAt: Int64
-    /// Goes with the request, if the tier offers that.
-    var recheck: (any TierRecheck)?
 }
 
 /// The answer of a ``ClaimStore`` for one key.
@@ -107,16 +130,20 @@ package final class Claimant: Sendable, Hashable {
     private struct State {
         var keys: Set<String> = []
         var replies: [String: ClaimReply] = [:]
+        var awaited: [String] = []
     }
 
     package let id: RequestID
     package let namespace: String
     package let lease: Duration
+    /// See ``TierReadPurpose/reservation``.
+    package let reservation: Duration
     /// Its ``Record`` without a token, in one line.
     package let json: String
     private let state = Mutex(State())
 
-    init(id: RequestID, owner: Owner, namespace: String, lease: Duration) {
+    init(id: RequestID, owner: Owner, namespace: String, lease: Duration, hardTimeout: Duration) {
+        self.reservation = TierReadPurpose.load(timeout: hardTimeout).reservation ?? hardTimeout
         self.id = id
         self.namespace = namespace
         self.lease = lease
@@ -137,6 +164,11 @@ package final class Claimant: Sendable, Hashable {
             state.keys.remove(key)
         }
     }
+
+    /// Notes that another process has waited for a claim that has ended, and needs a message.
+    package func noteWaiter(for key: String) { self.state.withLock { $0.awaited.append(key) } }
+
+    func takeAwaitedKeys() -> [String] { self.state.withLock { exchange(&$0.awaited, with: []) } }
 
     /// Returns the last reply for a key.
     func reply(for key: String) -> ClaimReply? { self.state.withLock { $0.replies[key] } }

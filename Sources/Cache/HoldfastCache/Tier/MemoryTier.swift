@@ -61,9 +61,10 @@ package final class MemoryTier: CacheTier {
                 let end = max(new.end, self.tags[bytes]?.end ?? new.end)
                 self.tags[bytes] = Invalidation(generation: new.generation, end: end)
             case .prefix(let prefix):
-                let bytes = Array(prefix.utf8)
-                self.prefixes = self.prefixes.filter { $0.value.end > now && !$0.key.starts(with: bytes) }
-                if bytes.isEmpty || self.prefixes.count >= CacheLimits.maximumPrefixes {
+                self.prefixes = self.prefixes.filter { $0.value.end > now }
+                let bytes = Array(prefix.prefix(fittingAmong: self.prefixes.keys).utf8)
+                self.prefixes = self.prefixes.filter { !$0.key.starts(with: bytes) }
+                if bytes.isEmpty {
                     self.setAll(new.generation)
                 } else {
                     self.prefixes[bytes] = new

@@ -10,12 +10,12 @@ public struct TierReadPurpose: Sendable, Hashable {
     }
 
     private let kind: Kind
-    /// `false` if the load reserves them later; see ``RecheckingTier``.
-    package internal(set) var reservesMissingKeys = true
     /// Whether an earlier read has found no usable entry, so that the keys are loaded unless that has changed.
     package internal(set) var followsMiss = false
     /// For whom a ``ClaimingTier`` claims the keys that have no entry.
     package internal(set) var claimant: Claimant?
+    /// The generation from which the reader can use invalidated entries; see ``WaitHistory``.
+    var oldestUsableGeneration: UInt64?
 
     /// A caller that is no cache reads a value that it cannot load again.
     package static let storage = TierReadPurpose(kind: .storage)
@@ -55,11 +55,11 @@ public struct TierReadPurpose: Sendable, Hashable {
 
     /// Whether the read must extend an entry, because a load could not replace it once it has expired.
     ///
-    /// Any load can take the whole timeout. But most fresh entries are not replaced, and a ``RecheckingTier`` extends
-    /// entries later without a round trip; those are judged by the duration of their own load.
+    /// Any load can take the whole timeout. But most fresh entries are not replaced, and a ``ClaimingTier`` extends
+    /// entries with their claims; those are judged by the duration of their own load.
     package func extendsEntry(endingIn remaining: Duration, isFresh: Bool, loadTime: Duration) -> Bool {
         guard let timeout = self.loadTimeout else { return false }
-        let isReplaced = self.followsMiss || !isFresh && self.reservesMissingKeys
+        let isReplaced = self.followsMiss || !isFresh && self.claimant == nil
         return remaining < loadTime * 4 || isReplaced && remaining < timeout
     }
 }

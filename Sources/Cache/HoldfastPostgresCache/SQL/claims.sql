@@ -10,7 +10,7 @@ SELECT pg_notify('holdfast' || ' claims', '')
 $$;
 
 -- Answers commands, one on each line: NAME VERB MILLISECONDS CLAIMANT OUTCOME, with tabs between the fields.
---   get       reads the item
+--   get       reads a table of generations
 --   read      reads the item, and claims it unless it has an entry
 --   claim     claims the item, and reads its version
 --   renew     begins the claimant's lease anew
@@ -42,15 +42,24 @@ BEGIN
         wanted := holdfast.cache_key_v1(f[1]);
         lease_end := now() + f[3]::bigint * interval '1 millisecond';
         SELECT * INTO item FROM holdfast.cache_entries WHERE key = wanted;
+        -- The two commands of a cold miss come first, because each expression that runs is prepared anew in each call.
+        IF NOT FOUND AND f[2] IN ('read', 'claim') THEN
+            INSERT INTO holdfast.cache_entries VALUES (
+                wanted, f[1], '', '00000000-0000-0000-0000-000000000000', lease_end, f[4], lease_end, micros
+            ) ON CONFLICT DO NOTHING;
+            replies[line_number] := concat(E'=\t', micros, E'\t\t', CASE f[2] WHEN 'claim' THEN '0' END);
+            CONTINUE WHEN FOUND;
+            -- Another call was faster.
+            SELECT * INTO item FROM holdfast.cache_entries WHERE key = wanted;
+        ELSIF f[2] = 'get' THEN
+            replies[line_number] := E'\t\t\t' || concat_ws(E'\t', item.name, item.revision, encode(item.value, 'hex'));
+            bytes := bytes + octet_length(replies[line_number]);
+            CONTINUE;
         -- Bytes 45 to 52 of a value are the end of its entry.
-        IF f[2] = 'get' OR f[2] = 'read' AND substr(item.value, 45, 8) > int8send(micros) THEN
+        ELSIF f[2] = 'read' AND substr(item.value, 45, 8) > int8send(micros) THEN
             item.claimant := NULL;
         ELSIF f[2] IN ('read', 'claim') THEN
-            IF NOT FOUND THEN
-                INSERT INTO holdfast.cache_entries VALUES (
-                    wanted, f[1], '', '00000000-0000-0000-0000-000000000000', lease_end, f[4], lease_end, micros
-                ) ON CONFLICT DO NOTHING RETURNING * INTO item;
-            ELSIF item.claimant IS NULL OR item.claimed_until <= now() THEN
+            IF item.claimant IS NULL OR item.claimed_until <= now() THEN
                 UPDATE holdfast.cache_entries SET claimant = f[4], claimed_until = lease_end,
                     claim_token = greatest(claim_token + 1, micros), expires = greatest(expires, lease_end)
                 WHERE key = wanted AND revision = item.revision AND (claimant IS NULL OR claimed_until <= now())
@@ -77,7 +86,7 @@ BEGIN
         ELSIF item.claimant IS NOT NULL AND item.claimed_until > now() THEN
             reply := concat_ws(E'\t', item.claimant, item.claim_token, ceil(date_part('epoch', item.claimed_until - now()) * 1000), '');
         END IF;
-        IF f[2] IN ('get', 'read') AND item.value <> '' THEN
+        IF f[2] = 'read' AND item.value <> '' THEN
             reply := reply || concat_ws(E'\t', item.name, item.revision, encode(item.value, 'hex'),
                 holdfast.cache_generations_v3(split_part(wanted, '.', 1) || '.', item.tags));
             bytes := bytes + octet_length(reply);

@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Grows with each change of a function of caches, so that no program replaces those of a later version.
-CREATE OR REPLACE FUNCTION holdfast.cache_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 2 $$;
+CREATE OR REPLACE FUNCTION holdfast.cache_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 3 $$;
 
 -- A name, shortened to what an index takes.
 CREATE OR REPLACE FUNCTION holdfast.cache_key_v1(name text) RETURNS text LANGUAGE sql STABLE AS $$
@@ -64,46 +64,55 @@ BEGIN
 END $$;
 
 -- Replaces items that have not changed: NAME REVISION SECONDS HEXADECIMAL-VALUE [TAGS] on each line, without a revision for a
--- new item. Returns t or f for each, and then whether expired items are left, some of which each call removes.
+-- new item. Returns t or f for each, and then whether expired items are left. A call without commands removes some of
+-- those, and so does one in 32 of the others, for programs that do not sweep.
 CREATE OR REPLACE FUNCTION holdfast.cache_swap_v1(commands text) RETURNS SETOF text LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 SET lock_timeout = '5s' AS $$
 DECLARE
     f text[];
     line_number integer;
-    replies boolean[] := '{}';
+    replies text[] := '{}';
+    reply text;
+    -- Variables, because the expressions of a statement are prepared anew each time that it runs.
+    wanted text;
+    expected uuid;
+    new_value bytea;
+    new_tags bigint[];
+    new_end timestamptz;
+    new_revision CONSTANT uuid := gen_random_uuid();
     wakes boolean;
-    most integer;
-    removed integer;
+    removed integer := 0;
 BEGIN
     -- In the order of the names, so that two calls cannot deadlock.
     FOR f, line_number IN
         SELECT string_to_array(line, E'\t'), number FROM unnest(string_to_array(commands, E'\n')) WITH ORDINALITY AS c (line, number)
         ORDER BY split_part(line, E'\t', 1) COLLATE "C", number
     LOOP
-        IF split_part(f[1], '.', 2) = 'marks' THEN
-            PERFORM holdfast.cache_archive_v3(left(f[1], -5), nullif(f[2], '')::uuid, decode(f[4], 'hex'));
-        END IF;
+        wanted := holdfast.cache_key_v1(f[1]);
+        expected := coalesce(nullif(f[2], '')::uuid, '00000000-0000-0000-0000-000000000000');
+        new_end := now() + f[3]::bigint * interval '1 second';
+        new_value := decode(f[4], 'hex');
+        new_tags := f[5]::bigint[];
+        IF split_part(wanted, '.', 2) = 'marks' THEN PERFORM holdfast.cache_archive_v3(left(wanted, -5), expected, new_value); END IF;
         -- A new version, in bytes 5 to 12, ends the claim: it is the claimant's value, or makes its write fail.
-        UPDATE holdfast.cache_entries
-        SET value = decode(f[4], 'hex'), revision = gen_random_uuid(), tags = f[5]::bigint[],
-            expires = greatest(now() + f[3]::bigint * interval '1 second', claimed_until),
-            claimant = CASE WHEN claimant IS NOT NULL AND encode(substr(value, 5, 8), 'hex') = substr(f[4], 9, 16) THEN claimant END
-        WHERE key = holdfast.cache_key_v1(f[1]) AND revision = coalesce(nullif(f[2], '')::uuid, '00000000-0000-0000-0000-000000000000')
-        RETURNING is_awaited AND claimant IS NULL INTO wakes;
+        UPDATE holdfast.cache_entries SET value = new_value, revision = new_revision, tags = new_tags, expires = greatest(new_end, claimed_until),
+            claimant = CASE WHEN claimant IS NOT NULL AND substr(value, 5, 8) = substr(new_value, 5, 8) THEN claimant END
+        WHERE key = wanted AND revision = expected RETURNING is_awaited AND claimant IS NULL INTO wakes;
         IF NOT FOUND AND f[2] = '' THEN
-            INSERT INTO holdfast.cache_entries (key, name, value, revision, expires, tags) VALUES (
-                holdfast.cache_key_v1(f[1]), f[1], decode(f[4], 'hex'), gen_random_uuid(), now() + f[3]::bigint * interval '1 second',
-                f[5]::bigint[]
-            ) ON CONFLICT DO NOTHING;
+            INSERT INTO holdfast.cache_entries (key, name, value, revision, expires, tags)
+            VALUES (wanted, f[1], new_value, new_revision, new_end, new_tags) ON CONFLICT DO NOTHING;
         END IF;
-        replies[line_number] := FOUND;
-        IF wakes THEN PERFORM holdfast.cache_wake_v3(holdfast.cache_key_v1(f[1])); END IF;
+        replies[line_number] := CASE WHEN FOUND THEN 't' ELSE 'f' END;
+        IF wakes THEN PERFORM holdfast.cache_wake_v3(wanted); END IF;
     END LOOP;
-    most := CASE WHEN commands = '' THEN 1024 ELSE 2 * cardinality(replies) END;
-    DELETE FROM holdfast.cache_entries WHERE ctid = ANY (ARRAY(
-        SELECT ctid FROM holdfast.cache_entries WHERE expires <= now() ORDER BY expires LIMIT most FOR UPDATE SKIP LOCKED
-    ));
-    GET DIAGNOSTICS removed = ROW_COUNT;
-    RETURN QUERY SELECT left(unnest(replies || (removed = most))::text, 1);
+    IF commands = '' OR random() * 32 < 1 THEN
+        DELETE FROM holdfast.cache_entries WHERE ctid = ANY (ARRAY(
+            SELECT ctid FROM holdfast.cache_entries WHERE expires <= now() ORDER BY expires LIMIT 1024 FOR UPDATE SKIP LOCKED
+        ));
+        GET DIAGNOSTICS removed = ROW_COUNT;
+    END IF;
+    FOREACH reply IN ARRAY replies || CASE removed WHEN 1024 THEN 't' ELSE 'f' END LOOP
+        RETURN NEXT reply;
+    END LOOP;
 END $$;

@@ -112,12 +112,16 @@ BEGIN
         ) AS m ORDER BY xid, sent_at);
         is_complete := cardinality(messages) <= most;
         IF wanted = 'changes' AND NOT is_complete THEN
-            -- Only the names of the tables.
-            SELECT array_agg(encode(name, 'hex')), sum(number) <= most_summarized INTO messages, is_complete FROM (
-                SELECT substr(payload, 1, position(decode('00', 'hex') IN payload || decode('00', 'hex')) - 1), count(*) FROM (
-                    SELECT payload FROM holdfast.cache_between_v2(before, present) WHERE topic = wanted LIMIT most_summarized + 1
-                ) AS m GROUP BY 1
-            ) AS tables (name, number);
+            -- Of a busy table, only the name.
+            WITH changes AS MATERIALIZED (
+                SELECT payload, substr(payload, 1, position(decode('00', 'hex') IN payload || decode('00', 'hex')) - 1) AS name
+                FROM holdfast.cache_between_v2(before, present) WHERE topic = wanted LIMIT most_summarized + 1
+            ), busy AS MATERIALIZED (
+                SELECT name FROM changes GROUP BY name HAVING count(*) > most / 4
+            )
+            SELECT ARRAY(
+                SELECT encode(name, 'hex') FROM busy UNION ALL SELECT encode(payload, 'hex') FROM changes WHERE name NOT IN (TABLE busy)
+            ), (SELECT count(*) FROM changes) <= most_summarized INTO messages, is_complete;
         END IF;
         is_complete := is_complete AND NOT (wanted = 'changes' AND '' = ANY (messages));
     END IF;

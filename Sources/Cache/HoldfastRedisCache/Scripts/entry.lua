@@ -1,5 +1,5 @@
 -- SPDX-License-Identifier: Apache-2.0
--- Reads the head of the entry at the first key. CacheRecord describes the format.
+-- Reads the head of an entry. CacheRecord describes the format.
 local function checksum(text) return string.sub(redis.sha1hex(text), 1, 8) end
 
 local function sealed(text) return text .. ' ' .. checksum(text) .. '\n' end
@@ -40,6 +40,3 @@ local function read_entry(key)
 end
 
 local function tombstone(version) return sealed('HFC2T ' .. digits(version) .. ' ' .. ZERO .. ' ' .. digits(version)) end
-
-local entry, failure = read_entry(KEYS[1])
-if failure then return failure end

@@ -3,6 +3,8 @@
 -- server has lost by generations that are at least as high. GenerationRecord describes the formats.
 local NUMBER = '(' .. string.rep('%d', 16) .. ')'
 local HEAD = 40
+-- The most tags that a group lists, and the bytes of each. A full group drops its older half.
+local LISTED, LENGTH = 128, 24
 
 -- Returns the value of a key or a range of it: '' if there is none, and 'foreign' for a value of another type.
 local function read(key, first, last)
@@ -20,7 +22,11 @@ end
 
 -- A server that does not answer counts as one that evicts keys.
 local function has_evicted() return not reports('stats', 'evicted_keys:0') end
-local function may_evict() return not reports('memory', 'maxmemory_policy:noeviction') or has_evicted() end
+local evicts
+local function may_evict()
+  if evicts == nil then evicts = not reports('memory', 'maxmemory_policy:noeviction') or has_evicted() end
+  return evicts
+end
 
 local function parse(text)
   local generations = { current = 0, all = 0, minimum = 0, prefixes = {}, exists = text ~= '', is_damaged = text ~= '' }
@@ -50,7 +56,8 @@ local function parse(text)
 end
 
 local generations = parse(read(KEYS[1]))
-local minimum, indexed = string.match(read(KEYS[2], 0, HEAD - 1), '^HFC1G ' .. NUMBER .. ' ' .. NUMBER .. '\n')
+local index_text = read(KEYS[2], 0, HEAD + 256 * 16 - 1)
+local minimum, indexed = string.match(index_text, '^HFC1G ' .. NUMBER .. ' ' .. NUMBER .. '\n')
 local index = { exists = minimum ~= nil, minimum = tonumber(minimum or '0'), current = tonumber(indexed or '0') }
 local is_changed = not generations.epoch or not index.exists or generations.current > index.current
 
@@ -81,7 +88,7 @@ local function encoded()
   return table.concat(lines)
 end
 
-local function read_slots() return index.exists and read(KEYS[2], HEAD, -1) or '' end
+local function read_slots() return index.exists and string.sub(index_text, HEAD + 1) or '' end
 
 -- Writes the generations and the index, for at least a time in ms.
 local function save(ttl, slots)
@@ -100,7 +107,7 @@ local function name_of(tag) return '#' .. string.sub(redis.sha1hex(tag), 1, 7) e
 -- Returns the generation of the tags that a group does not list, and its list. Pass its slot if that is not saved yet.
 local function read_group(key, unsaved)
   local at = HEAD + slot_of(key)
-  local slot = unsaved or index.exists and read(KEYS[2], at, at + 15) or ''
+  local slot = unsaved or index.exists and string.sub(index_text, at + 1, at + 16) or ''
   local highest = slot == '' and 0 or tonumber(string.match(slot, '^' .. NUMBER .. '$') or generations.current)
   if highest == 0 then return 0, '' end
   local group = read(key)

@@ -6,14 +6,15 @@
 -- text; the window.
 --
 -- Returns the new generations. The generation of a prefix replaces those of longer prefixes that start with it. 'all'
--- replaces the generations of all prefixes, and is also used when there are too many prefixes. If the generations are
+-- replaces the generations of all prefixes. One prefix too many is shortened. If the generations are
 -- damaged, all entries become invalid.
 local keep = tonumber(ARGV[1])
-local LISTED, LENGTH = 128, 24
 -- The slots of the index that this call has changed, by their offsets, and those offsets.
 local changed, offsets = {}, {}
+-- The generation and the name of each tag.
+local invalidated = {}
 
--- Lists a tag in its group. A full group drops its older half.
+-- Lists a tag in its group.
 local function list_tag(tag, key, generation)
   local offset = slot_of(key)
   local others, list = read_group(key, changed[offset])
@@ -42,25 +43,34 @@ end
 
 -- Returns the generation that the tag gets, which is at least the lowest one.
 local function invalidate_tag(tag, key, group, lowest)
-  local known = tonumber(string.match(read(key), '^' .. NUMBER .. '$') or '0')
+  local text = read(key)
+  local known = tonumber(string.match(text, '^' .. NUMBER .. '$') or '0')
   local generation = math.max(lowest, known < HIGHEST_VERSION and known + 1 or 0)
-  store(key, digits(generation), math.max(keep, redis.call('PTTL', key)))
+  store(key, digits(generation), text == '' and keep or math.max(keep, redis.call('PTTL', key)))
   list_tag(key, group, generation)
-  -- For trim.lua. Without the right to these commands, the key of the tag stays until it expires.
-  if keep <= GENERATION_TTL then
-    redis.pcall('ZADD', KEYS[#KEYS], digits(generation), tag)
-    redis.pcall('PEXPIRE', KEYS[#KEYS], GENERATION_TTL)
-  end
+  table.insert(invalidated, digits(generation))
+  table.insert(invalidated, tag)
   return generation
+end
+
+-- Returns the longest beginning of a prefix that replaces another one, in whole characters.
+local function widened(prefix)
+  local length = 0
+  for _, other in ipairs(generations.prefixes) do
+    while length < #prefix and string.sub(other.text, 1, length + 1) == string.sub(prefix, 1, length + 1) do length = length + 1 end
+  end
+  while length > 0 and string.find(prefix, '^[\128-\191]', length + 1) do length = length - 1 end
+  return string.sub(prefix, 1, length)
 end
 
 -- Returns false if the prefix cannot have a generation of its own.
 local function invalidate_prefix(prefix, generation)
+  if #generations.prefixes >= MAXIMUM_PREFIXES then prefix = widened(prefix) end
   local kept = {}
   for _, other in ipairs(generations.prefixes) do
     if string.sub(other.text, 1, #prefix) ~= prefix then kept[#kept + 1] = other end
   end
-  if prefix == '' or prefix == EPOCH or prefix == MINIMUM or #kept >= MAXIMUM_PREFIXES then return false end
+  if prefix == '' or prefix == EPOCH or prefix == MINIMUM then return false end
   kept[#kept + 1] = { generation = generation, ends = now + keep * 1000, text = prefix }
   generations.prefixes = kept
   return true
@@ -81,4 +91,9 @@ for at = 2, #ARGV - 2, 2 do
   reply[#reply + 1] = generation
 end
 save(keep, new_slots())
+-- For trim.lua. Without the right to these commands, the key of a tag stays until it expires.
+if #invalidated > 0 and keep <= GENERATION_TTL then
+  redis.pcall('ZADD', KEYS[#KEYS], unpack(invalidated))
+  redis.pcall('PEXPIRE', KEYS[#KEYS], GENERATION_TTL)
+end
 return reply

@@ -13,6 +13,11 @@ for at = 3, #KEYS, 2 do
     local others, list = read_group(KEYS[at + 1])
     local _, last = string.find(list, name_of(KEYS[at]), 1, true)
     local listed = last and (tonumber(string.sub(list, last + 1, last + 16)) or generations.current) or 0
+    if not last and #list > LISTED * LENGTH / 2 then
+      -- The group may have dropped the tag at a time when the server evicted nothing, so that its key was enough.
+      local oldest = tonumber(string.sub(list, LENGTH - 15, LENGTH)) or generations.current
+      if oldest > lowest and may_evict() then listed = oldest - 1 end
+    end
     generation = digits(math.max(lowest, others, listed))
   end
   found[#found + 1] = string.sub(generation, 1, 17)

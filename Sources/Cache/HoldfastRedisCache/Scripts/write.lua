@@ -1,14 +1,18 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Writes an entry.
 --
--- KEYS: the entry. ARGV: 'always' or the expected version (16 digits), the token (20 digits), the time to live in ms,
+-- KEYS: the entry, and the claim of a load, which ends with the write.
+-- ARGV: 'always' or the expected version (16 digits), the token (20 digits), the time to live in ms,
 -- the payload, and what it is: a 'fresh' or an 'expired' entry of a cache, or 'other' bytes; the id of the write (16
 -- digits) or 0; the minimum of the namespace; how long the write counts as a removal, in ms; the start of the first
 -- window, if an unconditional write with an id must not be applied twice, or 0; the window.
 --
--- Returns { 1, new version }, or 0 and the version, token and base of the entry if the condition is not met. An entry
+-- Returns 1, the new version and whether a process waits for the claim,
+-- or 0 and the version, token and base of the entry if the condition is not met. An entry
 -- that ends before the tombstone it replaces leaves the tombstone for the remaining time. A writer with a higher token
 -- may replace an entry with the same or an older base version, because the writer of that entry had lost the lock.
+local entry, failure = read_entry(KEYS[1])
+if failure then return failure end
 local base, content, id, minimum = ARGV[1], ARGV[5], ARGV[6], tonumber(ARGV[7])
 local refusal = { 0, entry.version, entry.token, entry.base == '' and '0' or entry.base }
 local is_empty = entry.kind == 'N' or entry.kind == 'P'
@@ -45,7 +49,12 @@ else
 end
 local value = head .. ARGV[4]
 local reply = redis.pcall('SET', KEYS[1], value, 'PX', ttl)
-if not reply.err then return { 1, version } end
+if not reply.err then
+  if not KEYS[2] then return { 1, version } end
+  local token, mark = read_claim(KEYS[2])
+  if tonumber(token) == tonumber(ARGV[2]) then delete_claim(KEYS[2]) end
+  return { 1, version, mark == '!' }
+end
 -- A server without free memory must not keep the value that the writer has declared outdated.
 if is_full(reply) and entry.kind ~= 'N' then
   if content == 'expired' then

@@ -138,7 +138,7 @@ package final class RedisClient: Sendable {
         try await self.send(to: destination) { encoder, _ in encoder.command(command) }.reply
     }
 
-    /// Runs a command that a closure writes; see ``send(to:isRepeatable:awaitsReplicas:followedBy:_:)``.
+    /// Runs a command that a closure writes; see ``send(to:isRepeatable:awaitsReplicas:_:)``.
     package func send(
         to destination: Destination,
         isRepeatable: Bool = true,
@@ -163,7 +163,6 @@ package final class RedisClient: Sendable {
         let destination: Destination
         let isRepeatable: Bool
         let awaitsReplicas: Bool
-        let follower: FollowingCommand?
         let deadline: NIODeadline
         var script = ScriptForm.hash
         /// Whether an earlier copy of the command may have taken effect.
@@ -214,7 +213,6 @@ package final class RedisClient: Sendable {
     ///   - destination: The node of a cluster that the command is for.
     ///   - isRepeatable: Whether the command may be sent again if its outcome is unknown.
     ///   - awaitsReplicas: Whether to wait for the replicas that the configuration requires.
-    ///   - follower: A command to send after it, if that is for the same server.
     ///   - request: The command.
     /// - Returns: The reply, never an error reply.
     /// - Throws: ``LockError``.
@@ -222,7 +220,6 @@ package final class RedisClient: Sendable {
         to destination: Destination,
         isRepeatable: Bool = true,
         awaitsReplicas: Bool = false,
-        followedBy follower: FollowingCommand? = nil,
         _ request: Request
     ) async throws(LockError) -> Answer {
         var exchange = Exchange(
@@ -230,7 +227,6 @@ package final class RedisClient: Sendable {
             destination: destination,
             isRepeatable: isRepeatable,
             awaitsReplicas: awaitsReplicas,
-            follower: follower,
             deadline: self.deadline
         )
         return try await self.complete(&exchange)
@@ -246,14 +242,12 @@ package final class RedisClient: Sendable {
     /// - Parameters:
     ///   - destination: The node of a cluster that the command is for.
     ///   - awaitsReplicas: Whether to wait for the replicas that the configuration requires.
-    ///   - follower: A command to send after it, if that is for the same server.
     ///   - encode: Writes the command, whose script must check the window before it changes anything.
     /// - Returns: The reply, never an error reply.
     /// - Throws: ``LockError``.
     package func sendExpiring(
         to destination: Destination,
         awaitsReplicas: Bool = false,
-        followedBy follower: FollowingCommand? = nil,
         _ encode: @escaping ExpiringCommand
     ) async throws(LockError) -> Answer {
         var exchange = Exchange(
@@ -261,7 +255,6 @@ package final class RedisClient: Sendable {
             destination: destination,
             isRepeatable: true,
             awaitsReplicas: awaitsReplicas,
-            follower: follower,
             deadline: self.deadline
         )
         let outcome: Result<Answer, LockError>
@@ -392,12 +385,6 @@ package final class RedisClient: Sendable {
 
     /// Sends a command, after `ASKING` if a redirection requires it, and before `WAIT` if replicas must confirm it.
     private func send(_ request: Request, of exchange: Exchange, to target: Target) async -> Outcomes {
-        if let follower = exchange.follower, target.confirming == nil, follower.mayBeSent(by: self) {
-            let commands = [request.encoded(as: exchange.script, isAlone: true), follower.request]
-            let outcomes = await target.connection.send(all: commands, by: exchange.deadline)
-            follower.outcome.withLock { $0 = outcomes[1] }
-            return Outcomes(own: outcomes[0], confirmations: 0)
-        }
         let request = request.encoded(
             as: exchange.script,
             keys: exchange.route.encoding,

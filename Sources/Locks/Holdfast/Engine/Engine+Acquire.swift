@@ -185,7 +185,6 @@ extension Engine {
             acceptsUnasked: self.clockReader.isSystemClock
         )
         request.isExpendable = call.options.isExpendable
-        request.companion = call.options.companion
         return request
     }
 

@@ -127,7 +127,11 @@ public final class RedisLockStore: LockStore {
     public var executor: (any TaskExecutor)? { self.loopExecutor }
 
     /// All modes, conversions, a queue, lock delays, and information about waits.
-    public var capabilities: StoreCapabilities { Self.capabilities }
+    public var capabilities: StoreCapabilities {
+        var capabilities = Self.capabilities
+        capabilities.serverDigest = self.configuration.serverDigest
+        return capabilities
+    }
 
     private static let capabilities = StoreCapabilities(
         name: "redis",
@@ -194,7 +198,6 @@ public final class RedisLockStore: LockStore {
                 to: command.destination,
                 isRepeatable: true,
                 awaitsReplicas: awaitsReplicas,
-                followedBy: request.companion?.command as? FollowingCommand,
                 command.request
             )
         } catch {

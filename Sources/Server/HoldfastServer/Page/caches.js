@@ -26,6 +26,11 @@ const ratioColumn = ['Hit ratio', row => [percent(hitRatio(row)), meter(hitRatio
 const bytesColumn = (title, name) => [title, row => bytes(row[name]), 'number'];
 const figureColumns = [ratioColumn, countColumn('Reads', 'reads'), countColumn('Loads', 'loads'), countColumn('Failed loads', 'load_failures'),
   countColumn('Stale', 'stale'), countColumn('Evicted', 'evictions'), countColumn('Entries', 'entries'), bytesColumn('Memory', 'bytes')];
+const balanceFigure = (saved, cost) => figure('Saved', duration(saved / 1000), `estimated, at a cost of ${duration(cost / 1000)}`);
+function adviceOn(caches) {
+  const lines = caches.filter(cache => cache.advice).map(cache => `'${cache.name}': ${cache.advice}`);
+  return lines.length > 0 && message('', 'Advice', lines);
+}
 const byName = row => ({ kind: row.name });
 
 function busiestCaches() {
@@ -44,10 +49,12 @@ function allCaches({ caches, tier, processes, coverage, problems = [] }) {
       : cache.shared ? '–' : 'local', 'number'], countColumn('Processes', 'process_count')];
   return [concerns.length > 0 && message('warn', 'Needs attention', concerns.map(problemLine)),
     problems.length > 0 && message('', 'Figures are missing', problems),
+    adviceOn(caches),
     box('figures', [
       figure('Hit ratio', percent(total('reads') ? sum(caches, cache => cache.hit_ratio * cache.reads) / total('reads') : null),
         `of ${counted(total('reads'), 'read')}`),
       figure('Loads', covered(count(total('loads')), coverage), `${count(total('load_failures'))} failed`),
+      balanceFigure(total('saved_ms'), total('cost_ms')),
       figure('In memory', covered(bytes(total('bytes')), coverage), `estimated, ${counted(total('entries'), 'entry', 'entries')}`),
       tier && figure(`Tier: ${tier.name}`, bytes(tier.used_bytes), tier.maximum_bytes ? `of ${bytes(tier.maximum_bytes)}` : 'of the whole server')]),
     card(tier ? 'Caches' : 'Caches of this process', [
@@ -136,6 +143,7 @@ function oneCache(cache) {
       card('Dead letters', tableOr('No write has been given up.', [['Key', keyName], ['Error', letter => letter.error],
         ['Process', letter => letter.process]], cache.recent_dead_letters, byKey))])];
   return [
+    adviceOn([cache]),
     cache.freed?.done === false && message(cache.freed.problem ? 'warn' : '', 'Freeing the memory of invalid entries', freedText(cache.freed)),
     cache.shared && box('controls', [button('Measure the tier', () => { tierSizes.refresh(); go({ sizes: '1' }); }), cache.may.operate && [
       button('Invalidate a tag…', () => invalidate(cache.name, 'tag')), button('Invalidate a prefix…', () => invalidate(cache.name, 'prefix')),
@@ -143,6 +151,7 @@ function oneCache(cache) {
     box('figures', [
       figure('Hit ratio', percent(hitRatio(cache)), `in memory, of ${counted(cache.reads, 'read')}`),
       figure('Loads', covered(count(cache.loads), cache.coverage), `${count(cache.load_failures)} failed`),
+      balanceFigure(cache.saved_ms, cache.cost_ms),
       figure('In memory', covered(bytes(cache.bytes), cache.coverage), `estimated, ${counted(cache.entries, 'entry', 'entries')}`),
       cache.tier && figure('In the tier', storedBytes(cache.tier), [storedEntries(cache.tier), remark(cache.tier.coverage)]),
       figure('Dead letters', count(cache.dead_letters), cache.pending_writes != null && `${count(cache.pending_writes)} writes pending`,

@@ -876,6 +876,9 @@ components:
         loads: { type: integer }
         load_failures: { type: integer }
         load_ms: { type: integer }
+        saved_ms: { type: integer, description: An estimate of the time of the loads that were not needed. }
+        cost_ms: { type: integer, description: The time of the calls of the tier and of the claims. }
+        advice: { type: [string, "null"], description: What to change if the cache costs more than it saves. }
         tier_hits: { type: integer }
         tier_misses: { type: integer }
         tier_failures: { type: integer }

@@ -11,10 +11,10 @@ enum CacheTables {
     /// The columns of the processes of a cache.
     static let processColumns: [TextTable.Column] = [("PROCESS", .left)] + Self.figureColumns
     /// The columns that a narrow terminal leaves out, the least important first.
-    static let optional = ["ENTRIES", "TIER BYTES", "LOADS", "PROCESSES", "BYTES", "IN TIER"]
+    static let optional = ["ENTRIES", "TIER BYTES", "LOADS", "PROCESSES", "COST", "SAVED", "BYTES", "IN TIER"]
 
     private static let figureColumns: [TextTable.Column] =
-        ["ENTRIES", "BYTES", "READS/S", "HITS", "LOADS", "FAILED", "DEAD"].map { ($0, .right) }
+        ["ENTRIES", "BYTES", "READS/S", "HITS", "LOADS", "FAILED", "DEAD", "SAVED", "COST"].map { ($0, .right) }
 
     /// The row of a cache.
     static func row(for cache: CacheSummary) -> [String] {
@@ -33,6 +33,13 @@ enum CacheTables {
         let hits = figures.hitRatio.map { JSONValue.decimal($0 * 100, places: 1).text + "%" } ?? "-"
         return ["\(figures[.entries])", ByteText.text(Int(figures[.bytes])), "\(figures[.readsPerSecond])", hits]
             + [CacheFigures.Name.loads, .loadFailures, .deadLetters].map { "\(figures[$0])" }
+            + [figures.balance.saved, figures.balance.cost].map { DurationText.short($0) }
+    }
+
+    /// A sentence for each cache that costs more than it saves.
+    static func advice(on caches: [CacheSummary]) -> [String] {
+        caches.compactMap { cache in cache.figures.balance.advice.map { TerminalText.escaped("'\(cache.name)': \($0)") }
+        }
     }
 
     /// One line with the number of caches and processes, and the memory of the tier.

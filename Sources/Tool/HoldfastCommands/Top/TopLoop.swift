@@ -140,6 +140,7 @@ struct TopLoop: Sendable {
                 for row in state.rows { table.append(row.cells) }
                 if let overview = state.caches {
                     for cache in state.cacheRows { table.append(CacheTables.row(for: cache)) }
+                    for line in CacheTables.advice(on: state.cacheRows) { Output.note(line) }
                     for problem in overview.problems { Output.note(TerminalText.escaped(problem)) }
                 }
                 if !table.isEmpty { for line in table.lines(style: .plain) { try Output.line(line) } }

@@ -184,7 +184,10 @@ package struct TopPage: Sendable {
         guard !state.cacheRows.isEmpty else {
             return ["", state.filter.isEmpty ? "no caches" : "no caches match the filter"]
         }
-        let count = max(1, room - 1)
+        let advice = CacheTables.advice(on: state.cacheRows).flatMap { Self.wrapped($0, columns: size.columns) }.prefix(
+            max(0, room / 3)
+        )
+        let count = max(1, room - 1 - advice.count)
         let first = state.selected / count * count
         let rows = state.cacheRows.dropFirst(first).prefix(count).map { CacheTables.row(for: $0) }
         let table = self.table(CacheTables.columns, rows: rows, optional: CacheTables.optional)
@@ -193,7 +196,7 @@ package struct TopPage: Sendable {
         (lines[0], lines[selected]) = (
             self.style.bold(lines[0]), self.style.reversed(">\(lines[selected].dropFirst())")
         )
-        return lines
+        return lines + advice.map { self.fitted($0, to: size) }
     }
 
     /// A cache: its hot keys, dead letters and processes.
@@ -202,7 +205,7 @@ package struct TopPage: Sendable {
         guard let cache = state.caches?.cache(named: name), !cache.users.isEmpty else {
             return ["", "no process reports \(title)"]
         }
-        var lines = ["", title]
+        var lines = ["", title] + (cache.figures.balance.advice.map { Self.wrapped($0, columns: columns) } ?? [])
         let hot = cache.hotKeys.map { "\($0.key) (\(Self.decimal($0.share * 100))%)" }
         let letters = cache.deadLetters.prefix(5).map {
             "\($0.key) (\($0.error ?? "from an earlier run"), \($0.process))"

@@ -124,7 +124,11 @@ struct CacheTests {
         let server = try await SharedServers.postgres.value
         let entries = "\(self.schema).cache_entries"
         try await server.execute("UPDATE \(entries) SET expires = now() WHERE name LIKE 'n.e.%'")
-        _ = try await tier.remove(["other"], in: "n", keepFor: .seconds(600))
+        // One write in 32 sweeps.
+        try await eventually {
+            _ = try await tier.remove(["other"], in: "n", keepFor: .seconds(600))
+            return try await server.execute("SELECT name FROM \(entries)").count == 2
+        }
         #expect(try await server.execute("SELECT name FROM \(entries) ORDER BY 1") == ["n.e.other", "n.marks"])
     }
 

@@ -255,6 +255,14 @@ struct ChangeFeedTests {
         #expect(try await changes.next()?.tables == ["product": .ids(Set((1...100).map { "\($0)" }))])
     }
 
+    @Test func `thousands of statements on one table leave the rows of another one apart`() async throws {
+        var changes = try await self.feed().changes().makeAsyncIterator()
+        let burst =
+            "DO $$ BEGIN FOR i IN 1..1100 LOOP INSERT INTO log VALUES (E'a\\n'); DELETE FROM log; END LOOP; END $$"
+        try await self.execute("DELETE FROM product WHERE id = 1; DELETE FROM log; \(burst)")
+        #expect(try await changes.next()?.tables == ["product": .ids(["1"]), "log": .unknown])
+    }
+
     @Test func `a table that is watched as a whole needs no temporary file, whatever a feed names`() async throws {
         _ = try await self.feed().changes()
         try await self.execute("INSERT INTO product SELECT generate_series(101, 5000), 1")

@@ -234,6 +234,6 @@ struct RepairTests {
                 WHERE pronamespace = '\(self.schema)'::regnamespace GROUP BY is_cache ORDER BY is_cache
                 """
         )
-        #expect(revisions == ["2 851f7c5f", "2 f969b678"])
+        #expect(revisions == ["2 851f7c5f", "3 c94a4291"])
     }
 }

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastCore
 import HoldfastRedisCache
 import HoldfastTestSupport
+import HoldfastTesting
 import RedisTestSupport
 import Testing
 
@@ -49,6 +51,22 @@ struct KeyLossTests {
         try await bench.set("later", tags: ["t"])
         try bench.lose([bench.at("{n}:t:t")])
         for key in ["other", "later"] { #expect(try await bench.admits(key)) }
+    }
+
+    @Test
+    func `a server that begins to evict brings back no tag that its group has dropped`() async throws {
+        let server = try await RedisServer()
+        let tier = try CacheEntry.tier("redis://127.0.0.1:\(server.port)?timeout=60s")
+        let loadedUnder = try await tier.read([], in: "n").marks.current
+        let group = Array((0...).lazy.map { "row/\($0)" }.filter { FNV1a.hash($0.utf8) % 256 == 0 }.prefix(140))
+        for tag in group.dropLast() {
+            _ = try await tier.invalidate(.tag(tag), in: "n", keepFor: CacheLimits.markLife)
+        }
+        #expect(try await tier.marks(of: [group[139]], in: "n")[0] <= loadedUnder)
+        try server.execute("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+        try server.execute("DEL", "hfc:{n}:t:\(group[0])")
+        #expect(try await tier.marks(of: [group[0]], in: "n")[0] > loadedUnder)
+        withExtendedLifetime(server) {}
     }
 
     @Test

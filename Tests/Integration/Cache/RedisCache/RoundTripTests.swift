@@ -51,6 +51,28 @@ struct RoundTripTests {
         withExtendedLifetime(server) {}
     }
 
+    @Test(arguments: [Locks.sameServer, .inTier])
+    func `a miss is two scripts, and leaves only its entry`(_ locks: Locks) async throws {
+        let server = try await RedisServer()
+        try await self.withCache(at: server.port, locks: locks) { cache in
+            try server.execute("CONFIG", "RESETSTAT")
+            _ = try await cache.value(for: "missing") { "new" }
+            #expect(try server.calls(of: "evalsha") == 2)
+            #expect(try server.execute("KEYS", "*missing*") == "hfc:c:missing")
+        }
+    }
+
+    @Test func `a value that is too large for the script of a read is found`() async throws {
+        let server = try await RedisServer()
+        let large = String(repeating: "x", count: 300_000)
+        try await self.withCache(at: server.port, locks: .sameServer) { try await $0.set(large, for: "large") }
+        try await self.withCache(at: server.port, locks: .sameServer) { cache in
+            let values = try await cache.values(for: ["large", "missing"]) { _ in ["missing": "new"] }
+            #expect(values == ["large": large, "missing": "new"])
+        }
+        withExtendedLifetime(server) {}
+    }
+
     @Test(arguments: Locks.allCases, ["+pexpire", "-pexpire"])
     func `an invalidated entry does not expire during its load`(_ locks: Locks, right: String) async throws {
         let server = try await RedisServer()

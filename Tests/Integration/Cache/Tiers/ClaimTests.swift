@@ -37,12 +37,12 @@ struct ClaimTests {
         Row(server: .file, location: nil, reads: 1),
         Row(server: .file, locks: .otherServer, location: "lock", reads: 2),
         Row(server: .redis, location: nil, reads: 1),
-        Row(server: .redis, locks: .sameServer, location: "lock", reads: 1),
+        Row(server: .redis, locks: .sameServer, location: "entry", reads: 1),
         Row(server: .redis, locks: .otherServer, location: "lock", reads: 2),
         Row(server: .redis, locks: .sameServer, isWrapped: true, location: "lock", reads: 2),
-        Row(server: .evictingRedis, location: "record", reads: 1),
+        Row(server: .evictingRedis, location: "entry", reads: 1),
         Row(server: .evictingRedis, isWrapped: true, location: "record", reads: 1),
-        Row(server: .evictingRedis, locks: .sameServer, location: "lock", reads: 1),
+        Row(server: .evictingRedis, locks: .sameServer, location: "entry", reads: 1),
         Row(server: .postgres, location: "entry", reads: 1),
         Row(server: .postgres, locks: .sameServer, location: "entry", reads: 1),
         Row(server: .postgres, locks: .otherServer, location: "lock", reads: 2),
@@ -122,13 +122,14 @@ struct ClaimTests {
         try await self.with(server) { tier, _ in
             _ = try await tier.read([], in: self.name)
             let locator = ClaimLocator(tier: tier)
-            let store: any ClaimStore = try (tier as? any ClaimingTier)?.claims ?? #require(locator.records)
+            let store: any ClaimStore = try (tier as? any ClaimingTier)?.visibleClaims ?? #require(locator.records)
             func claimant(_ number: UInt64, lease: Duration = .seconds(900)) -> Claimant {
                 Claimant(
                     id: RequestID(high: number << 32, low: 1),
                     owner: locator.owner,
                     namespace: self.name,
-                    lease: lease
+                    lease: lease,
+                    hardTimeout: .seconds(30)
                 )
             }
             func token(of claimant: Claimant) async throws -> FencingToken? {

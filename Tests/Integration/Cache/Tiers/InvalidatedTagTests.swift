@@ -109,6 +109,21 @@ struct InvalidatedTagTests {
         }
     }
 
+    @Test(arguments: Server.allCases)
+    func `more prefixes than a tier remembers end only keys that begin alike`(server: Server) async throws {
+        try await self.with(server) { tier in
+            let start = try await tier.read([], in: "n").marks.current
+            // The last one differs from all others within a character.
+            let prefixes = (0..<CacheLimits.maximumPrefixes).map { "shop/ä\($0)/" } + ["shop/ö/"]
+            for prefix in prefixes {
+                _ = try await tier.invalidate(.prefix(prefix), in: "n", keepFor: CacheLimits.markLife)
+            }
+            let marks = try await tier.read([], in: "n").marks
+            #expect(prefixes.allSatisfy { !marks.admits($0 + "key", since: start) })
+            #expect(marks.admits("user/1", since: start))
+        }
+    }
+
     // MARK: - Single steps
 
     @Test(arguments: Server.allCases)
@@ -162,7 +177,7 @@ struct InvalidatedTagTests {
                 _ = try await tier.invalidate(.prefix("2"), in: "n", keepFor: .seconds(600))
                 try await self.invalidate(3..<4, in: tier)
                 try await self.invalidate(10..<50, in: tier)
-                cache.invalidateInMemory(tag: "row/4")
+                cache.memory.invalidate(tag: "row/4")
                 for _ in 0..<2 { #expect(try await confirmed() == [5, 6]) }
                 _ = try await tier.invalidate(.all, in: "n", keepFor: .seconds(600))
                 #expect(try await confirmed() == [])

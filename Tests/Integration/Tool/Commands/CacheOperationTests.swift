@@ -54,6 +54,7 @@ struct CacheOperationTests {
             #expect(!json.contains("anvil") && !json.contains("holdfast:reports"), "\(json)")
             let top = try await self.run("top --list caches --count 1", variables: variables).output
             #expect(top.contains("1 cache, 1 process") && top.contains("\nproducts  "), "\(top)")
+            #expect(top.contains("SAVED") && top.contains("COST"), "\(top)")
             #expect(!(try await self.run("cache stats", variables: variables).output.contains("reports")))
 
             let terminal = try await TestTerminal(in: self.directory)

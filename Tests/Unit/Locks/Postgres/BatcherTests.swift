@@ -48,4 +48,19 @@ struct BatcherTests {
         fails.withLock { $0 = false }
         #expect(try await batcher.send(["a"]) == ["yes"])
     }
+
+    @Test func `equal commands are sent once, and each caller gets their row`() async throws {
+        let batcher = PostgresBatcher(gathers: true, mergesEqualCommands: true) { lines, _ in
+            let commands = lines.parts(between: "\n")
+            #expect(Set(commands).count == commands.count)
+            return commands.map { $0.uppercased() }
+        }
+        try await withThrowingDiscardingTaskGroup { group in
+            for number in 0..<300 {
+                group.addTask { () throws in
+                    #expect(try await batcher.send(["all", "k\(number)", "all"]) == ["ALL", "K\(number)", "ALL"])
+                }
+            }
+        }
+    }
 }

@@ -17,7 +17,7 @@ package final class DependentCaches: Sendable {
         /// Another process. This one repeats it in a tier only if it has loaded an entry with the tag since the last
         /// time, because that loader may have read memory before the message arrived.
         case message
-        /// Nowhere yet: messages were lost. Only the memory of this process follows.
+        /// Nowhere yet: messages were lost, or a feed is about to tell the tier. Only the memory of this process follows.
         case suspicion
     }
 
@@ -85,6 +85,7 @@ package final class DependentCaches: Sendable {
 protocol DependentCache: AnyObject, Sendable {
     var clock: CacheClock { get }
     var generations: Generations { get }
+    var isShared: Bool { get }
     /// The caches that depend on this one.
     var dependents: DependentCaches { get }
     /// Invalidates a tag of a source in this cache alone.

@@ -83,6 +83,14 @@ final class InFlightLoad: Sendable {
     let isCancelledEarly = Atomic(false)
     /// The version of the key at the last read of the tier; 0 if there is none.
     let seenVersion = Atomic<UInt64>(0)
+    /// The invalidation generation before that read.
+    let seenGeneration: Atomic<UInt64>
+    /// The invalidation generation up to which the outcome is valid.
+    let resultGeneration: Atomic<UInt64>
+    /// Whether the outcome is a stale value of the tier, which the next read refreshes.
+    let needsRefresh = Atomic(false)
+    /// Whether a caller must not wait for another process; see ``KeyRead/isUrgent``.
+    let isUrgent = Atomic(false)
     /// The locks for which the load has had to wait.
     let lockWaits = LockWaits()
     private let state: Mutex<State>
@@ -100,6 +108,8 @@ final class InFlightLoad: Sendable {
     init(id: LoadID, generation: UInt64, startedAt: Int64, origin: Origin, isBackground: Bool = false) {
         self.key = origin.key
         self.isBackground = isBackground
+        self.seenGeneration = Atomic(generation)
+        self.resultGeneration = Atomic(generation)
         (self.id, self.generation, self.startedAt) = (id, generation, startedAt)
         self.state = Mutex(State(tags: origin.tags, entityTag: origin.entityTag, isDetached: isBackground))
         (self.isPrefetch, self.requirement) = (origin.isPrefetch, origin.requirement)
@@ -136,9 +146,6 @@ final class InFlightLoad: Sendable {
             return state.supersessions
         }
     }
-
-    /// Whether none of its known tags was invalidated since the load began.
-    var isCurrent: Bool { self.state.withLock { $0.tags?.admits(self.generation) ?? true } }
 
     /// The tags of the value, as far as they are known.
     var tags: TagSet? { self.state.withLock { $0.tags } }

@@ -37,6 +37,9 @@ struct LoadTable: Sendable {
     /// The keys of all loads and failures, in no order and possibly repeated.
     var keys: [BoxedKey] { self.members.values.joined().map { $0.load.key } + self.failures.keys }
 
+    /// The invalidation generation in which the oldest load began.
+    var oldestGeneration: UInt64? { self.members.values.joined().lazy.map { $0.load.generation }.min() }
+
     // MARK: - Loads
 
     /// The load of a key that new callers may join.

@@ -54,7 +54,7 @@ package final class RunningLoader: Sendable {
             let names = settings.allTags
             let tags = self.cache.generations.tags(names)
             for load in self.loads { load.carry(tags) }
-            if !settings.inherited.isEmpty { self.cache.generations.noteInherited(names) }
+            if !settings.inherited.isEmpty, self.cache.isShared { self.cache.generations.noteInherited(names) }
         }
     }
 

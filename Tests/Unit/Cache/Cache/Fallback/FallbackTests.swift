@@ -319,7 +319,9 @@ struct FallbackTests {
         _ = try await tier.put("untouched", "old")
         self.pair.primary.fault = .fail
         await self.pair.notice(tier)
-        for number in 0..<1100 { _ = try await tier.remove(["k\(number)"], in: "n", keepFor: .seconds(60)) }
+        for keys in (0...CacheLimits.maximumPendingScopes).map({ "k\($0)" }).batches {
+            _ = try await tier.remove(keys, in: "n", keepFor: .seconds(60))
+        }
         try await self.pair.end(tier)
         #expect(tier.counts.replayed == 1)
         let generations = try await tier.read([], in: "n").marks

@@ -43,7 +43,7 @@ struct InvalidationTests {
             let reads = cache.statistics().misses + cache.statistics().hits
             let second = Task { try await cache.value(for: "k/1") { "new" } }
             #expect(await eventually { cache.statistics().misses + cache.statistics().hits > reads })
-            #expect(cache.statistics().joins == 0)
+            #expect(cache.statistics().joins == (change == .tag ? 1 : 0))
             gate.open()
             let old = try await first.value
             let value = try await second.value
@@ -90,7 +90,7 @@ struct InvalidationTests {
     }
 
     @Test(
-        "a caller after the invalidation of a tag does not join an earlier load, of one key or several",
+        "a caller after the invalidation of a tag does not get the value of an earlier load, of one key or several",
         arguments: Knower.allCases,
         [true, false]
     )
@@ -115,7 +115,7 @@ struct InvalidationTests {
                 guard isBulk else { return try await cache.value(for: "k", options: options) { "new" } }
                 return try await cache.values(for: ["k"], options: options) { _ in ["k": "new"] }["k"]
             }
-            #expect(await eventually { cache.statistics().loads == 1 })
+            #expect(await eventually { cache.statistics().misses == 3 })
             gate.open()
             let new = try await late.value
             #expect(new == "new")

@@ -22,6 +22,8 @@ struct TableInvalidatorTests {
 
     /// A database that is down.
     private struct DownLog: ChangeFeed, ResumableChangeFeed {
+        let tables: [String] = []
+
         func changes() throws -> AsyncStream<TableChanges> { throw CacheError(.tierUnavailable, "down") }
         func openLog() throws -> any ChangeLog { throw CacheError(.tierUnavailable, "down") }
     }

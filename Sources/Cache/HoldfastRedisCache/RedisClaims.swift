@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+import HoldfastCache
+import HoldfastCore
+import HoldfastRedisClient
+
+/// The claims of loads on a server that has all keys: the read of a key takes one, and the write of its value ends it.
+///
+/// `claim.lua` describes the format.
+struct RedisClaims: ClaimStore {
+    /// The reply of `read-or-claim.lua`.
+    struct Reading {
+        /// The server's clock, in µs.
+        let time: UInt64
+        let generations: RedisReply
+        var values: [RedisReply] = []
+        fileprivate var claims: [RedisReply] = []
+    }
+
+    /// The most bytes of a value that pass through a script, which copies them twice.
+    private static let longestValue = 256 << 10
+
+    let tier: RedisCacheTier
+
+    var endOfClaim: ClaimSignal { .messageOfHolder }
+
+    /// Reads entries, and claims the keys that have none; `nil` if a value is so large that they have to be read again.
+    func read(_ keys: [String], for claimant: Claimant) async throws(LockError) -> Reading? {
+        let length = min(Self.longestValue, RedisCacheTier.maximumPayload / max(1, keys.count))
+        claimant.willRequest(keys)
+        let reading = try await self.readOrClaim(keys, for: claimant, length: length, insists: false)
+        for (key, claim) in zip(keys, reading.claims) {
+            claimant.note(Self.reply(claim, version: nil), for: key)
+        }
+        for case .string(let bytes) in reading.values where bytes.count == length {
+            return nil
+        }
+        return reading
+    }
+
+    func claim(_ requests: [ClaimRequest], for claimant: Claimant) async throws -> [ClaimReply] {
+        let reading = try await withCacheErrors(prefix: self.tier.prefix) { () async throws(LockError) in
+            try await self.readOrClaim(
+                requests.map(\.key),
+                for: claimant,
+                length: CacheRecord.longestHead,
+                insists: true
+            )
+        }
+        return requests.indices.map { index in
+            var version: UInt64?
+            if case .string(let head) = reading.values[index], CacheRecord(head)?.version == requests[index].seen {
+                version = requests[index].seen
+            }
+            return Self.reply(reading.claims[index], version: version) ?? .held(by: nil)
+        }
+    }
+
+    private func readOrClaim(_ keys: [String], for claimant: Claimant, length: Int, insists: Bool)
+        async throws(LockError) -> Reading
+    {
+        let names = self.tier.keys(claimant.namespace)
+        let minimum = self.tier.losses.minimum(in: claimant.namespace)
+        let answer = try await self.tier.client.send(to: .any) { encoder, isKnown in
+            CacheScripts.readOrClaim.begin(&encoder, keys: 1 + 2 * keys.count, arguments: 6, isKnown: isKnown)
+            encoder.part(names.generations)
+            for key in keys {
+                encoder.part(names.start, then: key)
+                encoder.part(names.claims, then: key)
+            }
+            encoder.part(Int64(length - 1))
+            encoder.part(claimant.reservation.millisecondsRoundedUp)
+            encoder.part(Int64(clamping: minimum))
+            encoder.part(claimant.json)
+            encoder.part(claimant.lease.millisecondsRoundedUp)
+            encoder.part(insists ? 1 : 0)
+        }
+        guard let parts = answer.reply.elements, parts.count == 2 + 2 * keys.count, let time = parts[0].version else {
+            throw CacheFailure.unreadable
+        }
+        var reading = Reading(time: time, generations: parts[1])
+        for index in stride(from: 2, to: parts.count, by: 2) {
+            reading.values.append(parts[index])
+            reading.claims.append(parts[index + 1])
+        }
+        return reading
+    }
+
+    private static func reply(_ claim: RedisReply, version: UInt64?) -> ClaimReply? {
+        if case .string(let holder) = claim { return .held(by: Claimant.Record.decode(holder)?.id.reference) }
+        return claim.version.map { .granted(FencingToken(rawValue: $0), version: version) }
+    }
+
+    func renew(_ keys: [String], for claimant: Claimant) async throws {
+        let arguments = ["renew", String(claimant.lease.millisecondsRoundedUp), claimant.json]
+        _ = try await self.run(arguments, for: keys, in: claimant.namespace)
+    }
+
+    func end(_ keys: [String], for claimant: Claimant, with outcome: ClaimOutcome) async throws {
+        // The write of an entry has ended its claim.
+        guard outcome != .stored else { return }
+        let ttl = String(ClaimOutcome.timeToLive.millisecondsRoundedUp)
+        let arguments = ["end", ttl, claimant.json, outcome.dismissesWaiters ? outcome.rawValue : ""]
+        let replies = try await self.run(arguments, for: keys, in: claimant.namespace)
+        for (key, reply) in zip(keys, replies) where reply == .integer(1) {
+            claimant.noteWaiter(for: key)
+        }
+    }
+
+    func holders(of keys: [String], in namespace: String, isWaiting: Bool) async throws -> [Holder?] {
+        try await self.run([isWaiting ? "await" : "status", "0"], for: keys, in: namespace).map { reply in
+            guard let parts = reply.elements, parts.count == 3, case .string(let json) = parts[0] else { return nil }
+            var record = Claimant.Record.decode(json)
+            record?.token = parts[1].version
+            return record?.holder(remaining: parts[2].number.map { .milliseconds($0) })
+        }
+    }
+
+    func outcomes(of keys: [String], in namespace: String, within time: Duration) async throws -> [ClaimOutcome?] {
+        try await self.run(["outcome", String(time.millisecondsRoundedUp)], for: keys, in: namespace).map {
+            $0.text.flatMap(ClaimOutcome.init)
+        }
+    }
+
+    /// Runs `claims.lua`.
+    private func run(_ arguments: [String], for keys: [String], in namespace: String) async throws -> [RedisReply] {
+        let names = self.tier.keys(namespace)
+        return try await withCacheErrors(prefix: self.tier.prefix) { () async throws(LockError) in
+            let pairs = keys.flatMap { [names.claims + $0, names.outcome($0)] }
+            let reply = try await self.tier.client.run(CacheScripts.claims, keys: pairs, arguments: arguments)
+            guard let replies = reply.elements, replies.count == keys.count else { throw CacheFailure.unreadable }
+            return replies
+        }
+    }
+}
