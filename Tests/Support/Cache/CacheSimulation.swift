@@ -240,7 +240,7 @@ package final class CacheSimulation: RowStorage {
     /// Replaces the server by an empty one, or by a replica that is behind.
     private func loseChanges() async throws {
         guard self.server == .bucket else {
-            self.tier.forget()
+            self.tier.tier.restart()
             return self.items.failOver(to: nil)
         }
         let (start, replica) = (self.clock.elapsed, self.items.contents)

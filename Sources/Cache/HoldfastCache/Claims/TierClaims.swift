@@ -16,8 +16,7 @@ final class TierClaims: Claims {
     /// Without signals, a waiter polls after an eighth of the time that it has waited, within these limits.
     private static let shortestPoll: Duration = .milliseconds(10)
     private static let longestPoll: Duration = .milliseconds(250)
-    /// The interval of a waiter that expects a message, which a holder without a bus cannot send.
-    private static let checkInterval: Duration = .seconds(1)
+    private static let longestCheck: Duration = .seconds(1)
 
     private let store: any ClaimStore
     private let context: ClaimContext
@@ -126,10 +125,15 @@ final class TierClaims: Claims {
         }
     }
 
+    /// The interval of a waiter that expects a message: the holder may have no bus, or the tier may hang.
+    private var checkInterval: Duration {
+        min(max(self.tier.tier.timeout ?? Self.longestCheck, Self.longestPoll), Self.longestCheck)
+    }
+
     private func pollInterval(since start: Int64) -> Duration {
         switch self.store.endOfClaim {
         case .signalOfStore: self.claimant.lease
-        case .messageOfHolder where self.context.service.isListening: Self.checkInterval
+        case .messageOfHolder where self.context.service.isListening: self.checkInterval
         case .messageOfHolder, .none: min(.nanoseconds(self.context.now - start) / 8, Self.longestPoll)
         }
     }

@@ -182,6 +182,12 @@ package final class MemoryTier: CacheTier {
         }
     }
 
+    /// Loses all data as the real servers do, which refuse the loads that have begun before.
+    package func restart() {
+        self.forget()
+        self.state.withLock { $0.absent = $0.next() }
+    }
+
     /// Drops the entry of a key; loads that have begun before are not stored.
     package func evict(_ key: String, in namespace: String) {
         let now = self.clock.now

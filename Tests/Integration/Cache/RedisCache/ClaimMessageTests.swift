@@ -24,6 +24,19 @@ struct ClaimMessageTests {
         }
     }
 
+    @Test func `a load whose claim and invalidation the server has lost is not stored`() async throws {
+        let server = try await RedisServer()
+        try await self.withCache(on: server) { cache in
+            _ = try await cache.value(for: 1, tags: ["t"]) {
+                try await cache.invalidate(tag: "t")
+                _ = try server.execute("FLUSHALL")
+                return "old"
+            }
+            let stored = try await cache.get(1, consistency: .confirmed)
+            #expect(stored == nil)
+        }
+    }
+
     @Test(arguments: End.allCases)
     func `a message wakes the waiter`(end: End) async throws {
         let server = try await RedisServer()

@@ -100,6 +100,18 @@ struct CommitTests {
         }
     }
 
+    @Test func `a load from before an invalidation is not stored in a tier that has restarted since`() throws {
+        try simulateNodes(2) { shared, nodes in
+            _ = try await nodes[0].cache.value(for: "k", tags: ["t"]) {
+                try await nodes[1].cache.invalidate(tag: "t")
+                shared.tier.tier.restart()
+                return "old"
+            }
+            #expect(try await nodes[1].cache.value(for: "k") { "new" } == "new")
+            #expect(try await nodes[0].cache.get("k") == "new")
+        }
+    }
+
     @Test("a load that began before a change is not stored after the entry has expired", arguments: [false, true])
     func shortLivedChange(isUpdate: Bool) throws {
         try simulateNodes(2, options: CacheOptions()) { shared, nodes in
