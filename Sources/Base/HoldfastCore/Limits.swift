@@ -10,6 +10,8 @@ public enum Limits {
     ///
     /// It limits how long a forgotten lock blocks others.
     public static let maximumLease: Duration = .seconds(24 * 60 * 60)
+    /// The longest time for which `once` remembers: 30 days.
+    package static let maximumRetention: Duration = .seconds(30 * 24 * 60 * 60)
     /// The longest wait limit.
     ///
     /// Longer limits are shortened to this value. Ten years can be added to any instant without an overflow.

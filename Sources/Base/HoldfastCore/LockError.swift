@@ -75,6 +75,8 @@ public struct LockError: Error, Sendable {
     public let deadlock: Deadlock?
     /// The error of the underlying library, if any.
     public let underlying: (any Error)?
+    /// Whether the work that has failed may have had its effect.
+    package var followsEffect = false
     /// Whether the store is down, or refuses all its clients for a time, as a read-only or a full one does.
     ///
     /// Each store decides this where it converts its replies. Other errors last until somebody changes something.
@@ -104,7 +106,7 @@ public struct LockError: Error, Sendable {
     /// The seconds for the header `Retry-After`, or `nil` if the response must not invite a retry.
     ///
     /// It is `nil` for a lost lock, because the work may have taken effect.
-    public var httpRetryAfter: Int? { self.isTemporary && self.code != .lost ? 1 : nil }
+    public var httpRetryAfter: Int? { self.isTemporary && self.code != .lost && !self.followsEffect ? 1 : nil }
 
     /// A message for a client, which reveals no names of locks or holders.
     package var messageForClients: String { "a lock failed: \(self.code)" }

@@ -255,6 +255,8 @@ public struct StoreCapabilities: Sendable, Hashable, Codable {
     public var minimumLease: Duration
     /// The longest supported lease.
     public var maximumLease: Duration
+    /// The name of the store that keeps each lock on a majority of Redis servers.
+    package static var quorumName: String { "redis quorum" }
     /// Whether fencing tokens are microseconds since 1970; `nil` if the store does not say.
     package private(set) var hasTimesAsTokens: Bool?
     /// Whether each grant is a durable commit of a database server; `nil` if the store does not say.
@@ -346,7 +348,10 @@ public struct StoreCapabilities: Sendable, Hashable, Codable {
         if case .permit(of: let count) = request.mode, count < 1 {
             throw LockError(.invalidArgument, "a semaphore needs at least 1 permit, not \(count)")
         }
-        guard self.minimumLease <= request.lease, request.lease <= self.maximumLease else {
+        guard self.minimumLease <= request.lease,
+            request.lease <= self.maximumLease
+                || request.isRecordOfOnce && request.lease <= Limits.maximumRetention
+        else {
             throw LockError(
                 .invalidArgument,
                 "a lease of \(request.lease.brief) is outside \(self.minimumLease.brief) to \(self.maximumLease.brief)"

@@ -27,6 +27,23 @@ package protocol RecordStore: LockStore {
     func keep(asRecord renewal: Renewal) async throws -> RenewReply
 }
 
+extension RecordStore {
+    package func record(at resource: Resource) async throws -> Holder? {
+        try await self.status(of: resource).holders.first
+    }
+
+    package func keep(asRecord renewal: Renewal) async throws -> RenewReply {
+        try await self.renew([renewal]).first ?? .unknown
+    }
+}
+
+extension LockRequest {
+    /// Whether the request is for a record of `once`, which may last for ``Limits/maximumRetention``.
+    package var isRecordOfOnce: Bool {
+        self.owner.label == Completion.done.rawValue && self.resource.name.hasSuffix("/done")
+    }
+}
+
 extension AcquireReply {
     /// Whether the record that the request asked for exists, written by this request or by another one.
     package var isRecorded: Bool {

@@ -6,14 +6,45 @@ package enum CommitRecord: Sendable {
     case job(StoredJob, retention: Duration)
     /// A completion record.
     case completion(LockRequest)
+    /// The response to a request.
+    case value(CommittedValue)
+}
+
+/// A row for the table of values, which replaces the reservation of its key.
+package struct CommittedValue: Sendable {
+    /// The versions of a reservation and of the value, both below those of any tier.
+    package static let reservedVersion: UInt64 = 2
+    package static let version: UInt64 = 3
+
+    package let payload: [UInt8]
+    package let key: String
+    package let namespace: String
+    package let retention: Duration
+    /// Where the table is; see ``TransactionalStore/database``.
+    package let database: String?
+
+    package init(_ payload: [UInt8], for key: String, in namespace: String, retention: Duration, database: String?) {
+        self.payload = payload
+        self.key = key
+        self.namespace = namespace
+        self.retention = retention
+        self.database = database
+    }
 }
 
 /// A store in a database whose users can check a lock in transactions of their own.
 package protocol TransactionalStore: LockStore {
-    /// Returns one statement without parameters that keeps a grant until its transaction ends, and writes a record.
+    /// The servers, the database and the schema.
+    var database: String { get }
+
+    /// Returns one statement without parameters that keeps grants until its transaction ends, and writes a record.
     ///
-    /// The statement fails outside a transaction, if the grant has ended, and if the record was written before.
-    func fenceStatement(for grant: Grant, recording record: CommitRecord?) -> String
+    /// The record is that of the first grant. The statement fails outside a transaction, if a grant has ended, and if the
+    /// record was written before.
+    func fenceStatement(for grants: [Grant], recording record: CommitRecord?) throws(LockError) -> String
+
+    /// Describes the open transactions that have locked a row of a name; `nil` if there are none.
+    func blockingTransaction(of resource: Resource) async throws -> String?
 
     /// Returns what an error of a user's driver for that statement means, if it shows a misuse.
     func misuse(shownBy error: any Error) -> LockError?

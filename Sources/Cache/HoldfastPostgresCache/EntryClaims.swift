@@ -37,14 +37,22 @@ struct EntryClaims: ClaimStore {
     let signals: ClaimSignals
     private let table: EntryTable
     private let pool: PostgresPool
-    private let commands: PostgresBatcher
+    private let commands: WriteBatcher
 
     init(of table: EntryTable, in pool: PostgresPool) {
         self.table = table
         self.pool = pool
         self.signals = ClaimSignals(in: pool)
-        self.commands = PostgresBatcher(gathers: true, mergesEqualCommands: true) { lines, _ throws(PostgresFailure) in
-            try await pool.call("cache_claim_v3($1)", binding: [lines])
+        let commands = BlockedRows.Commands(of: CacheSchema.script, trial: "holdfast.cache_claim_v3($1)") { command in
+            // Some verbs lock no row.
+            command.parts(between: "\t", most: 3).prefix(2).joined(separator: "\t")
+        }
+        let blocked = BlockedRows(of: commands, in: pool, priority: .cache)
+        self.commands = WriteBatcher(avoiding: blocked, gathers: true, mergesEqualCommands: true) {
+            lines,
+            _,
+            timeout throws(PostgresFailure) in
+            try await pool.call("cache_claim_v3(\(timeout.applied(before: "$1")))", binding: [lines])
         }
     }
 

@@ -17,7 +17,7 @@ struct EntryTable: KeyValueStore, TagArchive {
     private let pool: PostgresPool
     /// Reads have statements of their own, because rows stay locked until a large reply is sent.
     private let reads: PostgresBatcher
-    private let swaps: PostgresBatcher
+    private let swaps: WriteBatcher
     let deadlines: SwapDeadlines
 
     var timeResolution: Duration { .milliseconds(1) }
@@ -30,8 +30,15 @@ struct EntryTable: KeyValueStore, TagArchive {
         }
         let deadlines = SwapDeadlines(timeout: pool.settings.timeout)
         self.deadlines = deadlines
-        self.swaps = PostgresBatcher(gathers: true) { lines, count throws(PostgresFailure) in
-            let function = "cache_swap_v1(CASE WHEN \(deadlines.condition) THEN $1 ELSE '' END)"
+        let commands = BlockedRows.Commands(of: CacheSchema.script, trial: "holdfast.cache_swap_v1($1)") {
+            $0.parts(between: "\t", most: 2)[0]
+        }
+        self.swaps = WriteBatcher(avoiding: BlockedRows(of: commands, in: pool, priority: .cache), gathers: true) {
+            lines,
+            count,
+            timeout throws(PostgresFailure) in
+            let function =
+                "cache_swap_v1(CASE WHEN \(deadlines.condition) THEN \(timeout.applied(before: "$1")) ELSE '' END)"
             let rows = try await pool.call(function, binding: [lines])
             // Without commands there is only the row of the sweep.
             guard rows.count == 1 else { return rows }

@@ -31,7 +31,7 @@ final class ValueTable: DurableTable {
     private let installations: PostgresBatcher
     /// Reads have statements of their own, so that they do not wait for the disk.
     private let reads: PostgresBatcher
-    private let writes: PostgresBatcher
+    private let writes: WriteBatcher
     private let state = Mutex(State())
 
     init(in pool: PostgresPool) {
@@ -47,10 +47,18 @@ final class ValueTable: DurableTable {
                 binding: [lines]
             )
         }
-        self.writes = PostgresBatcher { lines, _ throws(PostgresFailure) in
-            try await pool.call(ofValues: "value_write_all_v1($1)", binding: [lines])
+        let commands = BlockedRows.Commands(of: Self.script, trial: "holdfast.value_write_all_v1($1)") {
+            $0.parts(between: " ", most: 3).prefix(2).joined(separator: " ")
+        }
+        self.writes = WriteBatcher(avoiding: BlockedRows(of: commands, in: pool, priority: .cache)) {
+            lines,
+            _,
+            timeout throws(PostgresFailure) in
+            try await pool.call(ofValues: "value_write_all_v1(\(timeout.applied(before: "$1")))", binding: [lines])
         }
     }
+
+    var database: String? { self.pool.description }
 
     func onWarning(_ handler: @escaping WarningSource.Handler) { self.state.withLock { $0.warn = handler } }
 

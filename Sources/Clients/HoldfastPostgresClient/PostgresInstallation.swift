@@ -33,9 +33,11 @@ package struct PostgresInstallation: Sendable {
 
     /// Whether this role may do the next migration or repair.
     package var canMigrate: Bool {
-        let needsDefinitions = !self.hasAllSteps || self.defects.contains(where: \.needsDefinitions)
-        return needsDefinitions ? !self.rows.contains("foreign") : self.defects.contains(where: \.mayMend)
+        self.hasFunctions ? self.defects.contains(where: \.mayMend) : !self.rows.contains("foreign")
     }
+
+    /// Whether the functions are those of this version, or of a later one.
+    var hasFunctions: Bool { self.hasAllSteps && !self.defects.contains(where: \.needsDefinitions) }
 
     /// Whether `unsafe.sql` has found a function, of whichever part.
     var hasUnsafeFunction: Bool { self.rows.contains("unsafe") }

@@ -22,6 +22,8 @@ package struct PostgresScript: Sendable {
     }
 
     let hasLoggedTables: Bool
+    /// What the names of the part begin with: `lock`, `cache` or `value`.
+    let subject: String
     private let steps: [Step]
     private let functions: [[UInt8]]
     private let mainTable: String
@@ -44,14 +46,14 @@ package struct PostgresScript: Sendable {
         ownDefects: [UInt8]? = nil
     ) {
         self.steps = steps
-        self.functions = functions
+        self.subject = String(mainTable.prefix { $0 != "_" })
+        let trial = String(decoding: PackageResources.blocked_sql, as: UTF8.self).filling(["@SUBJECT@": self.subject])
+        self.functions = functions + [Array(trial.utf8)]
         self.mainTable = mainTable
         self.hasLoggedTables = hasLoggedTables
         self.ownDefects = ownDefects
     }
 
-    /// What the names of the part begin with: `lock`, `cache` or `value`.
-    var subject: String { String(self.mainTable.prefix { $0 != "_" }) }
     /// The function that all versions of the part have.
     var name: String { self.steps[0].marker }
     var markers: [String] { self.steps.map(\.marker) }

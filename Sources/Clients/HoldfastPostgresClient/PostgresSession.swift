@@ -95,6 +95,12 @@ public struct PostgresFailure: Error, Sendable, CustomStringConvertible {
 
     var isServerFull: Bool { self.state == Self.serverFull }
 
+    /// The state of a statement that has waited in vain for a row or a table.
+    static let lockTimeout = "55P03"
+
+    /// Whether the statement has had no effect, because of a lock of another transaction.
+    package var isLockTimeout: Bool { self.state == Self.lockTimeout }
+
     /// Whether the schema or a function is missing.
     package var isNotInstalled: Bool { ["3F000", "42883"].contains(self.state) }
 

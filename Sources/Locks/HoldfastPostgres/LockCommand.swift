@@ -32,6 +32,24 @@ enum LockCommand {
             + Self.text(conversion.fencingToken)
     }
 
+    static func record(_ request: LockRequest) -> String {
+        "record\t\(request.resource.name)\t\(Self.text(request.lease))\t\(request.owner.line)"
+    }
+
+    /// Returns the command of `lock_complete_v3`.
+    static func complete(_ resource: Resource, with record: CommitRecord) -> String {
+        switch record {
+        case .completion(let request): Self.record(request)
+        case .job(_, let retention): "job\t\(resource.name)\t\(Self.text(retention))"
+        case .value(let value):
+            "value\t\(Hex.text(of: Array(value.key.utf8)))\t\(Self.text(value.retention))\t"
+                + "\(Hex.text(of: Array(value.namespace.utf8)))\t\(CommittedValue.version)\t\(CommittedValue.reservedVersion)"
+        }
+    }
+
+    /// Returns the name that a command of locks or of jobs is about.
+    static func name(in command: String) -> String? { command.parts(between: "\t", most: 3).dropFirst().first }
+
     static func revoke(_ resource: Resource) -> String { "revoke\t\(resource.name)" }
 
     static func force(_ resource: Resource) -> String { "force\t\(resource.name)" }

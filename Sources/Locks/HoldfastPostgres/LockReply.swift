@@ -126,7 +126,7 @@ struct LockReply {
         "\(Self.transaction(of: sessions)) has checked the lock, and keeps it until it ends"
     }
 
-    private static func transaction(of sessions: String) -> String {
+    static func transaction(of sessions: String) -> String {
         sessions.isEmpty ? "an open transaction" : "an open transaction (PostgreSQL \(sessions.withoutControls))"
     }
 

@@ -6,6 +6,8 @@ import HoldfastPostgresClient
 enum LockSchema {
     /// The marker of the records of schedules, which an installation of version 1 can lack.
     static let jobs = "job_run_v1"
+    /// The marker of the records of `once`.
+    static let version3 = "lock_complete_v3"
     private static let version2 = "lock_run_v2"
 
     static let script = PostgresScript(
@@ -13,12 +15,13 @@ enum LockSchema {
             .init(marker: "lock_run_v1", files: [PackageResources.tables_sql]),
             .init(marker: Self.jobs, files: [PackageResources.job_table_sql]),
             .init(marker: Self.version2, files: [PackageResources.version2_sql]),
+            .init(marker: Self.version3, files: [PackageResources.version3_sql]),
         ],
         functions: [
             PackageResources.rules_sql, PackageResources.parse_sql, PackageResources.plain_sql,
             PackageResources.fence_sql, PackageResources.reads_sql, PackageResources.commands_sql,
             PackageResources.run_sql, PackageResources.queries_sql, PackageResources.jobs_sql,
-            PackageResources.compatibility_sql,
+            PackageResources.completion_sql, PackageResources.compatibility_sql,
         ],
         mainTable: "lock_requests",
         hasLoggedTables: true

@@ -3,7 +3,8 @@
 package import HoldfastCore
 import HoldfastPostgresClient
 
-/// The statement has no `?`, `%` or `:`, which drivers take for parameters, and users' text is in hexadecimal.
+/// The statement has no `?`, `%` or `:`, which drivers take for parameters, and users' text is in hexadecimal. It runs
+/// in the user's search path, so each function, operator and type has its schema.
 ///
 /// No function tells whether a transaction block is open. But PL/pgSQL never allows `COMMIT` in a block with an exception
 /// handler, and gives one reason inside a transaction block and another outside. `EXECUTE` always counts as inside, so the
@@ -12,16 +13,20 @@ extension PostgresLockStore: TransactionalStore {
     private static let outsideMessage = "a fence is void outside a transaction"
     private static let repeatMessage = "this or an earlier transaction has completed this work"
 
-    package func fenceStatement(for grant: Grant, recording record: CommitRecord?) -> String {
-        """
-        DO $holdfast$ DECLARE reason text; BEGIN
-        BEGIN COMMIT; EXCEPTION WHEN invalid_transaction_termination THEN reason = SQLERRM; END;
-        BEGIN EXECUTE 'DO ''BEGIN COMMIT; END'''; EXCEPTION WHEN invalid_transaction_termination THEN
-        IF reason <> SQLERRM THEN RAISE SQLSTATE '25P01' USING MESSAGE = \(Self.text(Self.outsideMessage)); END IF; END;
-        PERFORM \(self.schema).check(\(Self.text(grant.resource.name)), CAST(\(grant.fencingToken.rawValue) AS bigint));
-        \(record.map { self.write($0, of: grant.resource) } ?? "")
-        END $holdfast$
-        """
+    package var database: String { self.pool.description }
+
+    package func fenceStatement(for grants: [Grant], recording record: CommitRecord?) throws(LockError) -> String {
+        var steps = grants.map(self.check)
+        if let record { steps[0] = try self.completion(of: grants[0], with: record) }
+        return """
+            DO $holdfast$ DECLARE reason pg_catalog.text; BEGIN
+            BEGIN COMMIT; EXCEPTION WHEN invalid_transaction_termination THEN reason = SQLERRM; END;
+            BEGIN EXECUTE 'DO ''BEGIN COMMIT; END'''; EXCEPTION WHEN invalid_transaction_termination THEN
+            IF reason OPERATOR(pg_catalog.<>) SQLERRM THEN
+            RAISE SQLSTATE '25P01' USING MESSAGE = \(Self.text(Self.outsideMessage)); END IF; END;
+            \(steps.joined(separator: "\n"))
+            END $holdfast$
+            """
     }
 
     package func misuse(shownBy error: any Error) -> LockError? {
@@ -32,14 +37,42 @@ extension PostgresLockStore: TransactionalStore {
         return text.contains(Self.repeatMessage) ? LockError(.fenced, Self.repeatMessage, underlying: error) : nil
     }
 
+    package func blockingTransaction(of resource: Resource) async throws -> String? {
+        guard self.hasVersion3 else { return nil }
+        do {
+            let sessions = try await self.pool.call(of: LockSchema.script, installs: false) { _ in
+                PostgresStatement("lock_blockers_v3($1)", binding: [resource.name])
+            }
+            return sessions.first { !$0.isEmpty }.map(LockReply.transaction)
+        } catch {
+            throw self.error(for: error)
+        }
+    }
+
     private var schema: String { "\"\(self.pool.settings.schema)\"" }
 
-    private func write(_ record: CommitRecord, of name: Resource) -> String {
+    private func check(_ grant: Grant) -> String { "PERFORM \(self.schema).check(\(Self.arguments(for: grant)));" }
+
+    private func completion(of grant: Grant, with record: CommitRecord) throws(LockError) -> String {
+        guard self.hasVersion3 else { return try self.completionBeforeMigration(of: grant, with: record) }
+        let content: [UInt8] =
+            switch record {
+            case .job(let job, _): Array(job.text.utf8)
+            case .completion: []
+            case .value(let value): value.payload
+            }
+        let command = Self.text(LockCommand.complete(grant.resource, with: record))
+        return
+            "PERFORM \(self.schema).lock_complete_v3(\(Self.arguments(for: grant)), \(command), \(Self.bytes(content)));"
+    }
+
+    /// Does the work of `lock_complete_v3` with the tables of version 2.
+    private func completionBeforeMigration(of grant: Grant, with record: CommitRecord) throws(LockError) -> String {
         let change: String
         switch record {
         case .job(let job, let retention):
             change = """
-                INSERT INTO \(self.schema).job_records AS known VALUES (\(Self.text(name.name)), \(Self.text(job.text)),
+                INSERT INTO \(self.schema).job_records AS known VALUES (\(Self.text(grant.resource.name)), \(Self.text(job.text)),
                 clock_timestamp() + \(retention.components.seconds) * interval '1 second')
                 ON CONFLICT (name) DO UPDATE SET record = excluded.record, expires = excluded.expires
                 WHERE left(known.record, 32) COLLATE "C" < left(excluded.record, 32);
@@ -50,12 +83,27 @@ extension PostgresLockStore: TransactionalStore {
                 PERFORM WHERE starts_with(coalesce(\(self.schema).lock_plain_v2(\(arguments)),
                 \(self.schema).lock_apply_v2(\(arguments), 1)), 'granted');
                 """
+        case .value:
+            let command = "holdfast sql --schema \(self.pool.settings.schema)"
+            throw LockError(.unsupported, "\(self.pool) cannot store a response yet; run the output of `\(command)`")
         }
-        return
-            "\(change)\nIF NOT FOUND THEN RAISE SQLSTATE 'HF002' USING MESSAGE = \(Self.text(Self.repeatMessage)); END IF;"
+        return """
+            \(self.check(grant))
+            DECLARE path pg_catalog.text = pg_catalog.current_setting('search_path'); BEGIN
+            PERFORM pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', true);
+            \(change)
+            IF NOT FOUND THEN RAISE SQLSTATE 'HF002' USING MESSAGE = \(Self.text(Self.repeatMessage)); END IF;
+            PERFORM \(self.schema).lock_durable_v2(), set_config('search_path', path, true); END;
+            """
+    }
+
+    private static func arguments(for grant: Grant) -> String {
+        "\(Self.text(grant.resource.name)), CAST(\(grant.fencingToken.rawValue) AS bigint)"
     }
 
     private static func text(_ value: String) -> String {
-        "convert_from(decode('\(Hex.text(of: Array(value.utf8)))', 'hex'), 'UTF8')"
+        "pg_catalog.convert_from(\(Self.bytes(Array(value.utf8))), 'UTF8')"
     }
+
+    private static func bytes(_ value: [UInt8]) -> String { "pg_catalog.decode('\(Hex.text(of: value))', 'hex')" }
 }

@@ -5,12 +5,19 @@ import HoldfastPostgresClient
 
 extension PostgresLockStore: JobStore {
     /// Creates the queue in which the commands of all schedules share one connection.
-    static func jobBatcher(on pool: PostgresPool) -> PostgresBatcher {
-        PostgresBatcher { lines, count throws(PostgresFailure) in
+    static func jobBatcher(on pool: PostgresPool) -> WriteBatcher {
+        let commands = BlockedRows.Commands(of: LockSchema.script, trial: "holdfast.job_run_v1($1)") {
+            $0.hasPrefix("write\t") ? LockCommand.name(in: $0) : nil
+        }
+        return WriteBatcher(avoiding: BlockedRows(of: commands, in: pool, priority: .lock)) {
+            lines,
+            count,
+            timeout throws(PostgresFailure) in
+            let argument = timeout.applied(before: lines.sqlLiteral)
             let writes = lines.contains("write\t")
             do throws(PostgresFailure) {
                 return try await pool.call(of: LockSchema.script, installs: writes) {
-                    $0.has(LockSchema.jobs) ? PostgresStatement("job_run_v1(\(lines.sqlLiteral))") : nil
+                    $0.has(LockSchema.jobs) ? PostgresStatement("job_run_v1(\(argument))") : nil
                 }
             } catch {
                 guard error.isNotInstalled, pool.settings.installs, !writes else { throw error }

@@ -58,12 +58,15 @@ public final class PostgresLockStore: LockStore {
     /// The connections.
     public let pool: PostgresPool
 
+    /// How long a blocked renewal keeps back the replies to the others.
+    private static let longestWaitOfRenewal: Duration = .milliseconds(250)
+
     let mailbox: Mailbox
-    private let commands: PostgresBatcher
+    private let commands: WriteBatcher
     /// Renewals and reads do not queue behind other commands.
-    private let renewals: PostgresBatcher
+    private let renewals: WriteBatcher
     private let reads: PostgresBatcher
-    let jobCommands: PostgresBatcher
+    let jobCommands: WriteBatcher
 
     /// Creates a store without connecting yet.
     ///
@@ -126,7 +129,10 @@ public final class PostgresLockStore: LockStore {
             throw LockError(.invalidArgument, "\(renewals.count) renewals in one call; the limit is \(limit)")
         }
         guard !renewals.isEmpty else { return [] }
-        return try await self.send(renewals.map(LockCommand.renew), by: self.renewals).map { try $0.renewed() }
+        let rows = try await self.reporting {
+            try await self.renewals.send(renewals.map(LockCommand.renew), waitingAtMost: Self.longestWaitOfRenewal)
+        }
+        return try rows.map { try $0.map(LockReply.init)?.renewed() ?? .unknown }
     }
 
     /// Releases a lock and hands it to the next waiters; see `LockStore`.
@@ -249,11 +255,15 @@ public final class PostgresLockStore: LockStore {
     // MARK: - Sending
 
     private static func batcher(on pool: PostgresPool, for mailbox: Mailbox, priority: PostgresPriority)
-        -> PostgresBatcher
+        -> WriteBatcher
     {
-        // The server gives up on a locked row before the client gives up on the connection.
-        let patience = max(1, pool.settings.timeout.millisecondsRoundedUp * 4 / 5)
-        return PostgresBatcher { lines, count throws(PostgresFailure) in
+        let trial = "coalesce(holdfast.lock_plain_v2($1, '', 0::bigint), holdfast.lock_apply_v2($1, '', 0::bigint, 1))"
+        let commands = BlockedRows.Commands(of: LockSchema.script, trial: trial, row: LockCommand.name)
+        return WriteBatcher(avoiding: BlockedRows(of: commands, in: pool, priority: priority)) {
+            lines,
+            count,
+            timeout throws(PostgresFailure) in
+            let patience = timeout.milliseconds
             // With parameters, a client that falls silent within its statement could keep rows locked.
             let arguments = "'\(mailbox.name)', \(mailbox.highestToken)::bigint, '\(patience)', \(lines.sqlLiteral)"
             do throws(PostgresFailure) {
@@ -264,24 +274,23 @@ public final class PostgresLockStore: LockStore {
                 mailbox.deliver(rows.last ?? "")
                 return rows
             } catch {
-                if !error.isNotInstalled { mailbox.noteFailure() }
+                if !error.isNotInstalled, !error.isLockTimeout { mailbox.noteFailure() }
                 throw error
             }
         }
     }
 
     func send(_ command: String, goesFirst: Bool = false) async throws -> LockReply {
-        try await self.send([command], by: self.commands, goesFirst: goesFirst)[0]
+        try await self.reporting { LockReply(try await self.commands.send([command], goesFirst: goesFirst)[0]) }
     }
 
-    private func read(_ command: String) async throws -> LockReply { try await self.send([command], by: self.reads)[0] }
+    private func read(_ command: String) async throws -> LockReply {
+        try await self.reporting { LockReply(try await self.reads.send([command])[0]) }
+    }
 
-    private func send(_ commands: [String], by batcher: PostgresBatcher, goesFirst: Bool = false) async throws
-        -> [LockReply]
-    {
-        do { return try await batcher.send(commands, goesFirst: goesFirst).map(LockReply.init) } catch {
-            throw self.error(for: error)
-        }
+    /// Does work with the database, and throws its failure as that of a lock.
+    private func reporting<Reply>(_ work: () async throws -> Reply) async throws -> Reply {
+        do { return try await work() } catch let failure as PostgresFailure { throw self.error(for: failure) }
     }
 
     func error(for failure: PostgresFailure) -> LockError {

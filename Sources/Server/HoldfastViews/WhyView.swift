@@ -10,6 +10,9 @@ package struct WhyView: Sendable {
     private let deadlocks: [Deadlock]
     private let hasEnded: @Sendable (ProcessIdentity) -> Bool
 
+    /// The open transaction that has locked a row of the resource, if the store was asked.
+    package var blockingTransaction: String?
+
     /// Explains a resource.
     ///
     /// - Parameters:
@@ -26,6 +29,9 @@ package struct WhyView: Sendable {
         self.statuses = Dictionary(statuses.map { ($0.resource, $0) }) { $1 }
         self.deadlocks = WaitForGraph(statuses).deadlocks
     }
+
+    /// Whether nobody holds the resource or waits for it.
+    package var isFree: Bool { self.statuses[self.name]?.isFree ?? true }
 
     private struct Step {
         let depth: Int
@@ -63,6 +69,17 @@ package struct WhyView: Sendable {
 
     /// Lines for people; the last one contains advice.
     package var lines: [String] {
+        // The note of a holder names it already.
+        guard let transaction = self.blockingTransaction, !self.steps.contains(where: { $0.holder.note != nil }) else {
+            return self.linesOnHolders
+        }
+        return self.linesOnHolders + [
+            "A row of this name is locked by \(TerminalText.escaped(transaction)). If nobody will end it: "
+                + "SELECT pg_terminate_backend(PID)"
+        ]
+    }
+
+    private var linesOnHolders: [String] {
         let status = self.statuses[self.name]
         if let status, status.completion != nil, let holder = status.holders.first,
             let purpose = Self.purpose(of: holder, on: self.name, hasEnded: false)
@@ -159,7 +176,7 @@ package struct WhyView: Sendable {
     package var json: JSONValue {
         .object([
             "resource": .string(self.name.name),
-            "free": .bool(self.statuses[self.name]?.isFree ?? true),
+            "free": .bool(self.isFree),
             "chain": .array(
                 self.steps.map { step in
                     .object([
@@ -171,6 +188,7 @@ package struct WhyView: Sendable {
                 }
             ),
             "deadlocks": .array(self.deadlocks.map { .string($0.description) }),
+            "blocking_transaction": self.blockingTransaction.map { .string($0) } ?? .null,
         ])
     }
 

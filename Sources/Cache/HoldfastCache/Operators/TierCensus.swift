@@ -34,7 +34,9 @@ package struct TierCensus: Sendable {
                 try await server.surveyKeys(of: self.namespace, after: self.cursor)
             }
         self.hasOnlyNames = self.hasOnlyNames || page.hasOnlyNames
-        for (name, counts) in page.counts { self.counts[name, default: KeyCounts()].add(counts) }
+        for (name, counts) in page.counts where !name.starts(with: QuorumTable.namespacePrefix.utf8) {
+            self.counts[name, default: KeyCounts()].add(counts)
+        }
         for name in [ClaimRecords.namespace, ReportExchange.namespace] { self.counts[Array(name.utf8)] = nil }
         self.cursor = page.next
         if page.next == nil { self.servers.removeFirst() }

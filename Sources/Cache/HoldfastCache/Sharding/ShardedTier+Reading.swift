@@ -78,12 +78,22 @@ extension ShardedTier {
             readings.merge(await self.callAll(others, ask)) { $1 }
         }
         generations.current = max(generations.current, known.current)
+        if purpose == .lastingStorage {
+            // A value that cannot be loaded again is never absent because its shard is down, or removed because it is old.
+            for reading in readings.values { _ = try reading.get() }
+            generations.all = max(generations.all, exchange(&known.start, with: 0))
+        }
         var reading = TierReading(
             entries: try self.entries(readings, at: positions, since: known.start, count: keys.count),
             marks: generations
         )
         reading.isOfSecondary = readings.values.contains { (try? $0.get())?.isOfSecondary == true }
         return reading
+    }
+
+    /// Returns whether any process has read a namespace.
+    func wasUsed(for namespace: String) async throws -> Bool {
+        Set(try await self.marks(of: [Self.startTag, Self.unusedTag], in: namespace)).count > 1
     }
 
     /// Makes sure that an operator changes entries in the shards where the services have them.

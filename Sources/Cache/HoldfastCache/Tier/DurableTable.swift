@@ -12,6 +12,9 @@ package protocol VolatileTier: CacheTier {
 ///
 /// A change is on disk when its call returns. A row ends only with its time: there are no generations and no eviction.
 package protocol DurableTable: Sendable {
+    /// Where users' transactions can write rows, as `TransactionalStore` names it; `nil` by default.
+    var database: String? { get }
+
     /// Returns the row of each key, in order.
     func read(_ keys: [String], in namespace: String) async throws -> [TierEntry]
 
@@ -20,11 +23,15 @@ package protocol DurableTable: Sendable {
     /// - Returns: Whether the row was written.
     func write(_ row: DurableRow, in namespace: String) async throws -> Bool
 
-    /// Returns up to ``CacheLimits/maximumBatch`` keys with a value, in the order of their bytes from a key on.
+    /// Returns some of the keys with a value; the next call starts after the last one, and returns none at the end.
     func keys(in namespace: String, from start: String) async throws -> [String]
 
     /// Replaces values by tombstones with the version 1, which stay for at most 30 days.
     func clear(_ keys: [String], in namespace: String) async throws
+}
+
+extension DurableTable {
+    package var database: String? { nil }
 }
 
 /// A value or a tombstone for a ``DurableTable``.

@@ -21,8 +21,7 @@ $$;
 -- A reply is CLAIMANT TOKEN MILLISECONDS-LEFT RESULT, where the first three are empty without a claim, and the claimant is
 -- = for that of the command. The result is ? for an item that has to be read with cache_read_v1.
 CREATE OR REPLACE FUNCTION holdfast.cache_claim_v3(commands text) RETURNS SETOF text LANGUAGE plpgsql
-SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
-SET lock_timeout = '5s' AS $$
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$
 DECLARE
     micros CONSTANT bigint := date_part('epoch', now()) * 1e6;
     f text[];

@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Grows with each change of a function of caches, so that no program replaces those of a later version.
-CREATE OR REPLACE FUNCTION holdfast.cache_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 3 $$;
+CREATE OR REPLACE FUNCTION holdfast.cache_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 4 $$;
 
 -- A name, shortened to what an index takes.
 CREATE OR REPLACE FUNCTION holdfast.cache_key_v1(name text) RETURNS text LANGUAGE sql STABLE AS $$
@@ -67,8 +67,7 @@ END $$;
 -- new item. Returns t or f for each, and then whether expired items are left. A call without commands removes some of
 -- those, and so does one in 32 of the others, for programs that do not sweep.
 CREATE OR REPLACE FUNCTION holdfast.cache_swap_v1(commands text) RETURNS SETOF text LANGUAGE plpgsql
-SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
-SET lock_timeout = '5s' AS $$
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$
 DECLARE
     f text[];
     line_number integer;

@@ -2,7 +2,7 @@
 -- The calls of DurableTable. Namespaces, keys and payloads are in hexadecimal, and times in ms.
 
 -- Grows with each change of these functions, so that no program replaces those of a later version.
-CREATE OR REPLACE FUNCTION holdfast.value_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 2 $$;
+CREATE OR REPLACE FUNCTION holdfast.value_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 3 $$;
 
 -- Makes the commit wait for the disk and for synchronous standbys, whatever the default of the role is.
 CREATE OR REPLACE FUNCTION holdfast.value_durable_v1() RETURNS text LANGUAGE sql AS $$
@@ -40,7 +40,7 @@ END $$;
 
 -- Returns whether the row was written. An empty content is a tombstone, and without `expected` any row is replaced.
 CREATE OR REPLACE FUNCTION holdfast.value_write_v1(space text, wanted text, content text, fresh bigint, expected bigint, age bigint, ttl bigint)
-RETURNS text LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
+RETURNS text LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
     INSERT INTO holdfast.value_records AS known VALUES (
         decode(space, 'hex'), decode(wanted, 'hex'), fresh, now() - age * interval '1 ms', now() + ttl * interval '1 ms',

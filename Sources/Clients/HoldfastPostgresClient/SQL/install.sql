@@ -75,7 +75,6 @@ BEGIN
                 AND (has_schema_privilege(heir, part_schema, 'CREATE') OR current_setting('is_superuser')::boolean);
         END IF;
         -- What a migration adds gets the owner, the writers and the readers of what was there; a dump needs all tables.
-        EXIT WHEN part_owner IS NULL;
         FOR part_object IN
             SELECT 'FUNCTION ' || oid::regprocedure AS title, 'EXECUTE' AS rights, NULL AS reading FROM pg_proc
             WHERE pronamespace = part_schema AND proname = ANY (@FUNCTIONS@) AND proname <> ALL (old_functions)
@@ -85,7 +84,7 @@ BEGIN
                 CASE WHEN relkind <> 'c' THEN 'SELECT' END
             FROM pg_class WHERE relnamespace = part_schema AND relname = ANY (@RELATIONS@) AND relname <> ALL (old_relations)
         LOOP
-            EXECUTE format('ALTER %s OWNER TO %s', part_object.title, part_owner);
+            IF part_owner IS NOT NULL THEN EXECUTE format('ALTER %s OWNER TO %s', part_object.title, part_owner); END IF;
             FOR part_user, part_rights IN
                 SELECT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
                     CASE privilege_type WHEN 'INSERT' THEN part_object.rights WHEN 'SELECT' THEN part_object.reading END

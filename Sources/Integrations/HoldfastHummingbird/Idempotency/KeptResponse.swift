@@ -13,7 +13,7 @@ import Foundation
 #endif
 
 /// A stored response to a request with an idempotency key.
-struct KeptResponse: Codable, Sendable {
+struct KeptResponse: Codable, Sendable, Equatable {
     /// The fingerprint of the request that the response belongs to; its hash in a record with a hashed name.
     let fingerprint: String
     /// The status and the headers.
@@ -26,19 +26,36 @@ struct KeptResponse: Codable, Sendable {
         self.body = body.map { Data($0.readableBytesView) }
     }
 
-    /// Creates the response to a repeated request.
+    var buffer: ByteBuffer? { self.body.map { ByteBuffer(bytes: $0) } }
+
+    /// Creates the response to a repeated request with a fingerprint.
     ///
+    /// - Throws: `HTTPError` with status 422 for another request, or the error of ``response()``.
+    func replay(to fingerprint: String) throws -> Response {
+        guard self.fingerprint == fingerprint else {
+            throw HTTPError(.unprocessableContent, message: "this Idempotency-Key was used for another request")
+        }
+        var response = try self.response()
+        if let name = HTTPField.Name("Idempotent-Replayed") { response.headers[name] = "true" }
+        return response
+    }
+
+    /// Returns what a handler has returned if only its headers differ, which a middleware may have added.
+    func response(preferring returned: Response) async throws -> Response {
+        var returned = returned
+        let body = try? await BodyCollector.collect(&returned, upTo: self.body?.count ?? 0)
+        return returned.status == self.head.status && body == self.buffer ? returned : try self.response()
+    }
+
     /// - Throws: `HTTPError` with status 409 if the body was not stored.
-    func replay() throws -> Response {
-        guard let body = self.body else {
+    func response() throws -> Response {
+        guard let body = self.buffer else {
             throw HTTPError(
                 .conflict,
                 message: "the request was handled before, but its response was too large to store or a stream"
             )
         }
-        var headers = self.head.headerFields
-        if let name = HTTPField.Name("Idempotent-Replayed") { headers[name] = "true" }
-        return Response(status: self.head.status, headers: headers, body: ResponseBody(kept: ByteBuffer(bytes: body)))
+        return Response(status: self.head.status, headers: self.head.headerFields, body: ResponseBody(kept: body))
     }
 
     /// Returns a fingerprint that distinguishes the requests that a client sends with the same key.

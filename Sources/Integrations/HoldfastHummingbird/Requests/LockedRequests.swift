@@ -58,7 +58,7 @@ struct LockedRequests: Sendable {
         under resource: Resource,
         mode: LockMode,
         options: LockOptions,
-        _ handler: @escaping @Sendable () async throws -> Response
+        _ handler: @escaping @Sendable (Lease) async throws -> Response
     ) async throws -> Response {
         let returned = Mutex<Response?>(nil)
         do {
@@ -66,7 +66,7 @@ struct LockedRequests: Sendable {
                 do {
                     return try await Lease.$ofRequest.withValue(self.replacesLease ? lease : Lease.ofRequest ?? lease) {
                         try await Lease.$allOfRequest.withValue(Lease.allOfRequest + [lease]) {
-                            let response = try await handler()
+                            let response = try await handler(lease)
                             returned.withLock { $0 = response }
                             return response
                         }

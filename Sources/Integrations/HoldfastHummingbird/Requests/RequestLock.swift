@@ -73,7 +73,7 @@ public struct RequestLock<Context: RequestContext>: RouterMiddleware {
     ) async throws -> Response {
         guard let name = try self.name(request, context) else { return try await next(request, context) }
         return try await NextResponder.lend(next) { next in
-            try await self.requests.respond(under: name, mode: self.mode, options: self.options) {
+            try await self.requests.respond(under: name, mode: self.mode, options: self.options) { _ in
                 try await next.respond(to: request, context: context)
             }
         }

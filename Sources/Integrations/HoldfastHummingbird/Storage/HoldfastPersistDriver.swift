@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
+import Holdfast
 public import HoldfastCache
 public import HoldfastCore
 import HoldfastHTTP
@@ -18,8 +19,10 @@ public import Hummingbird
 ///
 /// Guarantees:
 ///
-/// - A value is as durable as the server. With a `PostgresCacheTier` or a `FileCacheTier`, it is also in a table that is
+/// - A value is as durable as the server. With a `PostgresCacheTier` or a `FileCacheTier`, it is in a table that is
 ///   flushed to disk and never evicted, which doubles the round trips of each call. A tier that wraps them has no table.
+///   The driver of a service with a Redlock keeps it on all servers, and needs a majority. The first write to a Redis
+///   that evicts keys logs a warning.
 /// - If several tasks or processes call ``create(key:value:expires:)`` for the same key, only one call succeeds. The
 ///   others throw `PersistError.duplicate`. The key can be created again when its value has expired or was removed.
 /// - ``set(key:value:expires:)`` without `expires` keeps the expiration time of the current value.
@@ -53,7 +56,9 @@ public struct HoldfastPersistDriver: PersistDriver {
     /// The maximum number of attempts to change a key that other calls change at the same time.
     ///
     /// One of the calls succeeds in each round of attempts.
-    private static let maximumAttempts = 100
+    static let maximumAttempts = 100
+    /// How long a change waits for the store in a request with an idempotency key.
+    private static let longestOutage: Duration = .seconds(10)
 
     /// The namespace of the values in the tier.
     public let name: String
@@ -68,7 +73,7 @@ public struct HoldfastPersistDriver: PersistDriver {
     public var sessionPrefix = "hbs."
     /// The path and domain of the session cookie, with which it is deleted, such as `Path=/; Domain=example.com`.
     public var sessionCookieScope = "Path=/"
-    fileprivate var storage: ValueStorage
+    var storage: ValueStorage
     private let clock: any LeaseClock
 
     /// Creates a driver.
@@ -112,7 +117,7 @@ public struct HoldfastPersistDriver: PersistDriver {
     public func create<Object: Codable & Sendable>(key: String, value: Object, expires: Duration?) async throws {
         try await self.change(key) { present, _ in
             guard present.value == nil else { throw PersistError.duplicate }
-            return try Change(to: value, expires: expires)
+            return try ValueChange(to: value, expires: expires)
         }
     }
 
@@ -128,6 +133,10 @@ public struct HoldfastPersistDriver: PersistDriver {
     /// - Throws: `CacheError` with code `conflict` if the value was removed before the call, and it is a session or
     ///   `expires` is `nil`; `CacheError` if the tier fails or a limit is exceeded; or `EncodingError`.
     public func set<Object: Codable & Sendable>(key: String, value: Object, expires: Duration?) async throws {
+        try await self.outlastingOutage { try await self.store(value, for: key, expires: expires) }
+    }
+
+    private func store<Object: Codable & Sendable>(_ value: Object, for key: String, expires: Duration?) async throws {
         var hadValue = false
         try await self.change(key) { present, names in
             // The value existed in an earlier attempt and was removed since. Do not restore a session that has ended.
@@ -136,7 +145,7 @@ public struct HoldfastPersistDriver: PersistDriver {
             if !hadValue, expires == nil || key.hasPrefix(self.sessionPrefix) {
                 try await self.refuseIfRemoved(key, under: names)
             }
-            return try Change(to: value, expires: expires ?? self.remaining(of: present))
+            return try ValueChange(to: value, expires: expires ?? self.remaining(of: present))
         }
     }
 
@@ -167,7 +176,7 @@ public struct HoldfastPersistDriver: PersistDriver {
         key: String,
         as type: Object.Type
     ) async throws -> (object: Object, ttl: Duration?)? {
-        let present = try await self.read(key).last { $0.value != nil }
+        let present = try await self.read([key])[0].last { $0.value != nil }
         guard let present, let object = present.value(as: type) else { return nil }
         return (object, present.timeToLive)
     }
@@ -180,11 +189,36 @@ public struct HoldfastPersistDriver: PersistDriver {
     /// - Parameter key: The key.
     /// - Throws: `CacheError` if the tier fails. It is then unknown whether the value was removed.
     public func remove(key: String) async throws {
-        let names = try await self.read(key)
+        try await self.outlastingOutage {
+            // No limit of attempts, because a logout must not fail for requests that save the session.
+            while try await !self.remove(names: self.read([key])[0]) { try Task.checkCancellation() }
+        }
+    }
+
+    /// - Returns: Whether the names had not changed since they were read.
+    private func remove(names: [StoredValue]) async throws -> Bool {
         // A tombstone shows its name, so a plain name gets one only if it is in use.
         let used = names.prefix(1) + names.dropFirst().filter { self.usesPlainNames || $0.version > 0 }
-        let ttl = Self.removalTTL(of: names.last { $0.value != nil })
-        try await self.storage.counting { try await $0.remove(used.map(\.key), keptFor: ttl) }
+        let present = names.last { $0.value != nil }
+        let removal = present?.removal ?? ValueChange(payload: nil, ttl: .zero, keptFor: ValueEntry.tombstoneTTL)
+        guard names[0].hasTable else {
+            try await self.storage.counting { try await $0.removeFromTier(used.map(\.key), keptFor: removal.keptFor) }
+            return true
+        }
+        for name in used where present != nil || !name.isRemoved {
+            guard try await name.apply(removal) == .won else { return false }
+        }
+        return true
+    }
+
+    /// Repeats a change for some time if an error would let a request with an idempotency key take effect again.
+    private func outlastingOutage(_ change: () async throws -> Void) async throws {
+        let end = ContinuousClock.now + Self.longestOutage
+        try await RecordedWork.pauses.retrying(
+            while: { RecordedWork.isRunning && ($0 as? CacheError)?.code == .tierUnavailable && .now < end },
+            sleep: { try await Task.sleep(for: $0) },
+            change
+        )
     }
 
     // MARK: - Beyond PersistDriver
@@ -207,7 +241,7 @@ public struct HoldfastPersistDriver: PersistDriver {
         var taken: Object?
         try await self.change(key) { present, _ in
             taken = present.value(as: type)
-            return taken == nil ? nil : Change(payload: nil, ttl: .zero, keptFor: Self.removalTTL(of: present))
+            return taken == nil ? nil : present.removal
         }
         return taken
     }
@@ -226,25 +260,34 @@ public struct HoldfastPersistDriver: PersistDriver {
 
     // MARK: - Entries
 
-    /// Reads the hashed name of a key and then its plain name, of which at most one has a value.
-    private func read(_ key: String) async throws -> [StoredValue] {
-        let key = UnicodeNormalization.nfc(key)
-        try CacheLimits.check([key], in: self.name)
-        // A client that has seen a hashed name must not be able to use it as a key.
-        let keys = [Self.hashPrefix + Credentials.digest(of: [key])] + (key.hasPrefix(Self.hashPrefix) ? [] : [key])
+    /// Reads the hashed name of each key and then its plain name, of which at most one has a value.
+    func read(_ keys: [String]) async throws -> [[StoredValue]] {
+        let keys = keys.map(UnicodeNormalization.nfc)
+        try CacheLimits.check(keys, in: self.name)
+        let groups = keys.map { key in
+            // A client that has seen a hashed name must not be able to use it as a key.
+            [Self.hashPrefix + Credentials.digest(of: [key])] + (key.hasPrefix(Self.hashPrefix) ? [] : [key])
+        }
         for _ in 0..<Self.maximumAttempts {
             let askedAt = self.clock.now
-            guard let slots = try await self.storage.counting({ try await $0.read(keys) }) else { continue }
-            let names = slots.indices.map { StoredValue(slots, at: $0, in: self.storage, askedAt: askedAt) }
-            guard names[0].isSuperseded else { return names }
-            // An earlier version has replaced or removed the value, which must not return when the plain name ends.
-            if names.contains(where: \.isRemoved) {
-                _ = try await names[0].replace(by: nil, ttl: .zero, keptFor: Self.removalTTL(of: names[0]))
-            } else {
-                _ = try await names[0].replace(by: [], ttl: .zero, keptFor: .milliseconds(1))
+            guard let all = try await self.storage.counting({ try await $0.read(groups.flatMap(\.self)) }) else {
+                continue
             }
+            let found = groups.map { group in
+                let slots = all.filter { group.contains($0.name) }
+                return slots.indices.map { StoredValue(slots, at: $0, in: self.storage, askedAt: askedAt) }
+            }
+            guard let names = found.first(where: { $0[0].isSuperseded }) else { return found }
+            // An earlier version has replaced or removed the value, which must not return when the plain name ends.
+            let end = ValueChange(payload: [], ttl: .zero, keptFor: .milliseconds(1))
+            _ = try await names[0].apply(names.contains(where: \.isRemoved) ? names[0].removal : end)
         }
         throw Self.contention
+    }
+
+    /// Returns the name of a key that has its value, or else the one that gets a new value.
+    func nameInUse(among names: [StoredValue]) -> StoredValue {
+        names.last { $0.value != nil } ?? names[self.usesPlainNames ? names.count - 1 : 0]
     }
 
     /// Changes a key if no other call changes it at the same time, and otherwise tries again.
@@ -253,23 +296,29 @@ public struct HoldfastPersistDriver: PersistDriver {
     ///   - key: The key.
     ///   - makeWrite: Returns the write for the name to change, or `nil` to change nothing. It also gets all names.
     /// - Throws: The error of `makeWrite`, or `CacheError`.
-    private func change(_ key: String, makeWrite: (StoredValue, [StoredValue]) async throws -> Change?) async throws {
+    private func change(_ key: String, makeWrite: (StoredValue, [StoredValue]) async throws -> ValueChange?)
+        async throws
+    {
         for _ in 0..<Self.maximumAttempts {
-            let names = try await self.read(key)
-            let present = names.last { $0.value != nil } ?? names[self.usesPlainNames ? names.count - 1 : 0]
+            let names = try await self.read([key])[0]
+            let present = self.nameInUse(among: names)
             guard let write = try await makeWrite(present, names) else { return }
             if present.value == nil, present.key != names[0].key {
                 // Excludes processes that create the hashed name. The write of the plain name supersedes this value.
-                guard try await names[0].replace(by: [], ttl: Self.reservation, keptFor: Self.reservation) else {
-                    continue
-                }
+                let reservation = ValueChange(payload: [], ttl: Self.reservation, keptFor: Self.reservation)
+                guard try await names[0].apply(reservation) == .won else { continue }
             }
-            if try await present.replace(by: write.payload, ttl: write.ttl, keptFor: write.keptFor) { return }
+            switch try await present.apply(write) {
+            case .won: return
+            // Only a replacement can be repeated: a code must not be created twice, and a second one not be taken.
+            case .unknown where present.value == nil || write.payload == nil: throw Self.contention
+            case .lost, .unknown: continue
+            }
         }
         throw Self.contention
     }
 
-    private static var contention: CacheError {
+    static var contention: CacheError {
         CacheError(.conflict, "other calls changed the key during each attempt")
     }
 
@@ -279,7 +328,9 @@ public struct HoldfastPersistDriver: PersistDriver {
         guard !invalidated.isEmpty || names.contains(where: \.isRemoved) else { return }
         if !invalidated.isEmpty {
             // The entry could stay for years. Its tombstone rejects writes for a limited time.
-            try await self.storage.counting { try await $0.remove(invalidated, keptFor: ValueStorage.tombstoneTTL) }
+            try await self.storage.counting {
+                try await $0.removeFromTier(invalidated, keptFor: ValueEntry.tombstoneTTL)
+            }
         }
         let id = key.hasPrefix(self.sessionPrefix) ? String(key.dropFirst(self.sessionPrefix.count)) : nil
         var error = CacheError(
@@ -292,40 +343,11 @@ public struct HoldfastPersistDriver: PersistDriver {
         throw error
     }
 
-    /// Returns the time for which the tier remembers the removal of a value.
-    private static func removalTTL(of present: StoredValue?) -> Duration {
-        let left = present?.value == nil ? .zero : present?.timeToLive ?? CacheLimits.longestLife
-        return min(max(left, ValueStorage.tombstoneTTL), CacheLimits.longestLife)
-    }
-
     /// Returns the remaining time to live of a value, less the time since it was read.
     ///
     /// Without this subtraction, each change would extend the TTL of the value.
     private func remaining(of present: StoredValue) -> Duration? {
         present.timeToLive.map { $0 - present.askedAt.duration(to: self.clock.now) }
-    }
-}
-
-/// The new state of a key; see ``StoredValue/replace(by:ttl:keptFor:)``.
-private struct Change {
-    let payload: [UInt8]?
-    let ttl: Duration?
-    let keptFor: Duration
-}
-
-extension Change {
-    init<Object: Codable & Sendable>(to value: Object, expires: Duration?) throws {
-        let payload = try JSONCacheCodec<Object>().encode(value)
-        guard payload.count <= CacheLimits.largestValue else {
-            throw CacheError(
-                .invalidArgument,
-                "a value must have at most \(CacheLimits.largestValue) bytes, this one has \(payload.count)"
-            )
-        }
-        let ttl = expires.map { min(max($0, .zero), HoldfastPersistDriver.longestLife) }
-        // The tier requires a positive time, so it keeps a value that has already expired for 1 ms. The value is never
-        // valid.
-        self.init(payload: payload, ttl: ttl, keptFor: max(ttl ?? HoldfastPersistDriver.longestLife, .milliseconds(1)))
     }
 }
 
@@ -344,6 +366,12 @@ extension HoldfastService {
         }
         var driver = try HoldfastPersistDriver(tier, name: name, clock: self.clock)
         driver.storage.service = self.caches
+        driver.storage.eviction = EvictionCheck(log: self.locks.log)
+        if self.locks.capabilities.name == StoreCapabilities.quorumName, let shards = tier as? ShardedTier,
+            shards.shards.count > 2
+        {
+            driver.storage.quorum = QuorumTable(on: shards, of: self.caches)
+        }
         return driver
     }
 }

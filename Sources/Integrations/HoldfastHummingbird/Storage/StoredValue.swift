@@ -14,6 +14,11 @@ struct StoredValue: Sendable {
     /// Earlier versions reject it, so that nobody can present a hashed name to them as a key.
     private static let hashedForm = PackedForm(schema: 1)
 
+    /// The form of a reservation, which no version takes for a value or a removal.
+    private static let reservedSchema: UInt32 = 2
+    /// Makes a reservation larger than the record of a response without a body.
+    private static let padding = String(repeating: ".", count: 200)
+
     private let slot: ValueStorage.Slot
     private let storage: ValueStorage
     /// The value as JSON, or `nil` if there is no valid value.
@@ -35,15 +40,19 @@ struct StoredValue: Sendable {
     /// The version of the key, which a key without a value has too.
     var version: UInt64 { self.slot.entry.version }
 
+    var hasTable: Bool { self.slot.row != nil }
+    /// The change that removes the value.
+    var removal: ValueChange { ValueChange(payload: nil, ttl: .zero, keptFor: self.slot.entry.removalTTL) }
+
     /// Decodes one of the slots of a key: that of its hashed name, and then that of its plain name if it has one.
     init(_ slots: [ValueStorage.Slot], at index: Int, in storage: ValueStorage, askedAt: ContinuousClock.Instant) {
         self.slot = slots[index]
         self.storage = storage
         self.askedAt = askedAt
         self.plainVersion = index == 0 ? slots.dropFirst().first?.entry.version ?? 0 : nil
-        let entry = self.slot.entry
+        let entry = self.slot.entry.stored
         self.isRemoved = entry.payload == nil && entry.version > 0
-        guard let envelope = storage.envelope(of: entry, named: self.key),
+        guard let envelope = self.slot.entry.envelope,
             envelope.form?.schema == (index == 0 ? Self.hashedForm.schema : nil)
         else { return }
         self.isRemoved = envelope.isNotFound
@@ -63,27 +72,55 @@ struct StoredValue: Sendable {
         self.value.flatMap { try? JSONCacheCodec<Object>().decode($0) }
     }
 
-    /// Replaces the value if the key has not changed since it was read.
-    ///
-    /// - Parameters:
-    ///   - payload: The new value as JSON, or `nil` to remove the value.
-    ///   - ttl: The time to live of the new value, or `nil` for no expiration time.
-    ///   - keptFor: The time for which the tier keeps the entry.
-    /// - Returns: Whether the value was replaced.
-    /// - Throws: `CacheError` if the tier fails.
-    func replace(by payload: [UInt8]?, ttl: Duration?, keptFor: Duration) async throws -> Bool {
+    /// Changes the value if the key has not changed since it was read.
+    func apply(_ change: ValueChange) async throws -> ValueEntry.Outcome {
+        let envelope = self.envelope(for: change)
+        return try await self.storage.counting {
+            try await $0.write(envelope, over: self.slot, keptFor: change.keptFor)
+        }
+    }
+
+    /// Writes an entry without a value, and returns whether the key had not changed since it was read.
+    func reserve(for time: Duration) async throws -> Bool {
+        var envelope = self.envelope(for: ValueChange(payload: nil, ttl: .zero, keptFor: time))
+        envelope.form = PackedForm(schema: Self.reservedSchema)
+        envelope.tags = [Self.padding]
+        return try await self.storage.counting { try await $0.reserve(self.slot, with: envelope, keptFor: time) }
+    }
+
+    /// Returns the row by which a user's transaction replaces the reservation.
+    func committedValue(for change: ValueChange) async throws -> CommittedValue {
+        CommittedValue(
+            self.envelope(for: change).encoded(for: self.key, in: self.storage.namespace),
+            for: self.key,
+            in: self.storage.namespace,
+            retention: change.keptFor,
+            database: self.hasTable ? try await self.storage.table()?.database : nil
+        )
+    }
+
+    /// Reads the value that the table has now.
+    func readRow<Object: Codable & Sendable>(as type: Object.Type) async throws -> Object? {
+        guard let table = try await self.storage.table() else { return nil }
+        let row = try await self.storage.counting { try await $0.readRows([self.key], in: table)[0] }
+        guard let envelope = row.envelope, !envelope.isNotFound else { return nil }
+        return try JSONCacheCodec<Object>().decode(envelope.payload)
+    }
+
+    private func envelope(for change: ValueChange) -> Envelope {
         var envelope = Envelope(codec: 1)
-        let nanoseconds = ttl?.nanoseconds ?? .max
         envelope.generation = self.slot.generation
-        (envelope.freshFor, envelope.revalidateFor, envelope.keptFor) = (nanoseconds, nanoseconds, nanoseconds)
-        (envelope.payload, envelope.isNotFound) = ((payload ?? [])[...], payload == nil)
-        envelope.entityTag = SeenVersions(plain: self.plainVersion ?? 0, base: self.slot.baseVersion).entityTag
+        envelope.freshFor = change.ttl?.nanoseconds ?? .max
+        envelope.revalidateFor = envelope.freshFor
+        envelope.keptFor = envelope.freshFor
+        envelope.payload = (change.payload ?? [])[...]
+        envelope.isNotFound = change.payload == nil
+        envelope.entityTag = SeenVersions(plain: self.plainVersion ?? 0, ancestors: self.slot.ancestors).entityTag
         if self.plainVersion != nil {
             envelope.form = Self.hashedForm
             envelope.form?.decodedSize = envelope.payload.count
         }
-        let entry = envelope.encoded(for: self.key, in: self.storage.namespace)
-        return try await self.storage.counting { try await $0.write(entry, over: self.slot, keptFor: keptFor) }
+        return envelope
     }
 }
 #endif

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCore
+package import HoldfastCore
 import Synchronization
 
 extension Lease {
@@ -47,8 +47,13 @@ extension Lease {
     /// What ``fenceAndComplete(_:)`` records; `nil` unless the lease is that of a run or of `once`.
     private var pendingCommit: PendingCommit? { self.engine.state.withLock { $0.commits[self.core.key.id] } }
 
-    private func fence(committing commit: PendingCommit?, by execute: (String) async throws -> Void) async throws {
-        try self.checkValid()
+    /// Fences a transaction with this lease and others, and writes a record in it.
+    package func fence(
+        beside others: [Lease] = [],
+        committing commit: PendingCommit?,
+        by execute: (String) async throws -> Void
+    ) async throws {
+        for lease in [self] + others { try lease.checkValid() }
         guard let store = self.engine.transactions else {
             guard self.engine.capabilities.scope != .process else { return }
             throw LockError(
@@ -56,7 +61,12 @@ extension Lease {
                 "the \(self.engine.capabilities.name) store cannot fence a transaction; compare the fencing token instead"
             )
         }
-        let statement = store.fenceStatement(for: self.grant, recording: try commit?.send())
+        let record = try commit?.record()
+        if case .value(let value)? = record, value.database != store.database {
+            throw LockError(.unsupported, "the responses are not in the table value_records of \(store.database)")
+        }
+        let statement = try store.fenceStatement(for: ([self] + others).map(\.grant), recording: record)
+        commit?.noteSent()
         do { try await execute(statement) } catch {
             if let misuse = store.misuse(shownBy: error) { throw misuse }
             // Only the store can tell whether the loss of the lock is the cause.
@@ -76,18 +86,14 @@ extension Lease {
 }
 
 /// The record of a success that work can write in its own transaction.
-final class PendingCommit: Sendable {
-    private let record: @Sendable () throws -> CommitRecord?
+package final class PendingCommit: Sendable {
+    fileprivate let record: @Sendable () throws -> CommitRecord?
     private let wasSent = Atomic(false)
 
-    init(_ record: @escaping @Sendable () throws -> CommitRecord?) { self.record = record }
+    package init(_ record: @escaping @Sendable () throws -> CommitRecord?) { self.record = record }
 
     /// Whether a transaction may have the record, so that nothing else may write it.
-    var isSent: Bool { self.wasSent.load(ordering: .sequentiallyConsistent) }
+    package var isSent: Bool { self.wasSent.load(ordering: .sequentiallyConsistent) }
 
-    fileprivate func send() throws -> CommitRecord? {
-        let record = try self.record()
-        self.wasSent.store(true, ordering: .sequentiallyConsistent)
-        return record
-    }
+    fileprivate func noteSent() { self.wasSent.store(true, ordering: .sequentiallyConsistent) }
 }

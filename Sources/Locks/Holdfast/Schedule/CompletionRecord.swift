@@ -21,7 +21,10 @@ struct CompletionRecord: Sendable {
     ///   - locks: The service.
     /// - Throws: ``LockError`` with code ``LockError/Code/invalidArgument`` if the store cannot keep it for so long.
     init(of name: Resource, suffix: String, retention: Duration, on locks: LockService) throws(LockError) {
-        let range = locks.engine.recordLifetimes
+        var range = locks.engine.recordLifetimes
+        if suffix == Completion.done.rawValue, locks.engine.records != nil || locks.capabilities.scope == .process {
+            range = range.lowerBound...Limits.maximumRetention
+        }
         guard range.contains(retention) else {
             throw LockError(
                 .invalidArgument,

@@ -29,7 +29,7 @@ extension LockService {
     ///
     /// - Parameters:
     ///   - resource: The name of the work.
-    ///   - retention: How long the store remembers the completion, at most 24 hours. Choose a time longer than the queue
+    ///   - retention: How long the store remembers the completion, at most 30 days. Choose a time longer than the queue
     ///     may redeliver a message.
     ///   - options: The options of the lock, for example how long to wait for a concurrent caller.
     ///   - work: The work.

@@ -185,7 +185,11 @@ BEGIN
         PERFORM holdfast.lock_signal_v1(r, q, c.verb);
         IF c.verb = 'force' THEN PERFORM holdfast.lock_remember_v2(ARRAY[q.id], r.now); END IF;
     END LOOP;
-    IF c.verb = 'force' THEN r := holdfast.lock_settle_v1(r); END IF;
+    IF c.verb = 'force' THEN
+        reply := concat(reply, holdfast.lock_recorded_v3(r.name, r.now));
+        DELETE FROM holdfast.once_records WHERE name = r.name;
+        r := holdfast.lock_settle_v1(r);
+    END IF;
 END $$;
 
 -- Locks the row of a name, reads the clock after that, and applies any command. `lowest` is a token that new ones must exceed.
@@ -198,6 +202,11 @@ DECLARE
     outcome record;
     used bigint;
 BEGIN
+    IF c.verb = 'record' THEN
+        PERFORM holdfast.lock_record_v3(command);
+        reply := 'recorded';
+        RETURN;
+    END IF;
     SELECT * INTO r FROM holdfast.lock_resources WHERE name = c.name FOR NO KEY UPDATE;
     IF NOT FOUND THEN
         INSERT INTO holdfast.lock_resources AS known (name, sweep_at) VALUES (c.name, now() + interval '10 seconds')

@@ -3,7 +3,7 @@
 WITH facts AS (
     SELECT
         (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname = 'holdfast') AS schema,
-        '^(lock_(resources|requests|ended|signals|state)|(job|value)_records|cache_(entries|tags|messages|state|topics|sweeps|size))$'
+        '^(lock_(resources|requests|ended|signals|state)|(job|once|value)_records|cache_(entries|tags|messages|state|topics|sweeps|size))$'
             AS own_tables,
         current_setting('synchronous_standby_names') AS standbys,
         current_setting('max_connections')::integer AS most_connections,
@@ -58,6 +58,10 @@ WITH facts AS (
         ) AND NOT EXISTS (
             SELECT FROM pg_catalog.pg_class, unnest('{SELECT,UPDATE}'::text[]) AS privilege
             WHERE relnamespace = schema AND relname ~ '^cache_change_(limit|dropped)$' AND NOT has_table_privilege(oid, privilege)
+        ) AND NOT EXISTS (
+            SELECT FROM pg_catalog.pg_proc WHERE pronamespace = schema AND prorettype <> 'trigger'::regtype
+                AND proname ~ '^(check|(lock|job|cache|value)_.*_v[0-9]+)$' AND NOT has_function_privilege(oid, 'EXECUTE')
+                AND proowner IN (SELECT relowner FROM pg_catalog.pg_class WHERE relnamespace = schema AND relname ~ own_tables)
         ) AS may_use
     FROM facts
 )
@@ -68,7 +72,8 @@ FROM facts, horizon, rights, LATERAL (SELECT CASE
 END AS defect, concat_ws(' and ',
     CASE WHEN has_locks AND NOT functions @> '{lock_run_v2, job_run_v1}' THEN 'locks' END,
     CASE WHEN has_caches AND NOT functions @> '{cache_receive_v2}' THEN 'caches' END
-) AS outdated, may_install AND @INSTALLS@ AND publications IS NULL AS installs) AS conclusions, LATERAL (VALUES
+) AS outdated, has_locks AND NOT functions @> '{lock_complete_v3}' AS lacks_completion,
+    may_install AND @INSTALLS@ AND publications IS NULL AS installs) AS conclusions, LATERAL (VALUES
     ('server', 'PostgreSQL ' || current_setting('server_version'),
         current_setting('server_version_num')::integer >= 130000, 'problem', 'Use PostgreSQL 13 or later.'),
     ('accepts writes', CASE WHEN current_setting('transaction_read_only')::boolean THEN 'no' ELSE 'yes' END,
@@ -95,9 +100,10 @@ END AS defect, concat_ws(' and ',
         exposed_role IS NULL, 'problem',
         format('Run the output of `holdfast sql --schema %s` as %s.', 'holdfast', exposed_role)),
     ('version of the SQL', CASE WHEN outdated <> '' THEN 'version 1 of ' || outdated
-        WHEN functions @> '{cache_claim_v3}' THEN 'version 3' WHEN has_locks OR has_caches THEN 'version 2'
+        WHEN lacks_completion THEN 'version 2 of locks'
+        WHEN has_locks OR functions @> '{cache_claim_v3}' THEN 'version 3' WHEN has_caches THEN 'version 2'
         ELSE 'none yet' END,
-        outdated = '', 'warning',
+        outdated = '' AND NOT lacks_completion, 'warning',
         format('It works, but costs the server more. To migrate while programs run, run the output of '
             || '`holdfast sql --schema %s` as %s.', 'holdfast', owners)),
     ('rights of the role ' || current_user, CASE WHEN NOT (has_locks OR has_caches) THEN 'none needed yet'

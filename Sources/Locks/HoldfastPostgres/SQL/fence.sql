@@ -80,14 +80,18 @@ BEGIN
     END IF;
 END $$;
 
+-- Describes a session for an operator.
+CREATE OR REPLACE FUNCTION holdfast.lock_session_v3(pid integer, role name, application text) RETURNS text LANGUAGE sql STABLE
+AS $$ SELECT concat_ws(', ', coalesce('pid ' || pid, 'prepared'), 'role ' || role, 'application ' || nullif(application, '')) $$;
+
 -- Describes the sessions whose transactions keep a grant; NULL if there are none. Once a command has met a fence, it
 -- also counts those that may lack the key: fences of version 1, and those that have used up their keys.
 CREATE OR REPLACE FUNCTION holdfast.lock_fences_v2(r holdfast.lock_resources, request uuid) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (
-        SELECT regexp_replace(string_agg(concat_ws(', ', coalesce('pid ' || pid, 'prepared'), 'role ' || usename,
-            'application ' || nullif(application_name, ''), CASE WHEN has_key IS NOT TRUE THEN 'possibly for another lock' END
+        SELECT regexp_replace(string_agg(concat_ws(', ', holdfast.lock_session_v3(pid, usename, application_name),
+            CASE WHEN has_key IS NOT TRUE THEN 'possibly for another lock' END
         ), '; ' ORDER BY pid), '[[:cntrl:]]', '?', 'g')
         FROM (
             SELECT pid, bool_or(objid = holdfast.lock_fence_key_v2(r.name, request)::oid) AS has_key FROM pg_locks

@@ -4,7 +4,7 @@
 --   read NAME                          the same for one
 --   write NAME ID MICROSECONDS RECORD  `held` if the request holds the lock; a record with a higher version stays
 CREATE OR REPLACE FUNCTION holdfast.job_run_v1(commands text) RETURNS SETOF text
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     command text;
     job text;

@@ -4,6 +4,7 @@
 --   release NAME ID, withdraw NAME ID
 --   renew NAME ID LEASE [MODE TOKEN]
 --   convert NAME ID MODE QUEUES HOLDING [TOKEN]
+--   record NAME RETENTION OWNER...
 --   revoke NAME, force NAME
 --   permits NAME WANTED CAPACITY, as the nanoseconds in which they become free
 -- HOLDING of a request can end with ` @WAITED`, the time that it has waited in its process.

@@ -49,5 +49,5 @@ BEGIN
         greatest(r.delay_end, max(expires + lock_delay) FILTER (WHERE claimed AND expires <= moment))
     INTO holders, waiters, r.delay_end FROM requests;
     RETURN concat(E'\nresource\t', resource, E'\t', greatest(0, holdfast.lock_microseconds_v1(r.delay_end - moment)),
-        holders, waiters);
+        CASE WHEN resource LIKE '%/done' THEN holdfast.lock_recorded_v3(resource, moment) END, holders, waiters);
 END $$;

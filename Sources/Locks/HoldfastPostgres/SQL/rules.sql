@@ -2,7 +2,7 @@
 -- The rules that all commands share. `r` is the locked row of a name, which the caller saves.
 
 -- Grows with each change of a function of locks, so that no program replaces those of a later version.
-CREATE OR REPLACE FUNCTION holdfast.lock_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 2 $$;
+CREATE OR REPLACE FUNCTION holdfast.lock_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 3 $$;
 
 CREATE OR REPLACE FUNCTION holdfast.lock_microseconds_v1(span interval) RETURNS bigint LANGUAGE sql IMMUTABLE
 AS $$ SELECT (date_part('epoch', span) * 1e6)::bigint $$;
@@ -177,6 +177,7 @@ DECLARE
     names integer := 0;
     requests integer;
     signals integer;
+    records integer;
 BEGIN
     has_more := false;
     IF NOT pg_try_advisory_xact_lock('holdfast.lock_state'::regclass::oid::integer, 0) THEN RETURN; END IF;
@@ -205,16 +206,20 @@ BEGIN
     END LOOP;
     DELETE FROM holdfast.lock_resources WHERE name = ANY (idle);
     DELETE FROM holdfast.lock_ended WHERE ctid = ANY (ARRAY(
-        SELECT ctid FROM holdfast.lock_ended WHERE sweep_at <= started ORDER BY sweep_at LIMIT 4 * most
+        SELECT ctid FROM holdfast.lock_ended WHERE sweep_at <= started ORDER BY sweep_at LIMIT 4 * most FOR UPDATE SKIP LOCKED
     ));
     GET DIAGNOSTICS requests = ROW_COUNT;
     DELETE FROM holdfast.lock_signals WHERE ctid = ANY (ARRAY(
         SELECT ctid FROM holdfast.lock_signals WHERE sweep_at <= started LIMIT 4 * most FOR UPDATE SKIP LOCKED
     ));
     GET DIAGNOSTICS signals = ROW_COUNT;
-    has_more := names = most OR greatest(requests, signals) = 4 * most;
+    DELETE FROM holdfast.once_records WHERE (expires <= started) IS TRUE AND ctid = ANY (ARRAY(
+        SELECT ctid FROM holdfast.once_records WHERE expires <= started ORDER BY expires LIMIT 4 * most FOR UPDATE SKIP LOCKED
+    ));
+    GET DIAGNOSTICS records = ROW_COUNT;
+    has_more := names = most OR greatest(requests, signals, records) = 4 * most;
     -- A database that nobody uses gets no writes.
-    IF is_idle AND names + requests + signals = 0 THEN RETURN; END IF;
+    IF is_idle AND names + requests + signals + records = 0 THEN RETURN; END IF;
     -- While much is left, sweeps take a third of the time.
     INSERT INTO holdfast.lock_state AS state VALUES (true, highest, clock_timestamp()
         + CASE WHEN has_more THEN 2 * (clock_timestamp() - started) ELSE '1 second' END)

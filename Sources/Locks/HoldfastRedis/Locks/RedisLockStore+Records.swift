@@ -4,10 +4,6 @@ package import HoldfastCore
 import HoldfastRedisClient
 
 extension RedisLockStore: RecordStore {
-    package func record(at resource: Resource) async throws -> Holder? {
-        try await self.status(of: resource).holders.first
-    }
-
     package func write(record request: LockRequest) async throws {
         let isRecorded =
             if request.owner.label == Completion.done.rawValue {
@@ -18,10 +14,6 @@ extension RedisLockStore: RecordStore {
         guard isRecorded else {
             throw LockError(.storeUnavailable, "Redis did not accept the record \(request.resource)")
         }
-    }
-
-    package func keep(asRecord renewal: Renewal) async throws -> RenewReply {
-        try await self.renew([renewal]).first ?? .unknown
     }
 
     /// Runs a command that returns whether it has written, and waits for the replicas as a grant does.

@@ -18,7 +18,7 @@ extension RedisQuorumLockStore: RecordStore {
         let copies = answers.compactMap(\.holders.first)
         guard let record = copies.max(by: { $0.remaining ?? .zero < $1.remaining ?? .zero }) else { return nil }
         // Counted from before the read, so that copying does not prolong the record.
-        let rest = min(record.remaining ?? .zero, Limits.maximumLease) - sent.duration(to: .now)
+        let rest = min(record.remaining ?? .zero, Limits.maximumRetention) - sent.duration(to: .now)
         guard copies.count < answers.count, rest >= Limits.minimumLease else { return record }
         if record.completion == .done {
             try await self.markDone(resource, for: rest)

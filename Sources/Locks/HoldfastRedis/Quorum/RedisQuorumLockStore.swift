@@ -108,7 +108,7 @@ public final class RedisQuorumLockStore: LockStore {
     /// Exclusive, shared and update mode, conversions, lock delays, and information about waits, but no queue order.
     public var capabilities: StoreCapabilities {
         StoreCapabilities(
-            name: "redis quorum",
+            name: StoreCapabilities.quorumName,
             scope: .network,
             modes: [.exclusive, .shared, .update],
             converts: true,

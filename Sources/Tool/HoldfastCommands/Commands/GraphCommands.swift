@@ -93,7 +93,7 @@ package struct WhyCommand: AsyncParsableCommand {
     /// Prints the explanation.
     package func run() async throws {
         let resource = try Resource(shown: self.name)
-        let statuses = try await self.storage.withExistingStore { _, store in
+        let view = try await self.storage.withExistingStore { _, store in
             let status = try await store.status(of: resource)
             var statuses: [ResourceStatus] = []
             if store.capabilities.showsWaits {
@@ -101,11 +101,12 @@ package struct WhyCommand: AsyncParsableCommand {
                     statuses += try await store.waits(of: owner, for: resource)
                 }
             }
-            return statuses + [status]
+            var view = WhyView(resource, statuses: statuses + [status])
+            view.blockingTransaction = try await (store as? any TransactionalStore)?.blockingTransaction(of: resource)
+            return view
         }
-        let view = WhyView(resource, statuses: statuses)
         if self.output.format == .table {
-            if statuses.allSatisfy(\.isFree) { try Output.noteOnTerminal("looked in \(self.storage.name())") }
+            if view.isFree { try Output.noteOnTerminal("looked in \(self.storage.name())") }
             for line in view.lines { try Output.line(line) }
         } else {
             try Output.line(view.json.text)

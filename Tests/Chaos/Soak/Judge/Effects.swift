@@ -27,7 +27,8 @@ extension Judge {
                 let limit = call.flatMap { self.limit(ofRecording: first, by: $0) }
                 let finding = Finding("a \(subject) is booked twice", events, allowedBy: limit)
                 // A replica that stalls for a lease between a payment and its record is like one that crashes.
-                findings.append(account == nil || call?.outcome == .succeeded ? finding.atAnySpeed : finding)
+                let isCertain = account == nil || call?.outcome == .succeeded || self.history.commitsRecords
+                findings.append(isCertain ? finding.atAnySpeed : finding)
             }
         }
         for account in Set(charged.keys).union(self.history.paid.keys) {
@@ -51,6 +52,7 @@ extension Judge {
             guard !self.history.commitsRecords else { return nil }
             return isKilled ? .unrecordedMessage : hasLostCommit ? .failedMessage : nil
         }
+        guard !self.history.commitsRecords || self.hasPreviousVersion(during: call.time) else { return nil }
         return isKilled || hasLostCommit || faults.contains { $0.concernsStore && $0.time.length > 10 }
             ? .crashAfterPayment : nil
     }

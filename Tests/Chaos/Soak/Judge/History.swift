@@ -173,7 +173,7 @@ struct History: Sendable {
     var connections: [Connections] = []
     /// The size after a tenth of the traffic of the calm, and after the calm.
     var sizes: [Size] = []
-    /// Whether jobs and messages commit their records with their effects, so that nothing excuses a repeat.
+    /// Whether jobs, messages and payments commit their records with their effects, so that nothing excuses a repeat.
     var commitsRecords = false
     var bookings: [Booking] = []
     /// The number of payments that each account has counted.

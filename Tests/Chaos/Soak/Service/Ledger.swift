@@ -14,6 +14,8 @@ struct Ledger {
     private typealias Check = (Connection) async throws -> Void
 
     private static let levels = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]
+    /// Whether a payment leaves its response to the middleware, which the judge has to notice.
+    private static let isMutant = ProcessInfo.processInfo.environment["SOAK_MUTANT"] == "response"
 
     let holdfast: HoldfastService
     let database: Database
@@ -32,8 +34,15 @@ struct Ledger {
             )
             .post(":key") { request, context in
                 let account = try context.parameters.require("account", as: Int.self)
-                try await self.pay(context.parameters.require("key"), from: account, for: request)
-                return HTTPResponse.Status.created
+                do {
+                    try await self.pay(context.parameters.require("key"), from: account, for: request)
+                } catch let error as LockError where error.httpRetryAfter != nil {
+                    // The lock of the account comes before the effect, which the middleware cannot know.
+                    return try error.response(from: request, context: context)
+                }
+                // As for sending a receipt, so that kills fall between the commit and the response.
+                if self.hasLocks { try await Task.sleep(for: .milliseconds(100)) }
+                return Response(status: .created)
             }
         router.post("messages/:key") { request, context in
             let key = try context.parameters.require("key")
@@ -103,6 +112,8 @@ struct Ledger {
                 let paid = try await sql.query("SELECT paid + 1 FROM account WHERE id = $1", account)[0][0]
                 try await sql.query("UPDATE account SET paid = $1 WHERE id = $2", paid, account)
                 try await self.book(key, for: request, on: sql)
+                guard self.hasLocks, !Self.isMutant else { return }
+                _ = try await request.fenceAndComplete(with: Response(status: .created)) { try await sql.query($0) }
             }
         }
     }

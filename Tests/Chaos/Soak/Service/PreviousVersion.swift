@@ -5,6 +5,7 @@
 import Foundation
 import HoldfastHummingbird
 import HoldfastKit
+import Hummingbird
 import HoldfastPostgresCache
 import HoldfastRedisCache
 
@@ -30,6 +31,12 @@ extension SharedCache {
             context.tags.formUnion(missing.flatMap(tags))
             return try await loader(missing)
         }
+    }
+}
+
+extension Request {
+    func fenceAndComplete(with response: Response, _ run: (String) async throws -> Void) async throws -> Response {
+        response
     }
 }
 

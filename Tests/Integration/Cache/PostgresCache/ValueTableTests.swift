@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastPostgres
 import HoldfastPostgresCache
 import HoldfastPostgresClient
 import HoldfastTestSupport
@@ -51,6 +52,26 @@ struct ValueTableTests {
         let areInstallations = statements.values.map { $0.contains("CREATE TABLE") }
         #expect(areInstallations.count { $0 } == 1)
         #expect(areInstallations.count < versions.count)
+    }
+
+    @Test func `the users of caches may call the new functions, and doctor sees if they may not`() async throws {
+        let server = try await SharedServers.postgres.value
+        let schema = self.schema
+        let earlier =
+            try PostgresLockStore.installationSQL(schema: schema) + PostgresCacheTier.installationSQL(schema: schema)
+        try await server.execute(
+            """
+            CREATE ROLE \(schema); CREATE SCHEMA \(schema) AUTHORIZATION \(schema); SET ROLE \(schema);
+            ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC;
+            \(earlier) \(PostgresScript.grant(earlier, to: PostgresServer.role, in: schema))
+            \(PostgresCacheTier.persistenceSQL(schema: schema))
+            """
+        )
+        #expect(try await self.makeTable().write(self.row("a", version: 9), in: "a"))
+        let store = try await PostgresLockStore(url: PostgresRoute.direct.url(schema: schema))
+        #expect(await store.diagnose().first { $0.name.hasPrefix("rights") }?.severity == .ok)
+        try await server.execute("REVOKE EXECUTE ON FUNCTION \(schema).value_read_v1 FROM \(PostgresServer.role)")
+        #expect(await store.diagnose().first { $0.name.hasPrefix("rights") }?.severity == .problem)
     }
 
     @Test func `a crowd of writers shares commits`() async throws {

@@ -80,6 +80,72 @@ final class CommitTests: Sendable {
         }
     }
 
+    @Test func `different messages do not conflict, and their commits wait for the disk`() async throws {
+        let other = try await SharedServers.postgres.value.session(as: PostgresServer.role)
+        defer { other.close() }
+        let begin = "BEGIN ISOLATION LEVEL SERIALIZABLE; SET LOCAL synchronous_commit = off"
+        try await withLockService(store: self.store) { locks in
+            _ = try await locks.once("a", keptFor: .seconds(600)) { first in
+                try await locks.once("b", keptFor: .seconds(600)) { second in
+                    for (lease, session) in zip([first, second], [self.user, other]) {
+                        _ = try await session.send(begin)
+                        try await lease.fenceAndComplete { _ = try await session.send($0) }
+                        #expect(try await session.send("SHOW synchronous_commit") == ["on"])
+                    }
+                    for session in [self.user, other] { _ = try await session.send("COMMIT") }
+                }
+            }
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func `neither a fence nor a completion runs code of the caller's search path`(isMigrated: Bool) async throws {
+        let schema = SharedServers.uniqueName()
+        if !isMigrated { try await SharedServers.postgres.value.installVersion2(schema: schema) }
+        let store = try await PostgresLockStore(
+            url: PostgresRoute.direct.url(schema: schema) + (isMigrated ? "" : "&install=no")
+        )
+        let trap = "LANGUAGE plpgsql AS 'BEGIN RAISE ''borrowed''; END'"
+        try await self.send(
+            """
+            CREATE SCHEMA "t\(schema)"; SET search_path = "t\(schema)", pg_catalog;
+            CREATE FUNCTION convert_from(bytea, text) RETURNS text \(trap);
+            CREATE FUNCTION decode(text, text) RETURNS bytea \(trap);
+            CREATE FUNCTION clock_timestamp() RETURNS timestamptz \(trap);
+            CREATE FUNCTION differs(text, text) RETURNS boolean \(trap);
+            CREATE OPERATOR <> (LEFTARG = text, RIGHTARG = text, FUNCTION = differs);
+            CREATE DOMAIN text AS pg_catalog.text CHECK (differs(VALUE, VALUE))
+            """
+        )
+        let path = try await self.user.send("SHOW search_path")
+        try await withLockService(store: store) { locks in
+            _ = try await locks.once(self.name, keptFor: .seconds(600)) { lease in
+                try await self.send("BEGIN")
+                try await lease.fence(self.send)
+                try await lease.fenceAndComplete(self.send)
+                #expect(try await self.user.send("SHOW search_path") == path)
+                try await self.send("COMMIT")
+            }
+        }
+    }
+
+    @Test func `a record lasts for 30 days, and ends by force or by the sweep`() async throws {
+        let month = Duration.seconds(30 * 86_400)
+        let table = #""\#(self.store.pool.settings.schema)".once_records"#
+        try await withLockService(store: self.store) { locks in
+            #expect(
+                await lockErrorCode { _ = try await locks.once("a", keptFor: month + .seconds(1)) { _ in } }
+                    == .invalidArgument
+            )
+            #expect(try await locks.once("a", keptFor: month) { _ in 1 } == 1)
+            #expect(try await locks.once("a", keptFor: month) { _ in 2 } == nil)
+            #expect(try await locks.forceRelease("a/done").first?.remaining ?? .zero > month - .seconds(3600))
+            #expect(try await locks.once("a", keptFor: month) { _ in 3 } == 3)
+            try await self.send("INSERT INTO \(table) SELECT n, '', now(), now() FROM generate_series(1, 5000) AS n")
+            try await eventually { try await self.user.send("SELECT name FROM \(table) LIMIT 2") == ["a/done"] }
+        }
+    }
+
     @Test(arguments: CommitTests.levels, [true, false])
     func `a run is begun until its transaction commits, and never after that`(level: String, losesLock: Bool)
         async throws

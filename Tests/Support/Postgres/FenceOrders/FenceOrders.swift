@@ -40,12 +40,14 @@ package struct FenceOrders {
 
     private let scenario: FenceScenario
     private let server: PostgresServer
+    private let isOld: Bool
     private let schema = "o\(UInt64.random(in: 0 ... .max))"
 
     /// Installs the SQL of this version, or that of 0.3.0, with pauses.
     package init(of scenario: FenceScenario, on server: PostgresServer, isOld: Bool = false) async throws {
         self.scenario = scenario
         self.server = server
+        self.isOld = isOld
         if isOld {
             try await server.installVersion2(schema: self.schema)
         } else {
@@ -81,6 +83,7 @@ package struct FenceOrders {
             var variants = [order]
             while let variant = variants.popLast() {
                 let run = makeRun()
+                run.completer = self.isOld ? nil : result.orders % 2
                 try await run.perform(variant)
                 result.orders += 1
                 result.passedChecks += run.passed.count

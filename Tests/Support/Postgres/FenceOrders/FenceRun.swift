@@ -55,6 +55,8 @@ final class FenceRun {
     /// The transactions whose check has passed.
     private(set) var passed: [Int] = []
     private(set) var violation: String?
+    /// The transaction that completes its work with its check, if any.
+    var completer: Int?
 
     private let scenario: FenceScenario
     private let schema: String
@@ -189,12 +191,16 @@ final class FenceRun {
 
     // MARK: - The transactions
 
-    private var checkStatement: String { "SELECT \(self.schema).check('\(self.name)', \(self.token))" }
+    private func checkStatement(of number: Int) -> String {
+        let grant = "'\(self.name)', \(self.token)"
+        guard number == self.completer else { return "SELECT \(self.schema).check(\(grant))" }
+        return "SELECT \(self.schema).lock_complete_v3(\(grant), 'record\t\(self.name)/done\t\(Self.lease)\towner', '')"
+    }
 
     private func begin(_ number: Int, at level: String) async throws {
         let (session, begin) = (self.sessions.users[number], "BEGIN ISOLATION LEVEL \(level)")
         if level == "READ COMMITTED" {
-            let statements = "\(begin); SET LOCAL orders.pause = 1; \(self.checkStatement)"
+            let statements = "\(begin); SET LOCAL orders.pause = 1; \(self.checkStatement(of: number))"
             self.checks[number] = try await self.startPaused(statements, on: session)
         } else {
             _ = try await session.connection.send("\(begin); SELECT 1")
@@ -204,7 +210,7 @@ final class FenceRun {
     private func check(_ number: Int) async throws {
         let session = self.sessions.users[number]
         if self.checks[number] != nil { try await self.unpause(session) }
-        let call = self.checks[number] ?? Call(self.checkStatement, on: session)
+        let call = self.checks[number] ?? Call(self.checkStatement(of: number), on: session)
         self.checks[number] = call
         if self.pausedStep != nil, try await self.waits(call, of: session, for: self.sessions.store) {
             return self.blocked.append(number)

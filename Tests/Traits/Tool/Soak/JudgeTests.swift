@@ -38,6 +38,8 @@ struct JudgeTests {
         #expect(self.broken == ["paid once"], "the replica had time for the record")
         self.incident(.kill(replica: 0), during: 101.9...102)
         #expect(self.broken == [])
+        self.history.commitsRecords = true
+        #expect(self.broken == ["paid once"], "the response commits with the payment")
     }
 
     @Test("A short run judges no times, and still finds a repeated payment or job")

@@ -5,6 +5,7 @@ import Holdfast
 import HoldfastCache
 import HoldfastCore
 import HoldfastHTTP
+import HoldfastHTTP
 import HoldfastHummingbird
 import HoldfastTestSupport
 import HoldfastTesting
@@ -109,8 +110,8 @@ struct IdempotencyKeyTests {
         }
         try await self.withPayments(handler: handler) { client, _ async throws in
             async let first = client.pay("10 EUR", key: "a")
-            // Four lookups, and two attempts to store the response.
-            try await eventually { tier.counts.reads >= 6 }
+            // One lookup, and two attempts to store the response.
+            try await eventually { tier.counts.reads >= 3 }
             tier.fault = .none
             let status = try await first.status
             #expect(try await client.pay("10 EUR", key: "a").headers[PaymentClient.replayed] == "true")
@@ -335,6 +336,52 @@ struct IdempotencyKeyTests {
             let statuses = try await [first.status, client.pay("10 EUR", key: "a").status]
             #expect(statuses == [.created, .created])
             #expect(payments.all.count == 1)
+        }
+    }
+
+    @Test func `a session is saved after a short outage, and a failed read asks for no repeat`() async throws {
+        let tier = MemoryCacheTier()
+        let sessions = try HoldfastPersistDriver(tier)
+        try await self.withPayments { request, _ in
+            if request.uri.path == "/payments/other" { _ = try await sessions.get(key: "hbs.a", as: Int.self) }
+            try await sessions.set(key: "hbs.a", value: 1, expires: .seconds(60))
+            return Response(status: .created)
+        } _: { client, _ async throws in
+            tier.fault = .fail
+            let failed = try await client.pay("10 EUR", key: "a", path: "/payments/other")
+            #expect(failed.status == .internalServerError && failed.headers[.retryAfter] == nil)
+            async let saved = client.pay("10 EUR", key: "b")
+            try await eventually { tier.counts.reads >= 2 }
+            tier.fault = .none
+            #expect(try await saved.status == .created)
+        }
+    }
+
+    @Test func `two drivers do not share a key, and both exclude an earlier version`() async throws {
+        let gate = HandlerGate()
+        let earlier = try Resource("idempotency/" + Credentials.digest(of: ["ada", "a"]))
+        try await withApplication { router, locks in
+            for name in ["orders", "payments"] {
+                let keys = try IdempotencyKey<BasicRequestContext>(
+                    HoldfastPersistDriver(self.tier, name: name),
+                    locks: locks
+                ) { _, _ in "ada" }
+                router.group(RouterPath(name)).add(middleware: keys).post { _, _ in
+                    if name == "orders" { try await gate.pass() }
+                    return name
+                }
+            }
+        } test: { client, locks async throws in
+            let client = PaymentClient(client: client)
+            let lease = try await locks.acquire(earlier)
+            #expect(try await client.pay("10 EUR", key: "a").status == .conflict)
+            await lease.release()
+            async let order = client.pay("10 EUR", key: "a", path: "/orders")
+            try await gate.awaitArrivals()
+            #expect(try await client.pay("10 EUR", key: "a").status == .ok)
+            #expect(try await locks.tryAcquire(earlier) == nil)
+            gate.open()
+            #expect(try await order.status == .ok)
         }
     }
 

@@ -3,7 +3,6 @@
 #if Hummingbird
 import Foundation
 import HoldfastFileCache
-import HoldfastHummingbird
 import HoldfastKit
 import HoldfastPostgresCache
 import HoldfastTestSupport
@@ -13,6 +12,8 @@ import HummingbirdTesting
 import PostgresTestSupport
 import Testing
 import WebTestSupport
+
+@testable import HoldfastHummingbird
 
 @Suite("Sessions are as durable as their store", .timeLimit(.minutes(15)))
 struct DurabilityTests {
@@ -117,6 +118,23 @@ struct DurabilityTests {
         try await HoldfastPersistDriver(tier).create(key: "a", value: 1)
         #expect(try await HoldfastPersistDriver(tier).get(key: "a", as: Int.self) == 1)
         #expect(warnings.values.map { $0.contains("holdfast sql") } == [true])
+    }
+
+    @Test(arguments: ["noeviction", "volatile-lru"])
+    func `a server that evicts gets one warning`(policy: String) async throws {
+        struct Log: LogSink {
+            let level = LogLevel.warning
+            let lines = Collector<String>()
+
+            func write(_ message: String, at level: LogLevel, fields: [String: String]) { self.lines.append(message) }
+        }
+        let server = try await RedisServer()
+        _ = try server.execute("CONFIG", "SET", "maxmemory-policy", policy)
+        let log = Log()
+        var driver = try HoldfastService(url: server.url + "?timeout=60s").persistDriver()
+        driver.storage.eviction = EvictionCheck(log: log)
+        for key in ["a", "b"] { try await driver.create(key: key, value: 1) }
+        #expect(log.lines.values.count { $0.contains("evict") } == (policy == "noeviction" ? 0 : 1))
     }
 
     @Test func `values outlive an idle month on Redis`() async throws {

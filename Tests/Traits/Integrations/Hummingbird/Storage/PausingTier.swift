@@ -5,7 +5,7 @@ import HoldfastCache
 
 /// A tier whose calls of one kind do not return before a test lets them, so that the durable table lags behind.
 struct PausingTier: VolatileTier {
-    enum Call { case read, write, remove }
+    enum Call { case read, write }
 
     private let pausedCall: Call
     private let inner: any VolatileTier
@@ -49,7 +49,7 @@ struct PausingTier: VolatileTier {
     }
 
     func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
-        try await self.deliver(self.inner.remove(keys, in: namespace, keepFor: keepFor), of: .remove)
+        try await self.inner.remove(keys, in: namespace, keepFor: keepFor)
     }
 
     func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64 {

@@ -78,26 +78,26 @@ final class RivalChangeTests: Sendable {
         let slow = try await PausingTier(self.makeTier(store), after: .write)
         async let creation: Void = HoldfastPersistDriver(slow).create(key: "code", value: 7)
         await slow.waitForPause()
-        #expect(try await driver.take(key: "code") == 7)
+        #expect(try await ReleasedDriver(self.makeTier(store)).take("code") == 7)
         try await driver.removeAll()
         slow.resume()
-        try await creation
+        // The table no longer tells whether the value has counted.
+        #expect((try? await creation) == nil)
         #expect(try await driver.get(key: "code", as: Int.self) == nil)
     }
 
     @Test(arguments: Store.allCases)
-    func `a value that has counted and ended does not replace a later one`(in store: Store) async throws {
+    func `a change counts only when the table has it`(in store: Store) async throws {
         let driver = try await HoldfastPersistDriver(self.makeTier(store))
         try await driver.create(key: "code", value: 1)
         let slow = try await PausingTier(self.makeTier(store), after: .write)
         async let change: Void = HoldfastPersistDriver(slow).set(key: "code", value: 2)
         await slow.waitForPause()
-        try await driver.set(key: "code", value: 3, expires: .zero)
-        try await self.forgetChange(in: store, byLoss: true)
-        try await HoldfastPersistDriver(self.makeTier(store)).create(key: "code", value: 4)
+        #expect(try await driver.get(key: "code", as: Int.self) == 1)
+        try await driver.set(key: "code", value: 3)
         slow.resume()
         try await change
-        #expect(try await driver.get(key: "code", as: Int.self) == 4)
+        #expect(try await driver.get(key: "code", as: Int.self) == 2)
     }
 
     @Test(arguments: Store.allCases)
@@ -113,14 +113,14 @@ final class RivalChangeTests: Sendable {
         try await creation
         try await self.forgetChange(in: store, byLoss: false)
         reader.resume()
-        #expect(try await value == 7)
+        #expect(try await value == nil, "the read has begun before the write counted")
         #expect(try await HoldfastPersistDriver(self.makeTier(store)).get(key: "code", as: Int.self) == 7)
     }
 
     @Test(arguments: Store.allCases)
     func `a session stays removed although the tier has lost its tombstone`(in store: Store) async throws {
         try await HoldfastPersistDriver(self.makeTier(store)).create(key: "hbs.id", value: 1)
-        let slow = try await PausingTier(self.makeTier(store), after: .remove)
+        let slow = try await PausingTier(self.makeTier(store), after: .write)
         async let removal: Void = HoldfastPersistDriver(slow).remove(key: "hbs.id")
         await slow.waitForPause()
         try await self.forgetChange(in: store, byLoss: true)
@@ -153,7 +153,7 @@ final class RivalChangeTests: Sendable {
             for number in [course.winner, 1 - course.winner] {
                 tiers[number].resume()
                 results.append(try await group.next() ?? nil)
-                // A read completes changes that only the tier has.
+                // A read corrects the copy in the tier.
                 _ = try await HoldfastPersistDriver(self.makeTier(store)).get(key: "code", as: Int.self)
             }
             return results

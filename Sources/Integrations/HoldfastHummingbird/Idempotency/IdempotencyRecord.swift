@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#if Hummingbird
+import Holdfast
+import HoldfastCache
+import HoldfastCore
+import HoldfastHTTP
+import Hummingbird
+import Logging
+
+/// What the store has for one idempotency key of one client.
+struct IdempotencyRecord: Sendable {
+    /// A key in the store, and the fingerprint of the request in the form that belongs to it.
+    struct Name: Sendable {
+        let key: String
+        let fingerprint: String
+
+        /// The resource that earlier versions lock, whatever their driver is.
+        var resource: Resource { Resource(escaping: "idempotency/\(self.key)") }
+    }
+
+    enum State {
+        case handled(Response)
+        /// No response; with a ``HoldfastPersistDriver``, the name that it will get.
+        case open(StoredValue?)
+    }
+
+    /// How long the record that a request has begun stays, unless its response replaces it.
+    private static let reservation: Duration = .seconds(60)
+
+    let hashed: Name
+    /// The name that earlier versions use, or `nil` if it is too long for the store.
+    let plain: Name?
+    let store: any PersistDriver
+    let options: IdempotencyOptions
+    let logger: Logger
+
+    /// The name of a new response.
+    var name: Name { self.names[0] }
+
+    private var names: [Name] {
+        (self.options.usesPlainNames ? [self.plain, self.hashed] : [self.hashed, self.plain]).compactMap(\.self)
+    }
+
+    /// Returns the stored response to an earlier request, or `nil` if there is none.
+    func replay() async throws -> Response? {
+        if case .handled(let response) = try await self.read(begins: false) { response } else { nil }
+    }
+
+    /// Records that the request has begun, unless it was handled. So a store that takes no write refuses the request.
+    func begin() async throws -> State { try await self.read(begins: true) }
+
+    /// Makes a call of the store, and turns its failure into a response that asks for a repeat.
+    func asking<Reply>(_ call: () async throws -> Reply) async throws -> Reply {
+        do { return try await call() } catch  where !(error is CancellationError) {
+            self.logger.warning("the store of idempotency keys has failed", metadata: ["error": "\(error)"])
+            throw HTTPError.unavailable("requests cannot be looked up or recorded")
+        }
+    }
+
+    private func read(begins: Bool) async throws -> State {
+        let names = self.names
+        if let driver = self.store as? HoldfastPersistDriver {
+            let time = begins ? Self.reservation : nil
+            switch try await self.asking({
+                try await driver.findFirst(KeptResponse.self, of: names.map(\.key), reservingFor: time)
+            }) {
+            case .value(let kept, let index): return .handled(try kept.replay(to: names[index].fingerprint))
+            case .vacancy(let name): return .open(name)
+            }
+        }
+        for name in names {
+            let kept = try await self.asking { try await self.store.get(key: name.key, as: KeptResponse.self) }
+            if let kept { return .handled(try kept.replay(to: name.fingerprint)) }
+        }
+        if begins {
+            // Under a key of its own, because only `create` keeps the first of two responses.
+            try await self.asking {
+                try await self.store.set(key: self.hashed.key + "/begun", value: true, expires: Self.reservation)
+            }
+        }
+        return .open(nil)
+    }
+
+    /// Stores a response. A failure is only logged, because an error would make the client repeat the request.
+    ///
+    /// - Returns: The response that the store has instead, if any.
+    func save(_ head: HTTPResponse, body: ByteBuffer?) async -> Response? {
+        let end = ContinuousClock.now + min(self.options.storeRetryTime, .seconds(3600))
+        do {
+            try await RecordedWork.pauses.retrying(
+                while: {
+                    $0 as? PersistError != .duplicate && ($0 as? CacheError)?.code != .invalidArgument && .now < end
+                },
+                sleep: { try await Task.sleep(for: $0) },
+                { try await self.create(head, body: body) }
+            )
+        } catch let error as PersistError where error == .duplicate {
+            // The reply to an earlier attempt was lost, or this process lost the lock and another one handled the
+            // request. All clients get the stored response.
+            return try? await self.replay()
+        } catch {
+            self.logger.error("response to an Idempotency-Key not stored", metadata: ["error": "\(error)"])
+            // A store that would let a repeat begin has room for this, which refuses the repeat.
+            try? await self.create(HTTPResponse(status: head.status), body: nil)
+        }
+        return nil
+    }
+
+    private func create(_ head: HTTPResponse, body: ByteBuffer?) async throws {
+        let kept = KeptResponse(fingerprint: self.name.fingerprint, head: head, body: body)
+        try await self.store.create(key: self.name.key, value: kept, expires: self.options.keptFor)
+    }
+}
+#endif

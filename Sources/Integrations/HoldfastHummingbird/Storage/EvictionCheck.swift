@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#if Hummingbird
+import Holdfast
+import HoldfastCache
+import HoldfastCore
+import Synchronization
+
+/// Warns once if the values of a driver are on a server that evicts keys.
+final class EvictionCheck: Sendable {
+    private let log: any LogSink
+    private let hasRun = Atomic(false)
+
+    init(log: (any LogSink)?) { self.log = log ?? StandardErrorLog.shared }
+
+    /// Asks the servers, if this is the first call.
+    func run(on tier: any CacheTier, for driver: String) async {
+        guard !(tier is any VolatileTier), !self.hasRun.exchange(true, ordering: .relaxed) else { return }
+        var fields = ["driver": driver]
+        do {
+            var servers: [TierMemory] = []
+            for gauge in tier.traits.servers.compactMap(\.gauge) { servers += try await gauge.memory() }
+            guard servers.contains(where: \.evicts) else { return }
+        } catch {
+            fields["error"] = "\(error)"
+        }
+        self.log.log(
+            "sessions and idempotency keys are on a server that may evict them, so a payment can be made twice; set its "
+                + "maxmemory-policy to noeviction, or create a HoldfastPersistDriver with the tier of another server",
+            at: .warning,
+            fields: fields
+        )
+    }
+}
+#endif

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#if Hummingbird
+import HoldfastCache
+
+/// The new state of a key of a ``HoldfastPersistDriver``.
+struct ValueChange {
+    /// The value as JSON, or `nil` to remove it.
+    let payload: [UInt8]?
+    /// Its time to live, or `nil` for no expiration time.
+    let ttl: Duration?
+    /// The time for which the store keeps the entry.
+    let keptFor: Duration
+}
+
+extension ValueChange {
+    init<Object: Codable & Sendable>(to value: Object, expires: Duration?) throws {
+        let payload = try JSONCacheCodec<Object>().encode(value)
+        guard payload.count <= CacheLimits.largestValue else {
+            throw CacheError(
+                .invalidArgument,
+                "a value must have at most \(CacheLimits.largestValue) bytes, this one has \(payload.count)"
+            )
+        }
+        let ttl = expires.map { min(max($0, .zero), HoldfastPersistDriver.longestLife) }
+        // The tier requires a positive time, so it keeps a value that has already expired for 1 ms. The value is never
+        // valid.
+        self.init(payload: payload, ttl: ttl, keptFor: max(ttl ?? HoldfastPersistDriver.longestLife, .milliseconds(1)))
+    }
+}
+#endif

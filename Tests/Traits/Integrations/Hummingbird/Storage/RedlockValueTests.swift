@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#if Hummingbird
+import HoldfastCache
+import HoldfastHummingbird
+import HoldfastKit
+import HoldfastTestSupport
+import HoldfastTesting
+import Hummingbird
+import RedisTestSupport
+import Testing
+import WebTestSupport
+
+@Suite("Sessions on a Redlock", .serialized, .timeLimit(.minutes(15)))
+struct RedlockValueTests {
+    private let servers: [RedisServer]
+    private let keys = (0..<12).map(String.init)
+
+    init() async throws {
+        self.servers = try await [RedisServer(), RedisServer(), RedisServer()].sorted { $0.url < $1.url }
+    }
+
+    private func service(on servers: [RedisServer]? = nil) throws -> HoldfastService {
+        let addresses = (servers ?? self.servers).map { "127.0.0.1:\($0.port)" }
+        return try HoldfastService(url: "redis://\(addresses.joined(separator: ","))?guard=off&timeout=2s")
+    }
+
+    private func released() throws -> ReleasedDriver { ReleasedDriver(try #require(self.service().caches.sharedTier)) }
+
+    @Test(arguments: [0, 2])
+    func `values outlive the loss of a server, and its replacement`(lost: Int) async throws {
+        let driver = try self.service().persistDriver()
+        for key in self.keys { try await driver.create(key: key, value: 1) }
+        self.servers[lost].kill()
+        try await driver.create(key: "new", value: 1)
+        try await driver.remove(key: "0")
+
+        var servers = self.servers
+        servers[lost] = try await RedisServer()
+        let next = try self.service(on: servers).persistDriver()
+        for key in self.keys + ["new"] { #expect(try await next.get(key: key, as: Int.self) == (key == "0" ? nil : 1)) }
+        try await next.removeAll()
+        #expect(try await next.take("new") == nil)
+
+        for server in servers.prefix(2) { server.kill() }
+        await #expect(throws: CacheError.self) { try await next.take("1") }
+    }
+
+    @Test func `one of many calls of both versions wins`() async throws {
+        let drivers: [any CodeStore] = try [
+            self.service().persistDriver(), self.service().persistDriver(), self.released(),
+        ]
+        for driver in drivers { #expect(try await driver.take("first") == nil) }
+        for key in self.keys {
+            let winners = try await race(9) { try await drivers[$0 % 3].create(key, code: $0) ? $0 : nil }
+            #expect(winners.count == 1)
+            #expect(try await race(9) { try await drivers[$0 % 3].take(key) } == winners)
+        }
+    }
+
+    @Test func `a value of the released version is found, and never absent because its server is down`() async throws {
+        let released = try self.released()
+        for key in self.keys + ["read", "removed"] { #expect(try await released.create(key, code: 1)) }
+        let driver = try self.service().persistDriver()
+        for key in ["read", "removed"] { #expect(try await driver.get(key: key, as: Int.self) == 1) }
+        try await released.remove("removed")
+        #expect(try await driver.take("removed") == nil)
+        self.servers[2].kill()
+        #expect(try await driver.take("read") == 1)
+        let sharded = try HoldfastPersistDriver(#require(self.service().caches.sharedTier))
+        for driver in [driver, sharded] {
+            let absent = try await race(self.keys.count) { number -> Int? in
+                do {
+                    return try await driver.get(key: "\(number)", as: Int.self) == nil ? number : nil
+                } catch is CacheError { return nil }
+            }
+            #expect(absent == [])
+        }
+    }
+
+    @Test func `once remembers for 30 days`() async throws {
+        for service in try [
+            self.service(), HoldfastService(url: self.servers[0].url + "/1"), HoldfastService(url: "memory:"),
+        ] {
+            try await withHoldfast(service) { service async throws in
+                #expect(try await service.locks.once("a", keptFor: .seconds(30 * 86_400)) { _ in 1 } == 1)
+                #expect(
+                    try await service.locks.status(of: "a/done").holders.first?.remaining ?? .zero
+                        > .seconds(29 * 86_400)
+                )
+            }
+        }
+    }
+}
+#endif
