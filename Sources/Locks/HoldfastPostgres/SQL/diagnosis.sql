@@ -106,6 +106,11 @@ END AS defect, concat_ws(' and ',
         outdated = '' AND NOT lacks_completion, 'warning',
         format('It works, but costs the server more. To migrate while programs run, run the output of '
             || '`holdfast sql --schema %s` as %s.', 'holdfast', owners)),
+    -- A comparison of the functions has to wait for the migration.
+    ('SQL of locks', CASE WHEN functions @> '{lock_run_v2}' AND lacks_completion AND NOT functions @> '{lock_revision}'
+        THEN 'the functions of 0.3.0 are outdated' END,
+        false, 'problem',
+        format('The guarantees do not hold. Run the output of `holdfast sql --schema %s` as %s.', 'holdfast', owners)),
     ('rights of the role ' || current_user, CASE WHEN NOT (has_locks OR has_caches) THEN 'none needed yet'
         WHEN may_use THEN 'sufficient' ELSE 'missing' END,
         NOT (has_locks OR has_caches) OR may_use, 'problem',
@@ -127,3 +132,4 @@ END AS defect, concat_ws(' and ',
     ('autovacuum', current_setting('autovacuum'),
         current_setting('autovacuum')::boolean, 'warning', 'The tables grow without it; set autovacuum = on.')
 ) AS checks (name, value, is_well, severity, advice)
+WHERE value IS NOT NULL

@@ -218,9 +218,11 @@ struct RepairTests {
         #expect(try await self.findings() == [])
     }
 
-    @Test func `functions are repaired under a publication`() async throws {
+    @Test func `functions are repaired under a publication, which gets no new table`() async throws {
         try await self.server.installVersion2(schema: self.schema)
         try await self.execute("CREATE PUBLICATION \(self.schema) FOR TABLE lock_resources")
+        #expect(try await self.use(self.url()).contains { $0.contains("publication") })
+        try await self.execute(self.installation + "DROP FUNCTION lock_blockers_v3")
         try await self.repair()
     }
 
@@ -234,6 +236,6 @@ struct RepairTests {
                 WHERE pronamespace = '\(self.schema)'::regnamespace GROUP BY is_cache ORDER BY is_cache
                 """
         )
-        #expect(revisions == ["2 851f7c5f", "3 c94a4291"])
+        #expect(revisions == ["3 ee4b8ab1", "4 285f78dd"])
     }
 }
