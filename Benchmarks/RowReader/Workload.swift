@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 import Foundation
 
-/// What one replica reads, and how. `worth.py` passes it as JSON.
+/// What one replica reads, and how.
+///
+/// `worth.py` passes it as JSON.
 struct Workload: Decodable, Sendable {
     enum Way: String, Decodable {
         case uncached = "none"
@@ -18,7 +20,7 @@ struct Workload: Decodable, Sendable {
     var redisPort: Int32
     var query: String
     var keyCount: Int
-    /// Whether the keys follow Zipf's law. Otherwise all are equally likely.
+    /// Whether the keys follow Zipf's law; otherwise all are equally likely.
     var isSkewed: Bool
     var taskCount: Int
     /// The length of the warm-up, and that of the measurement.
