@@ -405,7 +405,7 @@ public final class CacheService: Sendable {
     /// Logs what no call and no event tells of.
     func warn(_ message: String) { self.warningLog?.log(message, at: .warning) }
 
-    private var warningLog: (any LogSink)? {
+    var warningLog: (any LogSink)? {
         // A HoldfastService decides whether failures go to standard error.
         let isAlone = self.state.withLock { $0.otherLocks == nil }
         return self.observer?.logSink ?? (isAlone ? StandardErrorLog.shared : self.failureLog?.sink)

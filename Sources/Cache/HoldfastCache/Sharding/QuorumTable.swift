@@ -34,9 +34,9 @@ package final class QuorumTable: DurableTable {
     let tier: ShardedTier
     /// The servers that are down; a task of the service waits for each to answer again.
     let silentServers = Mutex<Set<Int>>([])
-    /// The namespaces of which the table has recorded whether an earlier version has used them.
-    let preparedNamespaces = Mutex<Set<String>>([])
-    private let service: CacheService
+    /// When to read the sign of each namespace again; see `QuorumTable+Shards.swift`.
+    let nextChecks = Mutex<[String: Int64]>([:])
+    let service: CacheService
 
     private var majority: Int { self.tier.shards.count / 2 + 1 }
 
@@ -63,7 +63,7 @@ package final class QuorumTable: DurableTable {
             // Another process can complete a round that has failed here.
             guard !cell.writes.contains(id) else { return }
             if let replaced, !cell.listsWrites(since: replaced) {
-                throw CacheError(.conflict, "other calls changed the key so often that the outcome is unknown")
+                throw CacheError.unknownOutcome
             }
             guard [0, row.expected ?? cell.row.version].contains(cell.row.version) else { return }
             replaced = cell
@@ -76,15 +76,19 @@ package final class QuorumTable: DurableTable {
     package func keys(in namespace: String, from start: String) async throws -> [String] {
         guard start.isEmpty else { return [] }
         let lists = try await self.ask(self.tier.shards.indices) { _, tier in
-            var page = TierKeyPage(keys: [], next: nil)
-            var keys: [String] = []
-            repeat {
-                page = try await tier.keys(in: Self.cells(of: namespace), prefix: "", after: page.next)
-                keys += page.keys
-            } while page.next != nil
-            return keys
+            try await Self.allKeys(of: tier, in: Self.cells(of: namespace))
         }
         return Array(Set(lists.joined()))
+    }
+
+    static func allKeys(of tier: any CacheTier, in namespace: String) async throws -> [String] {
+        var page = TierKeyPage(keys: [], next: nil)
+        var keys: [String] = []
+        repeat {
+            page = try await tier.keys(in: namespace, prefix: "", after: page.next)
+            keys += page.keys
+        } while page.next != nil
+        return keys
     }
 
     package func clear(_ keys: [String], in namespace: String) async throws {

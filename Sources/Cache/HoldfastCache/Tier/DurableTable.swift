@@ -34,6 +34,13 @@ extension DurableTable {
     package var database: String? { nil }
 }
 
+extension CacheError {
+    /// The error of a write that may have taken effect.
+    package static var unknownOutcome: CacheError {
+        CacheError(.conflict, "other calls changed the key so often that it is unknown whether this one took effect")
+    }
+}
+
 /// A value or a tombstone for a ``DurableTable``.
 package struct DurableRow: Sendable {
     package let key: String

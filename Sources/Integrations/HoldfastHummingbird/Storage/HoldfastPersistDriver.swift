@@ -311,7 +311,7 @@ public struct HoldfastPersistDriver: PersistDriver {
             switch try await present.apply(write) {
             case .won: return
             // Only a replacement can be repeated: a code must not be created twice, and a second one not be taken.
-            case .unknown where present.value == nil || write.payload == nil: throw Self.contention
+            case .unknown where present.value == nil || write.payload == nil: throw CacheError.unknownOutcome
             case .lost, .unknown: continue
             }
         }
@@ -370,7 +370,7 @@ extension HoldfastService {
         if self.locks.capabilities.name == StoreCapabilities.quorumName, let shards = tier as? ShardedTier,
             shards.shards.count > 2
         {
-            driver.storage.quorum = QuorumTable(on: shards, of: self.caches)
+            driver.storage.use(QuorumTable(on: shards, of: self.caches))
         }
         return driver
     }

@@ -10,16 +10,32 @@ import HoldfastSystem
 /// That version believes the tier: it puts an entry over a row with another version, unless the entry's base is below
 /// that row. On a Redlock it knows no table at all. So each change goes to the tier first, and gets its version there.
 extension ValueStorage {
+    /// How long a writer on a Redlock leaves a copy alone whose change is on its way to the table, and its pause.
+    private static let longestWait: Duration = .milliseconds(500)
+    private static let pause: Duration = .milliseconds(10)
+
+    /// Keeps the values on all servers of a Redlock.
+    mutating func use(_ quorum: QuorumTable) {
+        self.quorum = quorum
+        quorum.prepare(self.namespace, adopting: self.adopt)
+    }
+
+    private func adopt(_ name: String) async throws {
+        while try await self.read([name]) == nil { try Task.checkCancellation() }
+    }
+
     func readCopies(of rows: [ValueEntry], named names: [String]) async throws -> [Slot] {
         var found: [Slot] = []
         if let quorum = self.quorum {
-            let reachable = try await quorum.keysWithReachableShard(among: names, in: self.namespace)
+            let reachable = try await quorum.keysWithReachableShard(
+                among: names,
+                in: self.namespace,
+                adopting: self.adopt
+            )
             do { found = reachable.isEmpty ? [] : try await self.readTier(reachable) } catch is CacheError {
                 // The rows decide without their copies.
             }
-            if found.count < names.count, !(rows + found.map(\.entry)).contains(where: { $0.remainingTime != nil }) {
-                try await quorum.requireAllValues(in: self.namespace)
-            }
+            if found.count < names.count { try await quorum.requireAllChanges(in: self.namespace) }
         } else {
             found = try await self.readTier(names)
         }
@@ -36,7 +52,7 @@ extension ValueStorage {
     func reconcile(_ slot: Slot, with table: any DurableTable) async throws -> Bool {
         guard let row = slot.row, let copy = slot.copy, !slot.isCopyInvalidated else { return false }
         if copy.isMissing(from: row) {
-            try await self.quorum?.noteEarlierValue(in: self.namespace)
+            try await self.quorum?.noteEarlierChange(ofAge: copy.stored.age, in: self.namespace)
             let ttl = copy.remainingTime ?? row.removalTTL
             let isWritten = try await self.writeRow(copy.stored, over: slot, keptFor: ttl, in: table)
             // `removeAll` may have passed the table just before this row arrived.
@@ -63,6 +79,11 @@ extension ValueStorage {
     /// - Returns: The version of the change; `nil` if the copy has changed.
     func writeCopy(_ envelope: Envelope, over slot: Slot, keptFor: Duration) async throws -> UInt64? {
         guard self.quorum != nil else { return try await self.writeTier(envelope, over: slot, keptFor: keptFor) }
+        if let copy = slot.copy, copy.seen.base == slot.row?.version, copy.stored.age < Self.longestWait {
+            // Holdfast 0.4 would see both values, of which only one can win.
+            try await Task.sleep(for: Self.pause)
+            return nil
+        }
         // Versions of Redis are times.
         var version: UInt64? = UInt64(clamping: WallClock.microseconds)
         do {
@@ -71,6 +92,16 @@ extension ValueStorage {
             // A read corrects the copy when its server is back.
         }
         return version.map { max($0, (slot.row?.version ?? 0) + 1) }
+    }
+
+    /// Returns what has become of a change that the table has refused, and whose copy Holdfast 0.4 may have used.
+    func outcome(ofCopyWith version: UInt64, over slot: Slot, in table: any DurableTable) async throws
+        -> ValueEntry.Outcome
+    {
+        guard slot.copy != nil, let base = slot.row else { return .lost }
+        let outcome = try await self.readRows([slot.name], in: table)[0].outcome(ofWriteWith: version, over: base)
+        // On a Redlock nobody else writes this change to the table, and a rival can have chosen the same version.
+        return outcome == .won && self.quorum != nil ? .lost : outcome
     }
 
     /// Writes a copy that nobody puts over the row with a version, and returns whether the slot was current.

@@ -64,13 +64,13 @@ struct ValueStorage: Sendable {
 
     /// Replaces what was read, if that is still there.
     func write(_ envelope: Envelope, over slot: Slot, keptFor: Duration) async throws -> ValueEntry.Outcome {
-        guard let row = slot.row, let table = try await self.table() else {
+        guard slot.row != nil, let table = try await self.table() else {
             return try await self.writeTier(envelope, over: slot, keptFor: keptFor) == nil ? .lost : .won
         }
         guard let version = try await self.writeCopy(envelope, over: slot, keptFor: keptFor) else { return .lost }
         let entry = TierEntry(payload: envelope.encoded(for: slot.name, in: self.namespace), version: version)
         if try await self.writeRow(entry, over: slot, keptFor: keptFor, in: table) { return .won }
-        return try await self.readRows([slot.name], in: table)[0].outcome(ofWriteWith: version, over: row)
+        return try await self.outcome(ofCopyWith: version, over: slot, in: table)
     }
 
     /// Writes an entry that a user's transaction can replace in the table, and returns whether the slot was current.

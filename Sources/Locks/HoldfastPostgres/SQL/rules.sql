@@ -181,6 +181,15 @@ DECLARE
 BEGIN
     has_more := false;
     IF NOT pg_try_advisory_xact_lock('holdfast.lock_state'::regclass::oid::integer, 0) THEN RETURN; END IF;
+    -- A database that nobody uses gets no writes.
+    IF is_idle AND (started >= least(
+        (SELECT min(sweep_at) FROM holdfast.lock_resources), (SELECT min(sweep_at) FROM holdfast.lock_ended),
+        (SELECT min(sweep_at) FROM holdfast.lock_signals), (SELECT min(expires) FROM holdfast.once_records)
+    )) IS NOT TRUE THEN
+        RETURN;
+    END IF;
+    PERFORM FROM holdfast.lock_state WHERE id FOR NO KEY UPDATE SKIP LOCKED;
+    IF NOT FOUND AND EXISTS (SELECT FROM holdfast.lock_state WHERE id) THEN RETURN; END IF;
     FOR r IN SELECT * FROM holdfast.lock_resources WHERE sweep_at <= started ORDER BY sweep_at LIMIT most
         FOR NO KEY UPDATE SKIP LOCKED
     LOOP
@@ -218,8 +227,6 @@ BEGIN
     ));
     GET DIAGNOSTICS records = ROW_COUNT;
     has_more := names = most OR greatest(requests, signals, records) = 4 * most;
-    -- A database that nobody uses gets no writes.
-    IF is_idle AND names + requests + signals + records = 0 THEN RETURN; END IF;
     -- While much is left, sweeps take a third of the time.
     INSERT INTO holdfast.lock_state AS state VALUES (true, highest, clock_timestamp()
         + CASE WHEN has_more THEN 2 * (clock_timestamp() - started) ELSE '1 second' END)

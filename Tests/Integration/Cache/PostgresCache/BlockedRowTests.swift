@@ -76,6 +76,13 @@ final class BlockedRowTests: Sendable {
         #expect(finished.values.count == 5)
     }
 
+    @Test func `no command waits for the row of the sweep`() async throws {
+        _ = try await self.store.revoke("free")
+        _ = try await self.user.send(#"UPDATE "\#(self.pool.settings.schema)".lock_state SET sweep_at = now()"#)
+        try await self.lock("lock_state")
+        #expect(try await self.store.revoke("free").asked.count == 1)
+    }
+
     @Test func `other leases are renewed, and the store names the backend`() async throws {
         let pid = try await self.user.send("SELECT pg_backend_pid()")[0]
         try await self.lock("lock_resources WHERE name = 'blocked'")

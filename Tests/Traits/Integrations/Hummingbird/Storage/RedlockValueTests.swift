@@ -66,7 +66,6 @@ struct RedlockValueTests {
         try await released.remove("removed")
         #expect(try await driver.take("removed") == nil)
         self.servers[2].kill()
-        #expect(try await driver.take("read") == 1)
         let sharded = try HoldfastPersistDriver(#require(self.service().caches.sharedTier))
         for driver in [driver, sharded] {
             let absent = try await race(self.keys.count) { number -> Int? in

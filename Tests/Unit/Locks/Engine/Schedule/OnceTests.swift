@@ -208,7 +208,7 @@ struct OnceTests {
     func retention() throws {
         try Bench.run { bench in
             let error = await #expect(throws: LockError.self) {
-                try await bench.locks.once("m", keptFor: .seconds(86_401)) { _ in Issue.record("it ran") }
+                try await bench.locks.once("m", keptFor: .seconds(30 * 86_400 + 1)) { _ in Issue.record("it ran") }
             }
             #expect(error?.code == .invalidArgument)
         }
