@@ -11,7 +11,7 @@ extension RateLimitDecision {
     /// Returns the headers `RateLimit` and `RateLimit-Policy`, and `Retry-After` if the request is refused.
     ///
     /// - Parameters:
-    ///   - policy: What is limited, in ASCII letters: `client` or `key`.
+    ///   - policy: What is limited, in ASCII without quotes, such as `client` or `key`.
     ///   - limit: The limit that led to the decision.
     /// - Returns: The headers.
     package func headers(policy: String, of limit: RateLimit) -> HTTPFields {

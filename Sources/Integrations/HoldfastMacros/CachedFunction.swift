@@ -24,8 +24,15 @@ public struct CachedFunction: Sendable {
         of type: Any.Type = Never.self,
         tags: @autoclosure @escaping @Sendable () -> Set<String> = []
     ) {
-        self.fingerprint = FunctionFingerprint(of: declaration, on: _typeName(type, qualified: false))
+        self.fingerprint = FunctionFingerprint(of: declaration, on: Self.name(of: type))
         self.tags = tags
+    }
+
+    /// Returns the full name of a type without its module, and without the addresses in the name of a private one.
+    private static func name(of type: Any.Type) -> String {
+        let name = Substring(_typeName(type, qualified: true).utf8.drop { $0 != UInt8(ascii: ".") }.dropFirst())
+        guard name.utf8.contains(UInt8(ascii: "$")) else { return String(name) }
+        return name.split(separator: ".").filter { !$0.hasPrefix("(unknown context") }.joined(separator: ".")
     }
 
     /// Returns the result of the function from a cache.

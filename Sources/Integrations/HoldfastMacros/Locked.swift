@@ -18,7 +18,8 @@
 ///
 /// The name of the lock is a string with parameters in braces. The braces can also contain a member of a parameter
 /// (`{order.id}`) or of the type (`{self.region}`). A value is a ``CacheKey``, a `UUID`, a `Bool` or an optional
-/// ``CacheKey``. If the value is not optional, the name is the same as in `withLock("stock/\(shelf)")`.
+/// ``CacheKey``. For text, numbers and UUIDs, the name is the same as in `withLock("stock/\(shelf)")`. For other keys,
+/// such as an enumeration, the macro uses `cacheKey`: write `"stock/\(area.cacheKey)"` to take the same lock.
 ///
 /// The macro takes the lock service from the property `locks` of the type, or from a global variable `locks` if the
 /// function is not in a type. ``Locked(_:on:mode:lease:waitingAtMost:label:)`` uses another lock service. The settings

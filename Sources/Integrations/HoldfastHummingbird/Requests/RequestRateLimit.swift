@@ -18,7 +18,8 @@ public import Hummingbird
 /// A request over the limit gets status 429 with `Retry-After`, and its handler does not run. While the store does not
 /// answer, the outage policy of the limiter decides; with its default, requests get status 503.
 ///
-/// The store keeps a hash of the key, and only until all permits of the key are free again.
+/// The store keeps a hash of the key, and only until all permits of the key are free again. In the headers, the
+/// first limit of a request is named `key`, and further ones `key-2`, `key-3` and so on.
 public struct RequestRateLimit<Context: RequestContext>: RouterMiddleware {
     /// A function that returns the key of a request, or `nil` if the request is not limited.
     public typealias Key = @Sendable (Request, Context) throws -> String?
@@ -54,7 +55,8 @@ public struct RequestRateLimit<Context: RequestContext>: RouterMiddleware {
     ) async throws -> Response {
         guard let key = try self.key(request, context) else { return try await next(request, context) }
         let decision = try await self.limiter.tryAcquire(for: Credentials.digest(of: [key]))
-        let headers = decision.headers(policy: "key", of: self.limiter.limit)
+        let number = OuterLimits.count + 1
+        let headers = decision.headers(policy: number == 1 ? "key" : "key-\(number)", of: self.limiter.limit)
         guard decision.isAllowed else {
             throw HTTPError(
                 .tooManyRequests,
@@ -63,7 +65,7 @@ public struct RequestRateLimit<Context: RequestContext>: RouterMiddleware {
             )
         }
         do {
-            var response = try await next(request, context)
+            var response = try await OuterLimits.$count.withValue(number) { try await next(request, context) }
             response.headers.append(contentsOf: headers)
             return response
         } catch var error as HTTPError {
@@ -73,6 +75,11 @@ public struct RequestRateLimit<Context: RequestContext>: RouterMiddleware {
             throw ErrorWithHeaders(cause: error, headers: headers)
         }
     }
+}
+
+/// The limits that the current request has passed.
+private enum OuterLimits {
+    @TaskLocal static var count = 0
 }
 
 /// An error whose response has further headers.

@@ -76,5 +76,19 @@ struct RequestRateLimitTests {
             }
         }
     }
+
+    @Test func `two limits of a route have different names`() async throws {
+        try await withApplication { router, locks in
+            for name: Resource in ["day", "minute"] {
+                let limiter = try RateLimiter(name, limit: RateLimit(10, per: .seconds(60), burst: 1), on: locks)
+                router.add(middleware: RequestRateLimit(limiter) { _, _ in "ada" })
+            }
+            router.get("orders") { _, _ in "orders" }
+        } test: { client, _ async throws in
+            let response = try await client.execute(uri: "/orders", method: .get)
+            let policies = response.headers[values: try #require(HTTPField.Name("RateLimit-Policy"))]
+            #expect(policies.map { $0.prefix { $0 != ";" } } == [#""key-2""#, #""key""#])
+        }
+    }
 }
 #endif
