@@ -130,7 +130,7 @@ MUTANTS = [
     ),
     Mutant(
         "commit", "the record of a success is written after the transaction", "postgres", "Locks/Holdfast/Lease/Lease+Fence.swift",
-        "recording: try commit?.send()", "recording: nil", work="commit",
+        "self.fence(committing: commit,", "self.fence(committing: commit.isSent ? commit : nil,", work="commit",
     ),
 ]  # fmt: skip
 

@@ -115,6 +115,7 @@ final class RequestCompletion: Sendable {
         }
         switch ending {
         case .success(let returned): return try await kept.response(preferring: returned)
+        case .failure(is CancellationError): return try kept.response()
         case .failure(let error):
             self.record.logger.warning("a handler has thrown after its commit", metadata: ["error": "\(error)"])
             return try kept.response()

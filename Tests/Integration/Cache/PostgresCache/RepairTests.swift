@@ -236,6 +236,6 @@ struct RepairTests {
                 WHERE pronamespace = '\(self.schema)'::regnamespace GROUP BY is_cache ORDER BY is_cache
                 """
         )
-        #expect(revisions == ["3 ee4b8ab1", "4 285f78dd"])
+        #expect(revisions == ["3 96d219bb", "4 285f78dd"])
     }
 }
