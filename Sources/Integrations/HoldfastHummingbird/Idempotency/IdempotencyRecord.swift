@@ -47,7 +47,9 @@ struct IdempotencyRecord: Sendable {
         if case .handled(let response) = try await self.read(begins: false) { response } else { nil }
     }
 
-    /// Records that the request has begun, unless it was handled. So a store that takes no write refuses the request.
+    /// Records that the request has begun, unless it was handled.
+    ///
+    /// So a store that takes no write refuses the request.
     func begin() async throws -> State { try await self.read(begins: true) }
 
     /// Makes a call of the store, and turns its failure into a response that asks for a repeat.
@@ -82,7 +84,9 @@ struct IdempotencyRecord: Sendable {
         return .open(nil)
     }
 
-    /// Stores a response. A failure is only logged, because an error would make the client repeat the request.
+    /// Stores a response.
+    ///
+    /// A failure is only logged, because an error would make the client repeat the request.
     ///
     /// - Returns: The response that the store has instead, if any.
     func save(_ head: HTTPResponse, body: ByteBuffer?) async -> Response? {

@@ -111,7 +111,9 @@ final class KeyedRequest<Context: RequestContext>: Sendable {
         do { return .success(try await work()) } catch { return .failure(error) }
     }
 
-    /// Converts a final error into its response. Other errors of Holdfast may follow the effect, and ask for no repeat.
+    /// Converts a final error into its response.
+    ///
+    /// Other errors of Holdfast may follow the effect, and ask for no repeat.
     private func response(for ending: Result<Response, any Error>) throws -> Response {
         do {
             return try ending.get()

@@ -8,7 +8,9 @@ struct SeenVersions {
 
     /// The version of the plain name, in an entry with a hashed name; otherwise 0.
     let plain: UInt64
-    /// The versions of the rows before this entry, the last first. Holdfast 0.4 names one, and a writer without a table none.
+    /// The versions of the rows before this entry, the last first.
+    ///
+    /// Holdfast 0.4 names one, and a writer without a table none.
     let ancestors: [UInt64]
 
     /// The version that the entry replaces; `nil` if its writer had no table.
