@@ -28,7 +28,8 @@ let isRight = try await withHoldfast(url: url) { holdfast in
     case "victim":
         _ = try await pages.value(for: "home") {
             print("victim: begins to load the page, which takes a minute")
-            try await Task.sleep(for: .seconds(60))
+            // The lock only tells the main process when to kill this one.
+            try await holdfast.locks.withLock("loading") { _ in try await Task.sleep(for: .seconds(60)) }
             return "page of the victim"
         }
         return false
@@ -42,7 +43,7 @@ let isRight = try await withHoldfast(url: url) { holdfast in
 
     default:
         let victim = try Process.run(program, arguments: ["victim"])
-        while try await holdfast.locks.holders(of: "cache/pages/home").isEmpty {
+        while try await holdfast.locks.holders(of: "loading").isEmpty {
             try await Task.sleep(for: .milliseconds(10))
         }
         try await Task.sleep(for: .milliseconds(200))
