@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import HoldfastCore
 import HoldfastSystem
 import Synchronization
@@ -103,7 +104,8 @@ package final class QuorumTable: DurableTable {
         _ = try await self.change(key, in: namespace) { cell in
             guard cell.row.payload != nil else { return }
             let ttl = min(cell.timeToLive, CacheLimits.longestLife)
-            let tombstone = DurableRow(TierEntry(payload: nil, version: 1), for: key, timeToLive: ttl, replacing: nil)
+            let entry = TierEntry(payload: nil, version: DurableRow.clearedVersion)
+            let tombstone = DurableRow(entry, for: key, timeToLive: ttl, replacing: nil)
             cell.apply(tombstone, id: .random(in: 0 ... .max))
         }
     }
@@ -122,7 +124,7 @@ package final class QuorumTable: DurableTable {
                 { try await self.runRound(on: key, in: namespace, by: change) }
             )
         } catch is Overtaken {
-            throw CacheError(.conflict, "other calls changed the key during each attempt")
+            throw CacheError.contention
         }
     }
 
@@ -219,6 +221,8 @@ package final class QuorumTable: DurableTable {
             return reply
         } catch let error as CacheError where error.code == .tierUnavailable {
             if self.silentServers.withLock({ $0.insert(server).inserted }) {
+                let fields = ["server": self.tier.shards[server].name, "error": "\(error)"]
+                self.service.warningLog?.log("a server of sessions does not answer", at: .warning, fields: fields)
                 self.service.tasks.add { await self.awaitAnswer(of: server) }
             }
             throw error

@@ -35,6 +35,11 @@ extension DurableTable {
 }
 
 extension CacheError {
+    /// The error of a call that has lost to other ones too often.
+    package static var contention: CacheError {
+        CacheError(.conflict, "other calls changed the key during each attempt")
+    }
+
     /// The error of a write that may have taken effect.
     package static var unknownOutcome: CacheError {
         CacheError(.conflict, "other calls changed the key so often that it is unknown whether this one took effect")
@@ -43,6 +48,9 @@ extension CacheError {
 
 /// A value or a tombstone for a ``DurableTable``.
 package struct DurableRow: Sendable {
+    /// The version of the rows that were cleared, which says nothing about their order.
+    package static let clearedVersion: UInt64 = 1
+
     package let key: String
     package let entry: TierEntry
     package let timeToLive: Duration

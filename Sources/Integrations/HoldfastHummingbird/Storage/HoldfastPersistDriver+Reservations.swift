@@ -26,7 +26,7 @@ extension HoldfastPersistDriver {
             if let time, try await !found[0].reserve(for: time) { continue }
             return .vacancy(found[0])
         }
-        throw Self.contention
+        throw CacheError.contention
     }
 }
 #endif

@@ -282,7 +282,7 @@ public struct HoldfastPersistDriver: PersistDriver {
             let end = ValueChange(payload: [], ttl: .zero, keptFor: .milliseconds(1))
             _ = try await names[0].apply(names.contains(where: \.isRemoved) ? names[0].removal : end)
         }
-        throw Self.contention
+        throw CacheError.contention
     }
 
     /// Returns the name of a key that has its value, or else the one that gets a new value.
@@ -315,11 +315,7 @@ public struct HoldfastPersistDriver: PersistDriver {
             case .lost, .unknown: continue
             }
         }
-        throw Self.contention
-    }
-
-    static var contention: CacheError {
-        CacheError(.conflict, "other calls changed the key during each attempt")
+        throw CacheError.contention
     }
 
     /// Throws an error if the value of a key was removed.

@@ -9,8 +9,6 @@ struct ValueEntry: Sendable {
     /// What a write comes to.
     enum Outcome { case won, lost, unknown }
 
-    /// The version of the rows that `removeAll` has cleared, which says nothing about their order.
-    static let clearedVersion: UInt64 = 1
     /// The minimum time for which a removal is remembered.
     static let tombstoneTTL: Duration = .seconds(10 * 60)
     static let absent = ValueEntry(.absent, named: "", in: "")
@@ -46,12 +44,13 @@ struct ValueEntry: Sendable {
         let hasEnded = self.stored.payload == nil || self.remainingTime == .zero
         if hasEnded, row.stored.payload == nil { return false }
         guard let base = self.seen.base else { return true }
-        return self.stored.age < Self.longestWay && (base >= row.version || row.version == Self.clearedVersion)
+        return self.stored.age < Self.longestWay && (base >= row.version || row.version == DurableRow.clearedVersion)
     }
 
     /// Returns whether this entry of the tier has a value that has lost to a row, or that the row has replaced.
     func isOutdated(by row: ValueEntry) -> Bool {
-        row.version > Self.clearedVersion && self.remainingTime != nil && self.seen.base ?? self.version < row.version
+        row.version > DurableRow.clearedVersion && self.remainingTime != nil
+            && self.seen.base ?? self.version < row.version
             && self.envelope?.payload != row.envelope?.payload
     }
 
@@ -62,7 +61,7 @@ struct ValueEntry: Sendable {
         // The removal of the value counts as the earlier change.
         if self.stored.payload == nil, base.remainingTime != nil { return .lost }
         let reachesBack =
-            line.prefix { $0 != Self.clearedVersion }.contains { $0 < version } || line.contains(base.version)
+            line.prefix { $0 != DurableRow.clearedVersion }.contains { $0 < version } || line.contains(base.version)
         return reachesBack ? .lost : .unknown
     }
 }
