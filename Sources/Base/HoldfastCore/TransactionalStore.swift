@@ -49,3 +49,15 @@ package protocol TransactionalStore: LockStore {
     /// Returns what an error of a user's driver for that statement means, if it shows a misuse.
     func misuse(shownBy error: any Error) -> LockError?
 }
+
+extension LockError {
+    /// The error of a second completion; PostgreSQL's functions raise the same message.
+    package static var completedBefore: LockError {
+        LockError(.fenced, "this or an earlier transaction has completed this work")
+    }
+
+    /// The error of a job that has completed its run in a transaction which was rolled back.
+    package static var uncommittedRun: LockError {
+        LockError(.fenced, "the job has returned, but its transaction has not committed")
+    }
+}

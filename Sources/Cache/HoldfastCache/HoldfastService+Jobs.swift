@@ -68,7 +68,8 @@ extension HoldfastService {
 
     /// Runs a scheduled job of this service now and waits for it, for a test.
     ///
-    /// The job runs under its lock, without retries. Its record and its schedule stay as they are.
+    /// The job runs under its lock, without retries. Its record and its schedule stay as they are. As in production,
+    /// a second completion throws, and so does one on PostgreSQL whose transaction has not committed.
     ///
     /// - Parameters:
     ///   - name: The name of the job.
@@ -122,7 +123,14 @@ extension HoldfastService {
             if let error = $0, service.failures[.feed] == nil { service.warn("\(error)") }
         }
         try self.jobs.add { await invalidator.follow() }
+        self.jobs.note(feed)
     }
+
+    /// The feeds that the service follows.
+    package var feeds: [any ChangeFeed] { self.jobs.feeds }
+
+    /// Whether schedules or elections wait for ``releaseJobs()``.
+    package var holdsJobs: Bool { self.jobs.holdsAny }
 
     /// Lets the schedules and elections that are added from now on wait for ``releaseJobs()``, as for a migration.
     package func holdJobs() { self.jobs.hold() }
@@ -147,6 +155,7 @@ final class ServiceJobs: Sendable {
     private struct State {
         var names: Set<Resource> = []
         var schedules: [Resource: (work: BackgroundWork, run: DirectRun)] = [:]
+        var feeds: [any ChangeFeed] = []
         var gracePeriod = Duration.zero
         /// The work of the jobs that were added before the start; `nil` after the end.
         var starting: [BackgroundWork]? = []
@@ -161,10 +170,14 @@ final class ServiceJobs: Sendable {
 
     /// Whether each job that was added before the start has had an answer or an outage.
     var haveTried: Bool { self.state.withLock { $0.starting?.allSatisfy(\.hasTried) ?? true } }
-    /// Whether ``run(onRefusal:)`` has returned.
+    /// Whether ``run(endingIf:)`` has returned.
     var hasEnded: Bool { self.state.withLock { $0.hasEnded } }
     /// The longest grace period of a schedule.
     var gracePeriod: Duration { self.state.withLock { $0.gracePeriod } }
+    var feeds: [any ChangeFeed] { self.state.withLock { $0.feeds } }
+    var holdsAny: Bool { self.state.withLock { $0.held?.isEmpty == false } }
+
+    func note(_ feed: any ChangeFeed) { self.state.withLock { $0.feeds.append(feed) } }
 
     func add(_ job: BackgroundJob, named name: Resource, directRun: DirectRun? = nil) throws(LockError) {
         try self.state.withLock { state throws(LockError) in
@@ -213,6 +226,7 @@ final class ServiceJobs: Sendable {
         let schedules = self.state.withLock { state in
             state.starting = nil
             state.held = nil
+            state.feeds = []
             return exchange(&state.schedules, with: [:])
         }
         for name in schedules.keys.sorted() { schedules[name]?.work.stop(withService: true) }
@@ -221,15 +235,16 @@ final class ServiceJobs: Sendable {
 
     /// Runs the jobs until ``stop()``.
     ///
-    /// - Parameter onRefusal: Gets the error of a job that was added before the start, and that the store refuses.
-    func run(onRefusal: @escaping @Sendable (any Error) -> Void) async {
+    /// - Parameter endsService: Gets the error of a job that was added before the start, and that the store refuses.
+    ///   If that does not end the service, the job waits it out.
+    func run(endingIf endsService: @escaping @Sendable (any Error) -> Bool) async {
         await withTaskGroup(of: Bool.self) { group in
             // Each task returns whether it is a schedule, which ends by itself.
             var schedules = 0
             for await item in self.added.stream where self.state.withLock({ $0.starting != nil }) {
                 if item.isSchedule { schedules += 1 }
                 group.addTask {
-                    await Self.run(item, onRefusal: onRefusal)
+                    await Self.run(item, endingIf: endsService)
                     return item.isSchedule
                 }
             }
@@ -242,14 +257,15 @@ final class ServiceJobs: Sendable {
         self.state.withLock { $0.hasEnded = true }
     }
 
-    private static func run(_ item: Item, onRefusal: (any Error) -> Void) async {
+    private static func run(_ item: Item, endingIf endsService: (any Error) -> Bool) async {
         switch item {
         case .task(let work): await work()
         case .job(let job, let isOfStart):
             do { try await job.run() } catch {
                 guard !Task.isCancelled else { return }
-                job.reportEnd(error)
-                if isOfStart, !job.work.hasStarted { onRefusal(error) }
+                guard isOfStart, !job.work.hasStarted, !endsService(error) else { return job.reportEnd(error) }
+                job.work.skipStart()
+                await Self.run(.job(job, isOfStart: false), endingIf: endsService)
             }
         }
     }

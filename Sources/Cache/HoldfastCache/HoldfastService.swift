@@ -27,6 +27,8 @@ public final class HoldfastService: Sendable {
     private struct State {
         var phase = Phase.idle
         var failure: (any Error)?
+        /// Whether the store has answered or was down, after which its refusals are outages.
+        var hasStarted = false
         var endedParts = 0
         /// Those who wait for the end.
         var waiting: [Wakeup] = []
@@ -80,27 +82,25 @@ public final class HoldfastService: Sendable {
     /// caches, stops the locks and returns. When its task is cancelled, it does not drain. Either way it waits for loaders and writers
     /// that ignore their cancellation.
     ///
-    /// - Throws: `LockError` when the store refuses this program, for example because of a wrong password, or when the
+    /// - Throws: `LockError` when the store refuses the start as in ``start()``, or when the
     ///   service has run before; ``CacheError`` when a journal cannot be opened.
     public func run() async throws {
         guard self.begin() else { throw LockError(.invalidArgument, "a HoldfastService can run only once") }
+        async let _: Void = self.finishStart()
         try await runService(self.work) { self.stopRequest.wake(.stopped) }
     }
 
     /// Runs locks and caches in a task of the service, until ``shutDown()``.
     ///
     /// The function returns when the store has answered, or when it has not within its timeout: a store that is down
-    /// is tried again later. Calling it for a running service starts nothing.
+    /// is tried again later. From then on no reply of the store ends the service: a refusal is logged, fails the calls
+    /// and is waited out. Calling the function for a running service starts nothing.
     ///
     /// - Throws: `LockError` when the store refuses this program, for example because of a wrong password, or when the
     ///   service was shut down. It does not run then.
     public func start() async throws {
         self.launch()
-        let failure = await self.firstFailure()
-        if failure?.isPassing != true {
-            // The parts find a refusal themselves, and only they know whether it ends them.
-            await self.waitBriefly { self.hasEnded || self.failure != nil || failure == nil && self.jobs.haveTried }
-        }
+        await self.finishStart()
         guard self.hasEnded || self.failure != nil else { return }
         await self.shutDown()
         throw self.failure ?? LockError(.notRunning, "the HoldfastService was shut down, and cannot start again")
@@ -159,6 +159,31 @@ public final class HoldfastService: Sendable {
         if self.begin() { Task.detached(executorPreference: self.testClock?.executor) { try? await self.work() } }
     }
 
+    /// Gives the store its one chance to refuse the service.
+    private func finishStart() async {
+        let failure = await self.firstFailure()
+        if failure?.isPassing != true {
+            // The parts find a refusal themselves, and only they know whether it ends them.
+            await self.waitBriefly { self.hasEnded || self.failure != nil || failure == nil && self.jobs.haveTried }
+        }
+        self.state.withLock { $0.hasStarted = true }
+    }
+
+    /// Makes an error of the store the failure of the service, unless the start is over; returns whether it is.
+    @Sendable private func failStart(_ error: any Error) -> Bool {
+        self.state.withLock { state in
+            if !state.hasStarted { state.failure = state.failure ?? error }
+            return !state.hasStarted
+        }
+    }
+
+    /// Ends the service for a job that the store refuses, unless the start is over; returns whether it does.
+    @Sendable private func refuseJob(_ error: any Error) -> Bool {
+        guard self.failStart(error) else { return false }
+        self.fail(error)
+        return true
+    }
+
     /// Reads from the store, and returns the error.
     private func firstFailure() async -> LockError? {
         guard !self.hasEnded else { return nil }
@@ -172,11 +197,13 @@ public final class HoldfastService: Sendable {
 
     private func work() async throws {
         var parts: [@Sendable () async throws -> Void] = [
-            { try await self.caches.work() }, { try await self.loadLocks.runUntilStopped() },
-            { await self.jobs.run(onRefusal: self.fail) },
+            { try await self.caches.work() }, { try await self.loadLocks.runUntilStopped(endingIf: self.failStart) },
+            { await self.jobs.run(endingIf: self.refuseJob) },
         ]
         // Each call of these locks throws the error that has ended them.
-        if self.locks !== self.loadLocks { parts.append { try? await self.locks.runUntilStopped() } }
+        if self.locks !== self.loadLocks {
+            parts.append { try? await self.locks.runUntilStopped { _ in !self.state.withLock { $0.hasStarted } } }
+        }
         let cachesStopped = Wakeup()
         await withDiscardingTaskGroup { group in
             for part in parts { group.addTask { await self.run(part) } }
@@ -226,7 +253,7 @@ public final class HoldfastService: Sendable {
         self.state.withLock { $0.endedParts += 1 }
     }
 
-    @Sendable private func fail(_ error: any Error) {
+    private func fail(_ error: any Error) {
         self.state.withLock { $0.failure = $0.failure ?? error }
         self.stopRequest.wake(.stopped)
     }

@@ -80,5 +80,22 @@ public struct PostgresChangeFeed: ChangeFeed, ResumableChangeFeed {
         }
     }
 
+    /// Tells the feeds of all processes that any row of any watched table may have changed.
+    package func reportAllTables() async throws {
+        let schema = "\"\(self.pool.settings.schema)\""
+        let statement = """
+            INSERT INTO \(schema).cache_messages (topic, payload)
+            SELECT 'changes', pg_catalog.convert_to(relname, pg_catalog.getdatabaseencoding()) FROM pg_catalog.pg_class
+            WHERE NOT relispartition AND oid IN (
+                SELECT tgrelid FROM pg_catalog.pg_trigger WHERE tgfoid = pg_catalog.to_regproc('\(schema).cache_changed_v1')
+            )
+            """
+        do { _ = try await self.pool.query(statement) } catch  where !error.isNotInstalled && error.state != "42P01" {
+            throw CacheError(.tierUnavailable, self.pool.message(for: error), underlying: error)
+        } catch {
+            // Without the tables of caches, no table is watched.
+        }
+    }
+
     package func openLog() async throws -> any ChangeLog { try await PostgresChangeLog(of: self.tables, in: self.pool) }
 }

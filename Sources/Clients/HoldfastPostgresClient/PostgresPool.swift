@@ -30,6 +30,8 @@ public final class PostgresPool: Sendable, CustomStringConvertible {
     public let settings: PostgresSettings
     /// The servers, the database and the schema, without the login.
     public let description: String
+    /// `nil` with another driver.
+    package let url: PostgresURL?
     let connections: PoolConnections
     let installer = PostgresInstaller()
 
@@ -43,6 +45,7 @@ public final class PostgresPool: Sendable, CustomStringConvertible {
 
     package init(_ url: PostgresURL) {
         (self.settings, self.description) = (url.settings, url.description)
+        self.url = url
         self.connections = .shared(for: url)
     }
 
@@ -60,6 +63,7 @@ public final class PostgresPool: Sendable, CustomStringConvertible {
     ) throws(LockError) {
         try settings.check()
         (self.settings, self.description) = (settings, name)
+        self.url = nil
         self.connections = PoolConnections(settings: settings, connect: connect)
     }
 

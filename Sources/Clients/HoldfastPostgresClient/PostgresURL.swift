@@ -74,6 +74,9 @@ package struct PostgresURL: Sendable, Hashable, CustomStringConvertible {
             throw Self.invalid(cause + (URLText.decoded(self.text) == nil ? "; write % as %25" : ""))
         }
         try Self.check(values)
+        if RootCertificates.areNeeded(by: values) {
+            self.endpoint.url += (others.isEmpty ? "?" : "&") + RootCertificates.setting
+        }
         let hosts = (values["host"] ?? values["hostaddr"] ?? "").parts(between: ",")
         let ports = (values["port"] ?? "").parts(between: ",")
         guard ports.allSatisfy({ $0.isEmpty || (UInt16($0) ?? 0) > 0 }) else {

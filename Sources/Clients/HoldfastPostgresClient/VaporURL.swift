@@ -2,7 +2,6 @@
 
 import HoldfastCore
 import HoldfastSupport
-import HoldfastSystem
 
 /// A URL that only Vapor's driver takes, translated for libpq.
 ///
@@ -10,10 +9,6 @@ import HoldfastSystem
 struct VaporURL {
     private static let tlsNames = ["tlsmode", "sslmode", "tls", "ssl"]
     private static let socketPrefix = "/.s.PGSQL."
-    /// Where systems keep their root certificates; libpq finds them itself only from version 16 on.
-    private static let rootFiles = [
-        "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem",
-    ]
 
     /// The URL for libpq.
     let text: String
@@ -34,7 +29,7 @@ struct VaporURL {
 
         let (usesTLS, isOptional): (Bool, Bool)
         // The environment can require TLS, and cannot turn it off.
-        let usual = isSocket ? nil : Self.variable("PGSSLMODE").flatMap { $0 == "disable" ? nil : $0[...] }
+        let usual = isSocket ? nil : Libpq.variable("PGSSLMODE").flatMap { $0 == "disable" ? nil : $0[...] }
         switch tls.last?.value ?? usual ?? "prefer" {
         case "disable", "false": (usesTLS, isOptional) = (false, false)
         case "prefer", "allow", "true": (usesTLS, isOptional) = (!isSocket, true)
@@ -45,7 +40,7 @@ struct VaporURL {
         }
         // Later settings replace earlier ones.
         let settings =
-            (usesTLS ? ["sslrootcert=\(Self.roots)"] : [])
+            (usesTLS ? [RootCertificates.setting] : [])
             + parts.settings.filter { !Self.tlsNames.contains($0.name.lowercased()) }.map { "\($0.name)=\($0.value)" }
             + ["sslmode=\(usesTLS ? "verify-full" : "disable")"]
         let location =
@@ -65,17 +60,5 @@ struct VaporURL {
         }
         let directory = name.lowerBound == parts.path.startIndex ? "/" : String(parts.path[..<name.lowerBound])
         return "\(directory.replacing("/", with: "%2F").replacing(":", with: "%3A")):\(port)/\(database)"
-    }
-
-    private static func variable(_ name: String) -> String? {
-        let value = unsafe getenv(name).map { unsafe String(cString: $0) }
-        return value == "" ? nil : value
-    }
-
-    private static var roots: String {
-        let file =
-            Self.variable("PGSSLROOTCERT") ?? Self.variable("SSL_CERT_FILE")
-            ?? Self.rootFiles.first { unsafe access($0, R_OK) == 0 }
-        return PercentEncoding.encode(file ?? Self.rootFiles[0]) { _ in false }
     }
 }

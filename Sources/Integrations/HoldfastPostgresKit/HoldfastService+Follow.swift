@@ -32,4 +32,14 @@ extension HoldfastService {
         }
         try self.follow(PostgresChangeFeed(tier.pool, watching: tables), invalidating: caches, tags: tags)
     }
+
+    /// Invalidates in all processes what is made from followed tables, because no trigger sees `ALTER TABLE`.
+    package func invalidateFollowedTables() async throws {
+        // A migration in `configure` runs before `follow`.
+        let own = (self.caches.servers.first as? PostgresCacheTier).map { [PostgresChangeFeed($0.pool)] } ?? []
+        var databases: Set<String> = []
+        for case let feed as PostgresChangeFeed in self.feeds + own where databases.insert("\(feed.pool)").inserted {
+            try await feed.reportAllTables()
+        }
+    }
 }

@@ -73,14 +73,24 @@ public final class LockService: Sendable {
     ///
     /// - Throws: ``LockError`` when the store cannot work at all, for example because of a wrong password.
     public func run() async throws {
-        try await runService(self.runUntilStopped) { self.stop() }
+        try await runService(self.runUntilRefused) { self.stop() }
     }
 
-    /// Runs the service as a part of another one, which stops it when its own graceful shutdown needs no more locks.
-    package func runUntilStopped() async throws { try await self.engine.run() }
+    private func runUntilRefused() async throws { try await self.engine.run { _ in true } }
 
-    /// Makes ``runUntilStopped()`` return, which cancels the work under all locks.
+    /// Runs the service as a part of another one, which stops it when its own graceful shutdown needs no more locks.
+    ///
+    /// - Parameter endsService: Returns whether a refusal of the store ends the service; otherwise it is waited out.
+    /// - Throws: That refusal.
+    package func runUntilStopped(endingIf endsService: @escaping @Sendable (any Error) -> Bool) async throws {
+        try await self.engine.run(endingIf: endsService)
+    }
+
+    /// Makes ``runUntilStopped(endingIf:)`` return, which cancels the work under all locks.
     package func stop() { self.engine.stopRequest.wake(.stopped) }
+
+    /// The store, for commands that run a service of their own on it.
+    package var store: any LockStore { (self.engine.store as? MeasuredStore)?.store ?? self.engine.store }
 
     /// Throws the reason why the service has stopped, if it has.
     package func checkNotStopped() throws(LockError) { try self.engine.checkNotStopped() }

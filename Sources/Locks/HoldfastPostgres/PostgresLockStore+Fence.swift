@@ -11,7 +11,7 @@ import HoldfastPostgresClient
 /// two messages are compared, in any language.
 extension PostgresLockStore: TransactionalStore {
     private static let outsideMessage = "a fence is void outside a transaction"
-    private static let repeatMessage = "this or an earlier transaction has completed this work"
+    private static let repeatMessage = LockError.completedBefore.message
 
     package var database: String { self.pool.description }
 

@@ -148,6 +148,7 @@ public final class ZooKeeperLockStore: LockStore {
             return true
         }
         defer { self.session.ignore(key) }
+        self.session.forgetRefusal()
         do {
             // Starts to connect, and does not wait for the connection, so that a cancelled task ends at once.
             _ = try await self.session.connect(by: .now)

@@ -40,7 +40,9 @@ package enum JobView {
 
     /// The numbers of schedules and the first of them, failed and overdue ones first.
     package static func summary(of jobs: [JobStatus], limit: Int, isOperable: (Resource) -> Bool) -> JSONObject {
-        let isUrgent: (JobStatus) -> Bool = { $0.hasFailed || $0.isOverdue || $0.isRunningAfterFailure }
+        let isUrgent: (JobStatus) -> Bool = {
+            $0.hasFailed || $0.hasThrownAfterCommit || $0.isOverdue || $0.isRunningAfterFailure
+        }
         let shown = (jobs.filter(isUrgent) + jobs.filter { !isUrgent($0) }).prefix(limit)
         return [
             "count": .integer(Int64(jobs.count)), "failed": .integer(Int64(jobs.count(where: \.hasFailed))),

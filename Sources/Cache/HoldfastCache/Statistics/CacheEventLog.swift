@@ -2,6 +2,7 @@
 
 import Holdfast
 import HoldfastCore
+import HoldfastSupport
 
 /// Says which line of the log each event of caches becomes.
 struct CacheEventLog: CacheObserver {
@@ -152,7 +153,7 @@ struct CacheEventLog: CacheObserver {
         static func part(_ part: CachePart) -> Field { Field(key: CacheNames.part, value: "\(part)") }
         static func duration(_ duration: Duration) -> Field { Field(key: "duration", value: duration.brief) }
         static func reason(_ reason: String) -> Field { Field(key: CacheNames.reason, value: reason) }
-        static func error(_ error: any Error) -> Field { Field(key: "error", value: "\(error)") }
+        static func error(_ error: any Error) -> Field { Field(key: "error", value: ErrorText.detailed(error)) }
         static func count(_ count: Int) -> Field { Field(key: "count", value: "\(count)") }
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCore
+import HoldfastSupport
 import Synchronization
 
 /// The one rule for errors of the store in work that no caller waits for, such as a schedule or an election.
@@ -162,7 +163,7 @@ package final class BackgroundWork: Sendable {
 
     /// Logs a failure of the work.
     func warn(_ message: String, error: any Error) {
-        let fields = [LockNames.resource: self.resource.name, LockNames.error: "\(error)"]
+        let fields = [LockNames.resource: self.resource.name, LockNames.error: ErrorText.detailed(error)]
         self.engine.log?.log(message, at: .warning, fields: fields)
     }
 }

@@ -14,7 +14,10 @@ extension Engine {
     }
 
     /// Runs the background work until the task is cancelled: deadlines, renewals, clean-ups and the work of the store.
-    func run() async throws {
+    ///
+    /// - Parameter endsService: Returns whether an error that has ended the work of the store also ends the service.
+    /// - Throws: That error.
+    func run(endingIf endsService: @escaping @Sendable (any Error) -> Bool = { _ in true }) async throws {
         guard self.begin() else {
             throw LockError(.invalidArgument, "run() of a lock service can be called only once")
         }
@@ -28,7 +31,7 @@ extension Engine {
         }
         do {
             try await withThrowingTaskGroup(of: Void.self) { group in
-                group.addTask { try await self.store.run() }
+                group.addTask { try await self.runStore(endingIf: endsService) }
                 // Optimised builds of Swift 6.3.1 run a task with the preference `nil` on the global pool, whatever the
                 // group prefers.
                 if let executor = self.renewalExecutor {
@@ -49,6 +52,22 @@ extension Engine {
             }
         } catch is CancellationError {
             return
+        }
+    }
+
+    /// Runs the work of the store, and begins it anew after an error that does not end the service.
+    ///
+    /// Meanwhile each call gets the refusal too, which the health check and the verdict show.
+    private func runStore(endingIf endsService: (any Error) -> Bool) async throws {
+        var logged: String?
+        while true {
+            do { return try await self.store.run() } catch  where !Task.isCancelled && !endsService(error) {
+                let text = "\(error)"
+                if exchange(&logged, with: text) != text {
+                    self.log?.log("the store refuses, and is asked again", at: .error, fields: [LockNames.error: text])
+                }
+            }
+            try await self.clock.sleep(until: self.clock.now.advanced(by: BackgroundWork.pause), tolerance: nil)
         }
     }
 

@@ -4,7 +4,7 @@ import HoldfastCore
 
 /// A store that reports how long the calls of another one take.
 struct MeasuredStore: LockStore, ConnectingStore, DetachableStore, RateLimitingStore {
-    private let store: any LockStore
+    let store: any LockStore
     private let observer: any StoreCallObserver
 
     init(_ store: any LockStore, observer: any StoreCallObserver) {

@@ -32,6 +32,7 @@ extension Lease {
     /// work's effect. The role of that transaction needs the rights that `holdfast sql --grant` gives.
     ///
     /// With a store in memory, it checks the lease and does not call the closure; the work is completed when it returns.
+    /// That store sees no rollback, so any second call throws there.
     ///
     /// - Parameter execute: Runs one statement, which has no parameters and returns no rows, and throws if that fails.
     /// - Throws: As ``fence(_:)``; ``LockError`` with code ``LockError/Code/invalidArgument`` if the lease is of other
@@ -44,6 +45,9 @@ extension Lease {
         try await self.fence(committing: commit, by: execute)
     }
 
+    /// Tells a store in memory that the transaction which has completed the work was rolled back.
+    package func noteRollback() { self.pendingCommit?.noteRollback() }
+
     /// What ``fenceAndComplete(_:)`` records; `nil` unless the lease is that of a run or of `once`.
     private var pendingCommit: PendingCommit? { self.engine.state.withLock { $0.commits[self.core.key.id] } }
 
@@ -55,7 +59,10 @@ extension Lease {
     ) async throws {
         for lease in [self] + others { try lease.checkValid() }
         guard let store = self.engine.transactions else {
-            guard self.engine.capabilities.scope != .process else { return }
+            guard self.engine.capabilities.scope != .process else {
+                try commit?.completeInMemory()
+                return
+            }
             throw LockError(
                 .unsupported,
                 "the \(self.engine.capabilities.name) store cannot fence a transaction; compare the fencing token instead"
@@ -87,13 +94,21 @@ extension Lease {
 
 /// The record of a success that work can write in its own transaction.
 package final class PendingCommit: Sendable {
-    fileprivate let record: @Sendable () throws -> CommitRecord?
+    fileprivate let record: @Sendable () throws -> CommitRecord
     private let wasSent = Atomic(false)
+    private let isCompletedInMemory = Atomic(false)
 
-    package init(_ record: @escaping @Sendable () throws -> CommitRecord?) { self.record = record }
+    package init(_ record: @escaping @Sendable () throws -> CommitRecord) { self.record = record }
 
     /// Whether a transaction may have the record, so that nothing else may write it.
     package var isSent: Bool { self.wasSent.load(ordering: .sequentiallyConsistent) }
 
     fileprivate func noteSent() { self.wasSent.store(true, ordering: .sequentiallyConsistent) }
+
+    /// Refuses a second completion, as PostgreSQL does.
+    fileprivate func completeInMemory() throws(LockError) {
+        if self.isCompletedInMemory.exchange(true, ordering: .sequentiallyConsistent) { throw .completedBefore }
+    }
+
+    fileprivate func noteRollback() { self.isCompletedInMemory.store(false, ordering: .sequentiallyConsistent) }
 }

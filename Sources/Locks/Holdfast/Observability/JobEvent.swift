@@ -41,7 +41,7 @@ public struct JobEvent: Sendable {
         public let outcome: Outcome
         /// How long the job ran in this process, or `nil` if it did not.
         public let duration: Duration?
-        /// The error of a run in this process that did not succeed, or that of the store.
+        /// The error of a run in this process that did not succeed or has thrown after its commit, or that of the store.
         public let error: (any Error)?
     }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSupport
 
 /// Says which line of the log each event of locks and jobs becomes.
 struct LockEventLog: JobObserver {
@@ -56,6 +57,7 @@ struct LockEventLog: JobObserver {
         guard let run = event.run else { return }
         let (level, text): (LogLevel, String) =
             switch run.outcome {
+            case .succeeded where run.error != nil: (.warning, "has thrown after its commit")
             case .succeeded: (.info, "succeeded")
             case .failed: (.warning, "failed")
             case .timedOut: (.warning, "reached its time limit")
@@ -69,7 +71,7 @@ struct LockEventLog: JobObserver {
             LockNames.jobOutcome: run.outcome.rawValue,
         ]
         fields[LockNames.jobDuration] = run.duration.map { "\($0.inSeconds)" }
-        fields[LockNames.error] = run.error.map { "\($0)" }
+        fields[LockNames.error] = run.error.map(ErrorText.detailed)
         self.sink.log("scheduled job \(text)", at: level, fields: fields)
     }
 

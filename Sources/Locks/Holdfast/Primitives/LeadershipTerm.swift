@@ -7,7 +7,8 @@ public import HoldfastCore
 /// It is an exclusive lease on the election's name. The lease is renewed in the background until the candidate resigns
 /// or the lease is lost. If the term is destroyed without a call of ``resign()``, it ends when its lease expires.
 public final class LeadershipTerm: Sendable {
-    let lease: Lease
+    /// The lock of the leader, with which it can ``Lease/fence(_:)`` a transaction.
+    public let lease: Lease
 
     init(_ lease: Lease) { self.lease = lease }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCore
+import HoldfastSupport
 
 /// What the store knows of a schedule, as a pure value: what is intended, and what has happened.
 ///
@@ -24,7 +25,7 @@ package struct JobRecord: Sendable, Hashable {
         package var ended: Double?
         /// How it ended; `nil` while it goes on, and after its process has died or lost the lock.
         package var outcome: JobEvent.Outcome?
-        /// The text of its error.
+        /// The text of its error; one that has succeeded can have thrown after its commit.
         package var error: String?
         /// When the attempt after this failed one is due.
         package var retryAt: Double?
@@ -135,6 +136,14 @@ package struct JobRecord: Sendable, Hashable {
         }
     }
 
+    /// Adds the duration and the error to a run whose transaction has recorded its success.
+    mutating func amend(_ committed: Run) {
+        self.run = committed
+        if self.request?.time == committed.time, self.request?.openUntil == nil {
+            self.request?.error = committed.error
+        }
+    }
+
     /// Drops what is owed up to a time, as during a pause; a run that has failed still lacks its success.
     mutating func excuse(through end: Int64, of schedule: Schedule) {
         if self.next ?? .max <= end { self.next = self.firstTime(of: schedule, after: end) }
@@ -163,7 +172,8 @@ extension JobRecord.Run {
         var run = self
         run.outcome = outcome
         run.ended = now
-        run.error = error.map { RecordFields.shortened("\($0)") }
+        let prefix = outcome == .succeeded ? "after its commit: " : ""
+        run.error = error.map { RecordFields.shortened(prefix + ErrorText.withoutValues($0)) }
         run.retryAt = nil
         return run
     }

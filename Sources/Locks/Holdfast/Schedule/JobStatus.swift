@@ -47,6 +47,9 @@ package struct JobStatus: Sendable, Hashable {
     /// Whether the last run has failed or reached its time limit.
     package var hasFailed: Bool { self.record.run?.completion == .failed }
 
+    /// Whether the last run has committed and then thrown, so that the rest of its work was not done.
+    package var hasThrownAfterCommit: Bool { self.record.run?.completion == .done && self.record.run?.error != nil }
+
     /// Whether a run goes on, and the time before it has had no success.
     package var isRunningAfterFailure: Bool { self.isRunning && self.record.due ?? .max < self.record.run?.time ?? 0 }
 

@@ -99,7 +99,14 @@ extension LockService {
     ) async throws {
         let time = time ?? Date(seconds: Int64(self.engine.timeOfDay))
         try await self.withLock(name, options: LockOptions(lease: options.lease, atMost: options.atMost)) { lease in
-            try await lease.offering(PendingCommit { nil }) { try await work(ScheduledRun(time: time, lease: lease)) }
+            // A record of its own lets the store refuse a second completion, as the record of the job would.
+            let suffix = "test-\(lease.fencingToken.rawValue)/done"
+            let record = Result {
+                try CompletionRecord(of: name, suffix: suffix, retention: Limits.maximumLease, on: self)
+            }
+            let commit = PendingCommit { .completion(try record.get().request(.done)) }
+            try await lease.offering(commit) { try await work(ScheduledRun(time: time, lease: lease)) }
+            if commit.isSent, try await record.get().read() == nil { throw LockError.uncommittedRun }
         }
     }
 }

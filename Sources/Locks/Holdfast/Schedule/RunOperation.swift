@@ -274,17 +274,17 @@ final class RunOperation: Sendable {
         }
         var ending = seen
         if var found, found.record.run?.token == seen.run.token, found.record.run?.outcome == .succeeded {
-            if let error = seen.error {
-                self.background.warn("scheduled job has thrown after its commit", error: error)
-            }
-            ending = Ending(run: seen.run.ending(as: .succeeded, at: self.now))
-            // Only the duration is missing.
-            found.record.run = ending.run
-            _ = try? await self.recorder.write(found, under: self.lease)
+            // The cancellation of a job that has committed is a part of any deployment.
+            let error = seen.run.outcome == .interrupted ? nil : seen.error
+            ending = Ending(run: seen.run.ending(as: .succeeded, error: error, at: self.now), error: seen.error)
+            found.record.amend(ending.run)
+            let write = { [found] in try await self.recorder.write(found, under: self.lease) }
+            // Without an error, only the duration is missing.
+            _ = try? await error == nil ? write() : self.background.insisting(write)
         } else if seen.run.outcome != .succeeded {
             return seen
         } else if found?.record.run?.time == self.time {
-            ending.error = LockError(.fenced, "the job has returned, but its transaction has not committed")
+            ending.error = LockError.uncommittedRun
             ending.run.outcome = .interrupted
         }
         ending.isToBeRecorded = false

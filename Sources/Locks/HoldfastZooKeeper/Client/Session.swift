@@ -51,7 +51,7 @@ final class Session: Sendable {
         case connected(Connection)
         /// The connection is lost, but the session may continue.
         case suspended(Connection)
-        /// The session has failed permanently.
+        /// The servers have refused the session, which lasts until ``Session/forgetRefusal()``.
         case failed(LockError)
         case closed
     }
@@ -205,6 +205,11 @@ final class Session: Sendable {
             case .idle, .connecting, .connected, .suspended: false
             }
         }
+    }
+
+    /// Lets the next call connect anew after the servers have refused the session.
+    func forgetRefusal() {
+        self.state.withLock { if case .failed = $0.phase { $0.phase = .idle } }
     }
 
     /// Registers a listener for events, which are sent on threads that must not be blocked.

@@ -149,6 +149,16 @@ package struct HealthVerdict: Sendable {
             let next = "read the log of \(job.record.run?.owner?.process.name ?? "its process"); \(remedy)"
             self.add(.jobFailed, of: .job(name), saying: "The job '\(name)' \(what): \(error)", next: next)
         }
+        if job.hasThrownAfterCommit, let run = job.record.run {
+            self.add(
+                .jobFailed,
+                of: .job(name),
+                saying: "The job '\(name)' has thrown \(run.error ?? "")",
+                next:
+                    "read the log of \(run.owner?.process.name ?? "its process"), and do the rest of its work by hand: "
+                    + "a run that has committed is not repeated"
+            )
+        }
         guard job.isOverdue else { return }
         let next =
             if job.isRunning {
