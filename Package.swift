@@ -45,7 +45,11 @@ let package = Package(
         .trait(name: "ServerTLS", description: "TLS of holdfast-serve.", enabledTraits: ["Hummingbird", "RedisTLS"]),
         .trait(name: "Macros", description: "@Cached and @Locked of HoldfastMacros, with swift-syntax."),
         .trait(name: "Hummingbird", description: "Middleware and the server.", enabledTraits: ["ServiceLifecycle"]),
-        .trait(name: "Vapor", description: "HoldfastVapor, with Vapor 4 and Fluent.", enabledTraits: ["Logging"]),
+        .trait(
+            name: "Vapor",
+            description: "HoldfastVapor, with Vapor 4 and Fluent.",
+            enabledTraits: ["Logging", "Metrics"]
+        ),
         .trait(name: "HTTPClient", description: "HoldfastHTTPClient, with async-http-client."),
         .trait(name: "LZ4", description: "The compression .lz4Frame of HoldfastCompression, with liblz4."),
         .trait(name: "Snappy", description: "The compressions .snappy and .snappyFramed, with libsnappy."),
@@ -104,8 +108,12 @@ let telemetry = logging + metrics + lifecycle + use("Tracing", from: "swift-dist
 let serverMetrics = use("Metrics", from: "swift-metrics", if: "Metrics", "Hummingbird")
 let http =
     use("NIOCore", "NIOHTTP1", from: "swift-nio", if: "Hummingbird", "HTTPClient")
-    + use("HTTPTypes", from: "swift-http-types", if: "Hummingbird", "HTTPClient")
+    + use("HTTPTypes", from: "swift-http-types", if: "Hummingbird", "HTTPClient", "Vapor")
     + use("RawStructuredFieldValues", from: "swift-http-structured-headers", if: "Hummingbird", "HTTPClient")
+let webTypes =
+    use("HTTPTypes", from: "swift-http-types", if: "Hummingbird", "Vapor")
+    + use("NIOCore", from: "swift-nio", if: "Hummingbird", "Vapor")
+    + use("Logging", from: "swift-log", if: "Hummingbird", "Vapor")
 let httpClient = http + use("AsyncHTTPClient", from: "async-http-client", if: "Hummingbird", "HTTPClient")
 let hummingbird =
     use("Hummingbird", "HummingbirdCore", from: "hummingbird", if: "Hummingbird")
@@ -192,10 +200,12 @@ area("Integrations") {
     module("HoldfastSetup", uses: cache + logging + metrics)
     module("HoldfastPostgresKit", uses: setup + ["HoldfastPostgres", "HoldfastPostgresCache"])
     module("HoldfastKit", uses: setup + usualStores + use("HoldfastPostgresKit", if: "Postgres") + configuration)
-    module("HoldfastVapor", uses: setup + ["HoldfastPostgresKit"] + vapor)
+    let webLayer: Uses = ["HoldfastHTTP", "HoldfastWeb", "HoldfastPrometheus"]
+    module("HoldfastVapor", uses: setup + ["HoldfastPostgresKit"] + webLayer + webTypes + vapor)
     module("HoldfastHTTP", uses: cache + http)
     module("HoldfastHTTPClient", uses: cache + ["HoldfastHTTP"] + httpClient)
-    module("HoldfastHummingbird", uses: cache + ["HoldfastHTTP", "HoldfastPrometheus"] + hummingbird)
+    module("HoldfastWeb", uses: cache + ["HoldfastHTTP"] + webTypes)
+    module("HoldfastHummingbird", uses: cache + webLayer + hummingbird)
     module("HoldfastGRDB", uses: cache + ["CHoldfastSQLite"] + grdb + lifecycle)
     module("HoldfastMacros", uses: cache + ["HoldfastMacrosPlugin"])
     Target.macro(name: "HoldfastMacrosPlugin", dependencies: syntax, swiftSettings: strict())

@@ -28,13 +28,14 @@ PAGES = ROOT / "Tests" / "API"
 EXPORTED = {
     "HoldfastCodec": ["HoldfastJSONSchema", "HoldfastMessagePack", "HoldfastPickle"],
     "HoldfastHTTPClient": ["HoldfastHTTP"],
-    "HoldfastHummingbird": ["HoldfastHTTP"],
+    "HoldfastHummingbird": ["HoldfastHTTP", "HoldfastWeb"],
     "HoldfastKit": ["HoldfastSetup"],
     "HoldfastMemcached": ["HoldfastMemcachedClient", "HoldfastConnection"],
     "HoldfastPostgres": ["HoldfastPostgresClient"],
     "HoldfastPostgresKit": ["HoldfastSetup"],
     "HoldfastRedis": ["HoldfastRedisClient"],
     "HoldfastSQLite": ["HoldfastSQLiteLocks"],
+    "HoldfastVapor": ["HoldfastWeb"],
 }
 MANIFEST = (ROOT / "Package.swift").read_text(encoding="utf-8")
 LISTED = re.findall(r'"(\w+)"', re.search(r"let libraries = \[(.*?)\]", MANIFEST, re.DOTALL)[1])

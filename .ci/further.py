@@ -13,7 +13,7 @@ import sys
 
 # Each check is a goal of `make` with its value of ONLY, and runs if a changed path matches its pattern. Quick ones come first.
 BY_PATH = {
-    "vapor": r"HoldfastVapor/|Integrations/Vapor/",
+    "vapor": r"Holdfast(Vapor\w*|Web|StoreCommands)/|Integrations/Vapor/|^Examples/VaporShop/",
     "conformance": r"^Sources/Server/|HoldfastServeTool/",
     "portability": r"^Sources/C/|HoldfastSystem/",
     "instructions": r"Holdfast/(Engine|Lease)/|HoldfastCache/(Memory/|Loading/|Claims/|(Shared)?Cache\.swift)|RedisClient/",
@@ -33,7 +33,7 @@ BY_PATH = {
     "faults versions": r"^Sources/.*(\.lua$|RedisError)",
     "faults oldest,newest": r"^Sources/.*\.sql$",
     "chaos": r"^Sources/(Locks|Clients)/|^Tests/Chaos/(?!Soak/)",
-    "soak": r"Holdfast(Cache|RedisCache|PostgresCache|KeyValue|Hummingbird)/|HoldfastViews/Health/|^Tests/Chaos/Soak/",
+    "soak": r"Holdfast(Cache|RedisCache|PostgresCache|KeyValue|Hummingbird|Web)/|HoldfastViews/Health/|^Tests/Chaos/Soak/",
 }
 # The same for the text of a changed Swift file in Sources.
 BY_TEXT = {

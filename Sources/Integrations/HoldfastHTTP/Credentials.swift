@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Hummingbird || HTTPClient
+#if Hummingbird || HTTPClient || Vapor
 package import HTTPTypes
 import HoldfastCore
 

@@ -3,4 +3,5 @@
 #if Hummingbird
 @_exported public import Holdfast
 @_exported public import HoldfastCache
+@_exported public import HoldfastWeb
 #endif

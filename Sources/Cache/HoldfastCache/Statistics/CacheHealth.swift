@@ -7,21 +7,29 @@ import Synchronization
 public struct CachePart: Sendable, Hashable, CustomStringConvertible {
     /// The name in metrics and logs.
     public let description: String
+    /// What is wrong while the part fails, without names of servers or keys.
+    package let symptom: String
 
     /// The shared tier, or one of its servers: it does not respond, or has refused a call in the last 10 s.
-    public static let tier = CachePart(description: "tier")
+    public static let tier = CachePart(description: "tier", symptom: "calls of the shared tier fail")
     /// The bus: messages do not arrive, or cannot be sent.
-    public static let bus = CachePart(description: "bus")
+    public static let bus = CachePart(
+        description: "bus",
+        symptom: "messages of other processes do not arrive, or cannot be sent to them"
+    )
     /// Removals and invalidations: some have failed, and have not reached the tier since.
-    public static let invalidation = CachePart(description: "invalidation")
+    public static let invalidation = CachePart(
+        description: "invalidation",
+        symptom: "removals have not reached the shared tier"
+    )
     /// A journal: it cannot be written, or has changes that this program cannot read.
-    public static let journal = CachePart(description: "journal")
+    public static let journal = CachePart(description: "journal", symptom: "a journal cannot be written or read")
     /// Write-behind: the source fails, or dead letters wait for a decision.
-    public static let writer = CachePart(description: "writer")
+    public static let writer = CachePart(description: "writer", symptom: "changes have not reached the source")
     /// Reports to operators: their requests cannot be read from the tier, or the answers cannot be written.
-    public static let reports = CachePart(description: "reports")
+    public static let reports = CachePart(description: "reports", symptom: "operators get no reports")
     /// A change feed: it cannot read its changes, cannot watch one of its tables, or is more than 10 s behind.
-    public static let feed = CachePart(description: "feed")
+    public static let feed = CachePart(description: "feed", symptom: "a change feed fails, so entries can be outdated")
 
     /// All parts.
     public static let all: [CachePart] = [.tier, .bus, .invalidation, .journal, .writer, .reports, .feed]

@@ -2,11 +2,11 @@
 
 #if Hummingbird
 public import Holdfast
-import HoldfastCache
-import HoldfastCore
 import HoldfastHTTP
+public import HoldfastWeb
 public import Hummingbird
 import Logging
+import NIOCore
 
 /// Middleware that handles requests with the same `Idempotency-Key` only once.
 ///
@@ -35,9 +35,7 @@ public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
     /// A function that returns the ID of the client that sent a request.
     public typealias Client = @Sendable (Request, Context) throws -> String
 
-    private let store: any PersistDriver
-    private let locks: LockService
-    private let options: IdempotencyOptions
+    private let idempotency: Idempotency
     private let client: Client
 
     /// Creates the middleware.
@@ -55,14 +53,8 @@ public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
         options: IdempotencyOptions = IdempotencyOptions(),
         client: @escaping Client
     ) {
-        self.locks = locks
-        var (store, options) = (store, options)
-        if var driver = store as? HoldfastPersistDriver, driver.usesPlainNames || options.usesPlainNames {
-            (driver.usesPlainNames, options.usesPlainNames) = (true, true)
-            store = driver
-        }
-        self.store = store
-        self.options = options
+        let storage: any ResponseStorage = (store as? HoldfastPersistDriver)?.values ?? OtherDriver(driver: store)
+        self.idempotency = Idempotency(storage, locks: locks, options: options)
         self.client = client
     }
 
@@ -80,33 +72,65 @@ public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
         context: Context,
         next: @concurrent (Request, Context) async throws -> Response
     ) async throws -> Response {
-        guard self.options.methods.contains(request.method) else {
-            return try await RequestCompletion.$ignoresKey.withValue(true) { try await next(request, context) }
+        try await NextResponder.lend(next) { next in
+            let exchange = Exchange(request: request, context: context, next: next, findClient: self.client)
+            return try await HTTPError.converting { try await self.idempotency.respond(to: exchange) }
         }
-        guard let key = try IdempotencyKeyField.key(of: request) else {
-            guard !self.options.isRequired else {
-                throw HTTPError(.badRequest, message: "the request needs an Idempotency-Key")
+    }
+}
+
+/// A request of Hummingbird with the way to its handler.
+private struct Exchange<Context: RequestContext>: WebExchange {
+    var request: Request
+    let context: Context
+    let next: NextResponder<Context>
+    let findClient: IdempotencyKey<Context>.Client
+
+    var method: String { self.request.method.rawValue }
+    var target: String { self.request.uri.string }
+    var keys: [String] { self.request.idempotencyKeys }
+    var contentLength: Int? { self.request.headers[.contentLength].flatMap { Int($0) } }
+    var bodyLimit: Int { self.context.maxUploadSize }
+    var logger: Logger { self.context.logger }
+
+    mutating func collectBody() async throws -> ByteBuffer { try await self.request.collectBody(upTo: self.bodyLimit) }
+
+    func client() throws -> String { try self.findClient(self.request, self.context) }
+
+    func handle(with state: KeyState?) async throws -> Response {
+        let leases = state?.leases ?? []
+        // An outer middleware may have the key.
+        return try await KeyState.$current.withValue(leases.isEmpty ? KeyState.current ?? state : state) {
+            try await Lease.adding(leases, as: Lease.ofRequest ?? leases.first) {
+                try await self.next.respond(to: self.request, context: self.context)
             }
-            return try await next(request, context)
         }
-        var request = request
-        let fingerprint = try await KeptResponse.fingerprint(of: &request, readingUpTo: context.maxUploadSize)
-        let client = try self.client(request, context)
-        // The length of the client's ID makes the names of the clients `a/b` and `a` differ.
-        let plainName = "\(client.utf8.count):\(client)/\(key)"
-        let hasPlainName = !(self.store is HoldfastPersistDriver) || plainName.utf8.count <= CacheLimits.maximumKey
-        let record = IdempotencyRecord(
-            hashed: .init(
-                key: Credentials.digest(of: [client, key]),
-                fingerprint: Credentials.digest(of: [fingerprint])
-            ),
-            plain: hasPlainName ? .init(key: plainName, fingerprint: fingerprint) : nil,
-            store: self.store,
-            options: self.options,
-            logger: context.logger
-        )
-        return try await NextResponder.lend(next) { next in
-            try await KeyedRequest(request, context: context, record: record, locks: self.locks, next: next).respond()
+    }
+
+    func response(for error: any Error, if isFinal: (HTTPResponse.Status) -> Bool) throws -> Response? {
+        guard let error = error as? any HTTPResponseError, isFinal(error.status) else { return nil }
+        return try error.response(from: self.request, context: self.context)
+    }
+}
+
+/// A persist driver that is not Holdfast's.
+private struct OtherDriver: ResponseStorage {
+    let driver: any PersistDriver
+
+    func get<Object: Codable & Sendable>(key: String, as type: Object.Type) async throws -> Object? {
+        try await self.driver.get(key: key, as: type)
+    }
+
+    func set<Object: Codable & Sendable>(key: String, value: Object, expires: Duration?) async throws {
+        try await self.driver.set(key: key, value: value, expires: expires)
+    }
+
+    func create<Object: Codable & Sendable>(key: String, value: Object, expires: Duration?) async throws -> Bool {
+        do {
+            try await self.driver.create(key: key, value: value, expires: expires)
+            return true
+        } catch let error as PersistError where error == .duplicate {
+            return false
         }
     }
 }

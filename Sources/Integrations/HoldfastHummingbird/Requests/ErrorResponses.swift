@@ -4,6 +4,7 @@
 public import HoldfastCache
 public import HoldfastCore
 public import HoldfastHTTP
+import HoldfastWeb
 public import Hummingbird
 import Logging
 
@@ -49,9 +50,26 @@ extension CacheError: HTTPResponseError {
             context: context
         )
         if let session = self.underlying as? EndedSession {
-            response.headers.append(contentsOf: session.deletion(ofCookieIn: request))
+            response.headers.append(contentsOf: session.deletion(ofCookieIn: request.headers))
         }
         return response
+    }
+}
+
+/// Lets Hummingbird answer a request for a key of which a loader has found no value.
+extension NotFound: HTTPResponseError {
+    /// Status 404.
+    public var status: HTTPResponse.Status { .notFound }
+
+    /// Returns a response with status 404.
+    ///
+    /// - Parameters:
+    ///   - request: The request.
+    ///   - context: The context of the request.
+    /// - Returns: The response.
+    /// - Throws: The error of the context's encoder.
+    public func response(from request: Request, context: some RequestContext) throws -> Response {
+        try HTTPError(self.status).response(from: request, context: context)
     }
 }
 

@@ -4,6 +4,7 @@
 public import Holdfast
 public import HoldfastCore
 public import HoldfastHTTP
+import HoldfastWeb
 public import Hummingbird
 
 /// Middleware that handles one request at a time for each lock name, in all processes that share the lock store.
@@ -73,8 +74,10 @@ public struct RequestLock<Context: RequestContext>: RouterMiddleware {
     ) async throws -> Response {
         guard let name = try self.name(request, context) else { return try await next(request, context) }
         return try await NextResponder.lend(next) { next in
-            try await self.requests.respond(under: name, mode: self.mode, options: self.options) { _ in
-                try await next.respond(to: request, context: context)
+            try await HTTPError.converting {
+                try await self.requests.respond(under: name, mode: self.mode, options: self.options) { lease in
+                    try await Lease.adding([lease], as: lease) { try await next.respond(to: request, context: context) }
+                }
             }
         }
     }

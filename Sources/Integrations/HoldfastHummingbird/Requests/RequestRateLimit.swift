@@ -4,6 +4,7 @@
 public import Holdfast
 import HoldfastCore
 import HoldfastHTTP
+import HoldfastWeb
 public import Hummingbird
 
 /// Middleware that limits the requests for each key, in all processes that share the lock store.
@@ -54,16 +55,8 @@ public struct RequestRateLimit<Context: RequestContext>: RouterMiddleware {
         next: @concurrent (Request, Context) async throws -> Response
     ) async throws -> Response {
         guard let key = try self.key(request, context) else { return try await next(request, context) }
-        let decision = try await self.limiter.tryAcquire(for: Credentials.digest(of: [key]))
         let number = OuterLimits.count + 1
-        let headers = decision.headers(policy: number == 1 ? "key" : "key-\(number)", of: self.limiter.limit)
-        guard decision.isAllowed else {
-            throw HTTPError(
-                .tooManyRequests,
-                headers: headers,
-                message: "too many requests; try again in \(decision.pauseSeconds) s"
-            )
-        }
+        let headers = try await HTTPError.converting { try await self.limiter.admitRequest(of: key, asLimit: number) }
         do {
             var response = try await OuterLimits.$count.withValue(number) { try await next(request, context) }
             response.headers.append(contentsOf: headers)

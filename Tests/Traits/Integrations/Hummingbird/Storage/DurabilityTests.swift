@@ -14,6 +14,7 @@ import Testing
 import WebTestSupport
 
 @testable import HoldfastHummingbird
+@testable import HoldfastWeb
 
 @Suite("Sessions are as durable as their store", .timeLimit(.minutes(15)))
 struct DurabilityTests {
@@ -132,7 +133,7 @@ struct DurabilityTests {
         _ = try server.execute("CONFIG", "SET", "maxmemory-policy", policy)
         let log = Log()
         var driver = try HoldfastService(url: server.url + "?timeout=60s").persistDriver()
-        driver.storage.eviction = EvictionCheck(log: log)
+        driver.values.storage.eviction = EvictionCheck(log: log)
         for key in ["a", "b"] { try await driver.create(key: key, value: 1) }
         #expect(log.lines.values.count { $0.contains("evict") } == (policy == "noeviction" ? 0 : 1))
     }

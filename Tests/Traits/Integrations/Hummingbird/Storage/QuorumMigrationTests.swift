@@ -8,6 +8,7 @@ import Testing
 import WebTestSupport
 
 @testable import HoldfastHummingbird
+@testable import HoldfastWeb
 
 @Suite("A table on a majority, after the released version", .timeLimit(.minutes(15)))
 struct QuorumMigrationTests {
@@ -24,7 +25,7 @@ struct QuorumMigrationTests {
 
     private func driver(of service: CacheService) throws -> HoldfastPersistDriver {
         var driver = try HoldfastPersistDriver(self.tier)
-        driver.storage.use(QuorumTable(on: self.tier, of: service))
+        driver.values.storage.use(QuorumTable(on: self.tier, of: service))
         return driver
     }
 
@@ -40,7 +41,7 @@ struct QuorumMigrationTests {
             self.servers[0].fault = .none
             self.clock.advance(by: .seconds(660))
             let driver = try self.driver(of: service)
-            try await eventually { (try? await driver.storage.quorum?.requireAllChanges(in: "persist")) != nil }
+            try await eventually { (try? await driver.values.storage.quorum?.requireAllChanges(in: "persist")) != nil }
             self.servers[0].fault = .fail
             #expect(try await [driver.take("unread"), driver.take("taken")] == [1, nil])
             #expect(try await driver.create("new", code: 1))
@@ -50,13 +51,13 @@ struct QuorumMigrationTests {
     @Test func `two writers whose clocks are behind the row do not both win`() async throws {
         let driver = try self.driver(of: CacheService())
         #expect(try await driver.create("k", code: 1))
-        let storage = driver.storage
-        let slot = try await #require(storage.read([driver.read(["k"])[0][0].key]))[0]
+        let storage = driver.values.storage
+        let slot = try await #require(storage.read([driver.values.read(["k"])[0][0].key]))[0]
         var entry = slot.entry.stored
         entry.version = 1 << 60
         #expect(try await storage.writeRow(entry, over: slot, keptFor: .seconds(60), in: #require(storage.quorum)))
         self.servers[0].fault = .fail
-        let name = try await driver.read(["k"])[0][0]
+        let name = try await driver.values.read(["k"])[0][0]
         #expect(try await [name.apply(name.removal), name.apply(name.removal)] == [.won, .lost])
     }
 }

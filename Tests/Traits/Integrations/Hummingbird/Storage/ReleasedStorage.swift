@@ -4,7 +4,7 @@
 import HoldfastCache
 import HoldfastCore
 
-@testable import HoldfastHummingbird
+@testable import HoldfastWeb
 
 /// How Holdfast 0.4.0 reads and writes a tier and its table; do not correct it.
 struct ReleasedStorage: Sendable {

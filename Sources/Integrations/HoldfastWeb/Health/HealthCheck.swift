@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Hummingbird
+#if Hummingbird || Vapor
 public import Holdfast
 public import HoldfastCache
 public import HoldfastCore
-public import Hummingbird
 
 /// Routes by which load balancers and orchestrators check the locks and caches of this process.
 ///
 /// ```swift
-/// let health = HealthCheck(holdfast)
-/// router.addRoutes(health.routes(), atPath: "/health")
+/// router.addRoutes(HealthCheck(holdfast).routes(), atPath: "/health")  // Hummingbird
+/// try app.grouped("health").register(collection: HealthCheck(app.holdfast))  // Vapor
 /// ```
 ///
 /// | route | status 200 |
@@ -62,17 +61,6 @@ public final class HealthCheck: Sendable {
         self.init(locks: holdfast.locks, caches: holdfast.caches, lockOutage: lockOutage)
     }
 
-    /// Returns the routes `live` and `ready`.
-    ///
-    /// - Parameter context: The type of the router's context, which the compiler infers.
-    /// - Returns: The routes, for `router.addRoutes(_:atPath:)`.
-    public func routes<Context: RequestContext>(for context: Context.Type = Context.self) -> RouteCollection<Context> {
-        let routes = RouteCollection(context: context)
-        routes.get("live") { _, _ in HealthReport() }
-        routes.get("ready") { _, _ in await self.report() }
-        return routes
-    }
-
     /// Returns whether locks and caches work, and runs a new check if the last one is older than the interval.
     ///
     /// A new check takes two round trips to the lock store. A reused result takes none.
@@ -112,22 +100,13 @@ public final class HealthCheck: Sendable {
     /// Checks the state that the cache service has recorded, without a call to the tier.
     private static func check(_ caches: CacheService) -> HealthReport.Check {
         let report = caches.report()
-        var problems: [String] = []
-        if let tier = report.tier, tier != .closed {
-            problems.append("the shared tier does not respond")
-        } else if report.failing.contains(.tier), report.hasFallenBack != true {
-            problems.append("calls of the shared tier fail")
+        // The secondary tier covers for the primary one.
+        let failing = CachePart.all.filter {
+            report.failing.contains($0) && ($0 != .tier || report.hasFallenBack != true)
         }
+        var problems = failing.map(\.symptom)
         if report.hasFallenBack == true { problems.append("the secondary tier is in use") }
         if let locks = report.locks, locks != .closed { problems.append("values are loaded without locks") }
-        if report.isListening == false {
-            problems.append("messages from other processes do not arrive")
-        } else if report.failing.contains(.bus) {
-            problems.append("messages to other processes cannot be sent")
-        }
-        if report.failing.contains(.invalidation) { problems.append("removals have not reached the shared tier") }
-        if report.failing.contains(.journal) { problems.append("a journal cannot be written or read") }
-        if report.failing.contains(.writer) { problems.append("changes have not reached the source") }
         guard !problems.isEmpty else { return HealthReport.Check(status: .pass) }
         return HealthReport.Check(status: .warn, output: problems.joined(separator: "; "))
     }

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Hummingbird
-import Holdfast
+#if Hummingbird || Vapor
+import HTTPTypes
 import HoldfastCache
 import HoldfastCore
-import HoldfastHTTP
-import Hummingbird
 import Logging
+import NIOCore
 
 /// What the store has for one idempotency key of one client.
 struct IdempotencyRecord: Sendable {
@@ -19,9 +18,9 @@ struct IdempotencyRecord: Sendable {
         var resource: Resource { Resource(escaping: "idempotency/\(self.key)") }
     }
 
-    enum State {
+    enum State<Response: WebResponse> {
         case handled(Response)
-        /// No response; with a ``HoldfastPersistDriver``, the name that it will get.
+        /// No response; with a ``ValueStore``, the name that it will get.
         case open(StoredValue?)
     }
 
@@ -31,7 +30,7 @@ struct IdempotencyRecord: Sendable {
     let hashed: Name
     /// The name that earlier versions use, or `nil` if it is too long for the store.
     let plain: Name?
-    let store: any PersistDriver
+    let store: any ResponseStorage
     let options: IdempotencyOptions
     let logger: Logger
 
@@ -43,26 +42,27 @@ struct IdempotencyRecord: Sendable {
     }
 
     /// Returns the stored response to an earlier request, or `nil` if there is none.
-    func replay() async throws -> Response? {
-        if case .handled(let response) = try await self.read(begins: false) { response } else { nil }
+    func replay<Response: WebResponse>() async throws -> Response? {
+        let state: State<Response> = try await self.read(begins: false)
+        return if case .handled(let response) = state { response } else { nil }
     }
 
     /// Records that the request has begun, unless it was handled.
     ///
     /// So a store that takes no write refuses the request.
-    func begin() async throws -> State { try await self.read(begins: true) }
+    func begin<Response>() async throws -> State<Response> { try await self.read(begins: true) }
 
     /// Makes a call of the store, and turns its failure into a response that asks for a repeat.
     func asking<Reply>(_ call: () async throws -> Reply) async throws -> Reply {
         do { return try await call() } catch  where !(error is CancellationError) {
             self.logger.warning("the store of idempotency keys has failed", metadata: ["error": "\(error)"])
-            throw HTTPError.unavailable("requests cannot be looked up or recorded")
+            throw Rejection.unavailable("requests cannot be looked up or recorded")
         }
     }
 
-    private func read(begins: Bool) async throws -> State {
+    private func read<Response>(begins: Bool) async throws -> State<Response> {
         let names = self.names
-        if let driver = self.store as? HoldfastPersistDriver {
+        if let driver = self.store as? ValueStore {
             let time = begins ? Self.reservation : nil
             switch try await self.asking({
                 try await driver.findFirst(KeptResponse.self, of: names.map(\.key), reservingFor: time)
@@ -89,31 +89,28 @@ struct IdempotencyRecord: Sendable {
     /// A failure is only logged, because an error would make the client repeat the request.
     ///
     /// - Returns: The response that the store has instead, if any.
-    func save(_ head: HTTPResponse, body: ByteBuffer?) async -> Response? {
+    func save<Response: WebResponse>(_ head: HTTPResponse, body: ByteBuffer?) async -> Response? {
         let end = ContinuousClock.now + min(self.options.storeRetryTime, .seconds(3600))
         do {
-            try await RecordedWork.pauses.retrying(
-                while: {
-                    $0 as? PersistError != .duplicate && ($0 as? CacheError)?.code != .invalidArgument && .now < end
-                },
+            let isNew = try await RecordedWork.pauses.retrying(
+                while: { ($0 as? CacheError)?.code != .invalidArgument && .now < end },
                 sleep: { try await Task.sleep(for: $0) },
                 { try await self.create(head, body: body) }
             )
-        } catch let error as PersistError where error == .duplicate {
             // The reply to an earlier attempt was lost, or this process lost the lock and another one handled the
             // request. All clients get the stored response.
-            return try? await self.replay()
+            if !isNew { return try? await self.replay() }
         } catch {
             self.logger.error("response to an Idempotency-Key not stored", metadata: ["error": "\(error)"])
             // A store that would let a repeat begin has room for this, which refuses the repeat.
-            try? await self.create(HTTPResponse(status: head.status), body: nil)
+            _ = try? await self.create(HTTPResponse(status: head.status), body: nil)
         }
         return nil
     }
 
-    private func create(_ head: HTTPResponse, body: ByteBuffer?) async throws {
+    private func create(_ head: HTTPResponse, body: ByteBuffer?) async throws -> Bool {
         let kept = KeptResponse(fingerprint: self.name.fingerprint, head: head, body: body)
-        try await self.store.create(key: self.name.key, value: kept, expires: self.options.keptFor)
+        return try await self.store.create(key: self.name.key, value: kept, expires: self.options.keptFor)
     }
 }
 #endif

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Hummingbird
+#if Hummingbird || Vapor
 import HoldfastCache
 import HoldfastCore
 
-/// The entries of a ``HoldfastPersistDriver``: in a `DurableTable` where there is one, and otherwise in the tier.
+/// The entries of a ``ValueStore``: in a `DurableTable` where there is one, and otherwise in the tier.
 ///
 /// A table alone decides which write wins. The tier then only has copies for earlier versions of Holdfast; all that
 /// concerns them is in `ValueStorage+Copies.swift`.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Hummingbird
-/// The versions that a ``HoldfastPersistDriver`` had read when it wrote an entry, which are stored as its entity tag.
+#if Hummingbird || Vapor
+/// The versions that a ``ValueStore`` had read when it wrote an entry, which are stored as its entity tag.
 struct SeenVersions {
     /// How many rows an entry names.
     private static let depth = 4

@@ -1,33 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Hummingbird
-import HoldfastHTTP
-import Hummingbird
+#if Hummingbird || Vapor
+import HTTPTypes
 
 /// A parser for the `Idempotency-Key` header of a request.
 ///
 /// The draft defines the value as a string of a structured field, such as `"8e03978e-…"`. Because many clients leave
 /// out the quotation marks, a value without them is accepted too. Source: draft-ietf-httpapi-idempotency-key-header;
 /// RFC 9651, section 4.2.5.
-enum IdempotencyKeyField {
+package enum IdempotencyKeyField {
+    /// The name of the header.
+    package static let name = "Idempotency-Key"
     /// The maximum length of a key in characters.
     static let maximumLength = 255
 
     private static let quote = UInt8(ascii: "\"")
     private static let backslash = UInt8(ascii: "\\")
 
-    /// Returns the key of a request, or `nil` if it has none.
+    /// Returns the key in the headers of a request, or `nil` if it has none.
     ///
-    /// - Throws: `HTTPError` with status 400 if the request has several keys or the key is invalid.
-    static func key(of request: Request) throws -> String? {
-        guard let name = HTTPField.Name("Idempotency-Key") else { return nil }
-        let values = request.headers[values: name]
+    /// - Throws: ``Rejection`` with status 400 if the request has several keys or the key is invalid.
+    static func key(among values: [String]) throws -> String? {
         guard let value = values.first else { return nil }
         guard values.count == 1 else {
-            throw HTTPError(.badRequest, message: "the request has several Idempotency-Keys")
+            throw Rejection(.badRequest, message: "the request has several Idempotency-Keys")
         }
         guard let key = Self.parse(value), (1...Self.maximumLength).contains(key.utf8.count) else {
-            throw HTTPError(
+            throw Rejection(
                 .badRequest,
                 message: "Idempotency-Key must be a string of 1 to \(Self.maximumLength) characters, such as a UUID"
             )

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Hummingbird
-public import HoldfastHTTP
+#if Hummingbird || Vapor
+public import HTTPTypes
 
-/// The requests that ``IdempotencyKey`` handles, and the responses that it stores.
+/// The requests whose `Idempotency-Key` a middleware handles, and the responses that it stores.
 public struct IdempotencyOptions: Sendable {
     /// The methods of the requests to handle.
     ///
@@ -31,7 +31,7 @@ public struct IdempotencyOptions: Sendable {
     /// Whether the names of locks and records contain the client's ID and its key as text instead of a hash.
     ///
     /// Set it while programs with an earlier version of Holdfast handle the same requests, because they know only these
-    /// names. It also applies if ``HoldfastPersistDriver/usesPlainNames`` is set.
+    /// names. It also applies if `HoldfastPersistDriver.usesPlainNames` is set.
     public var usesPlainNames = false
     /// Returns whether a response with a status is final, so that repeated requests get the same response.
     ///

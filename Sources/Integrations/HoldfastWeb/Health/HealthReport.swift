@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Hummingbird
-import HoldfastHTTP
-public import Hummingbird
+#if Hummingbird || Vapor
+import HTTPTypes
 import NIOCore
 
 #if canImport(FoundationEssentials)
@@ -17,7 +16,7 @@ import Foundation
 /// `application/health+json`.
 ///
 /// Source: draft-inadarei-api-health-check.
-public struct HealthReport: Codable, Sendable, Hashable, ResponseGenerator {
+public struct HealthReport: Codable, Sendable, Hashable {
     /// The result of a check.
     public enum Status: String, Codable, Sendable, Hashable, CaseIterable {
         /// The component works.
@@ -65,21 +64,15 @@ public struct HealthReport: Codable, Sendable, Hashable, ResponseGenerator {
         self.checks = checks.mapValues { [$0] }
     }
 
-    /// Encodes the report as an HTTP response.
-    ///
-    /// - Parameters:
-    ///   - request: The request.
-    ///   - context: The context of the request.
-    /// - Returns: The response, which caches must not store.
-    /// - Throws: `EncodingError`.
-    public func response(from request: Request, context: some RequestContext) throws -> Response {
+    /// Encodes the report as a response that caches must not store.
+    package func response<Response: WebResponse>() throws -> Response {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys]
-        return Response(
+        let head = HTTPResponse(
             status: self.status == .fail ? .serviceUnavailable : .ok,
-            headers: [.contentType: "application/health+json", .cacheControl: "no-store"],
-            body: ResponseBody(byteBuffer: ByteBuffer(bytes: try encoder.encode(self)))
+            headerFields: [.contentType: "application/health+json", .cacheControl: "no-store"]
         )
+        return .kept(head, body: ByteBuffer(bytes: try encoder.encode(self)))
     }
 }
 #endif

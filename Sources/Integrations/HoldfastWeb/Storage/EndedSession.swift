@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Hummingbird
+#if Hummingbird || Vapor
+package import HTTPTypes
 import HoldfastHTTP
-import Hummingbird
 
 /// The cause of a refused write of a session that was removed.
 ///
 /// Hummingbird stores a login under the id of the request's cookie, so a browser can log in again only without it.
-struct EndedSession: Error {
+package struct EndedSession: Error {
     /// A hash of the id, because errors end up in logs.
     private let digest: String
     private let cookieScope: String
@@ -18,8 +18,8 @@ struct EndedSession: Error {
     }
 
     /// Returns the headers that delete the cookie with the id.
-    func deletion(ofCookieIn request: Request) -> [HTTPField] {
-        request.headers[values: .cookie].flatMap { $0.split { $0 == ";" || $0 == " " } }.compactMap { cookie in
+    package func deletion(ofCookieIn headers: HTTPFields) -> [HTTPField] {
+        headers[values: .cookie].flatMap { $0.split { $0 == ";" || $0 == " " } }.compactMap { cookie in
             let parts = cookie.split(separator: "=", maxSplits: 1)
             guard parts.count == 2, Credentials.digest(of: [String(parts[1])]) == self.digest else { return nil }
             let needsTLS = parts[0].hasPrefix("__Host-") || parts[0].hasPrefix("__Secure-")

@@ -1,42 +1,35 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Hummingbird
+#if Hummingbird || Vapor
+import HTTPTypes
 import Holdfast
 import HoldfastCache
 import HoldfastCore
 import HoldfastHTTP
-import Hummingbird
+import NIOCore
 import Synchronization
 
 /// Handles one request with an idempotency key: takes its locks, records its beginning, runs it, and stores its response.
-final class KeyedRequest<Context: RequestContext>: Sendable {
+final class KeyedRequest<Exchange: WebExchange>: Sendable {
+    typealias Response = Exchange.Response
+
     private struct Lock {
         let resource: Resource
         var mode = LockMode.exclusive
     }
 
-    private let request: Request
-    private let context: Context
+    private let exchange: Exchange
     private let record: IdempotencyRecord
     private let requests: LockedRequests
-    private let next: NextResponder<Context>
     private let hasLocked = Atomic(false)
 
     private var options: IdempotencyOptions { self.record.options }
 
-    init(
-        _ request: Request,
-        context: Context,
-        record: IdempotencyRecord,
-        locks: LockService,
-        next: NextResponder<Context>
-    ) {
-        let busy = HTTPError.busy(.conflict, message: "a request with this Idempotency-Key is being handled")
-        self.request = request
-        self.context = context
+    init(_ exchange: Exchange, record: IdempotencyRecord, locks: LockService) {
+        let busy = Rejection.busy(.conflict, message: "a request with this Idempotency-Key is being handled")
+        self.exchange = exchange
         self.record = record
-        self.requests = LockedRequests(locks: locks, busy: busy, replacesLease: false)
-        self.next = next
+        self.requests = LockedRequests(locks: locks, busy: busy)
     }
 
     func respond() async throws -> Response {
@@ -46,7 +39,7 @@ final class KeyedRequest<Context: RequestContext>: Sendable {
             }
         } catch  where !self.hasLocked.load(ordering: .relaxed) {
             // A stored response needs no lock, which a process that has died can still hold.
-            guard let response = try await self.record.replay() else { throw error }
+            guard let response: Response = try await self.record.replay() else { throw error }
             return response
         }
     }
@@ -54,7 +47,7 @@ final class KeyedRequest<Context: RequestContext>: Sendable {
     /// The lock of the key for this driver, and those that exclude earlier versions.
     private var locks: [Lock] {
         var locks = [Lock(resource: self.record.hashed.resource)]
-        if let driver = self.record.store as? HoldfastPersistDriver,
+        if let driver = self.record.store as? ValueStore,
             self.requests.locks.capabilities.modes.contains(.shared)
         {
             let own = Credentials.digest(of: [driver.name, self.record.hashed.key, "driver"])
@@ -81,7 +74,7 @@ final class KeyedRequest<Context: RequestContext>: Sendable {
             guard try await self.requests.locks.status(of: plain).holders.isEmpty else { throw self.requests.busy }
         }
         self.hasLocked.store(true, ordering: .relaxed)
-        switch try await self.record.begin() {
+        switch try await self.record.begin() as IdempotencyRecord.State<Response> {
         case .handled(let response): return response
         case .open(let place):
             return try await self.run(offering: RequestCompletion(of: self.record, at: place, under: leases))
@@ -89,14 +82,12 @@ final class KeyedRequest<Context: RequestContext>: Sendable {
     }
 
     private func run(offering completion: RequestCompletion) async throws -> Response {
-        let ending = await RequestCompletion.$current.withValue(completion) {
-            await Self.ending { try await self.next.respond(to: self.request, context: self.context) }
-        }
+        let ending = await Self.ending { try await self.exchange.handle(with: .open(completion)) }
         if completion.isSent {
             let answer = await self.requests.locks.runUncancelled {
                 await Self.ending { try await completion.response(after: ending) }
             }
-            guard let answer else { throw HTTPError.unavailable("the service has stopped") }
+            guard let answer else { throw Rejection.unavailable("the service has stopped") }
             return try answer.get()
         }
         if let kept = completion.responseInMemory {
@@ -114,26 +105,27 @@ final class KeyedRequest<Context: RequestContext>: Sendable {
     /// Converts a final error into its response.
     ///
     /// Other errors of Holdfast may follow the effect, and ask for no repeat.
-    private func response(for ending: Result<Response, any Error>) throws -> Response {
-        do {
-            return try ending.get()
-        } catch let error as any HTTPResponseError where self.options.isFinal(error.status) {
-            return try error.response(from: self.request, context: self.context)
-        } catch var error as CacheError {
-            error.followsEffect = true
-            throw error
-        } catch var error as LockError {
-            error.followsEffect = true
-            throw error
+    private func response(for ending: Result<Response, any Error>) async throws -> Response {
+        do { return try ending.get() } catch {
+            if let response = try await self.exchange.response(for: error, if: self.options.isFinal) { return response }
+            switch error {
+            case var error as CacheError:
+                error.followsEffect = true
+                throw error
+            case var error as LockError:
+                error.followsEffect = true
+                throw error
+            default: throw error
+            }
         }
     }
 
     /// Stores a response for repeated requests if it is final.
     private func keep(_ response: Response) async throws -> Response {
-        guard self.options.isFinal(response.status) else { return response }
+        guard self.options.isFinal(response.head.status) else { return response }
         var response = response
         let body: ByteBuffer?
-        do { body = try await BodyCollector.collect(&response, upTo: self.options.maximumResponse) } catch {
+        do { body = try await response.collectBody(upTo: self.options.maximumResponse) } catch {
             // The handler has had its effect, whatever becomes of its body.
             _ = await self.save(response.head, body: nil)
             throw error
@@ -143,7 +135,7 @@ final class KeyedRequest<Context: RequestContext>: Sendable {
 
     /// Stores a response even if the request is cancelled, and returns the one that the store has instead.
     private func save(_ head: HTTPResponse, body: ByteBuffer?) async -> Response? {
-        await self.requests.locks.runUncancelled { await self.record.save(head, body: body) } ?? nil
+        await self.requests.locks.runUncancelled { () -> Response? in await self.record.save(head, body: body) } ?? nil
     }
 }
 #endif

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Hummingbird
+#if Hummingbird || Vapor
 import HoldfastCache
 
-/// The new state of a key of a ``HoldfastPersistDriver``.
+/// The new state of a key of a ``ValueStore``.
 struct ValueChange {
     /// The value as JSON, or `nil` to remove it.
     let payload: [UInt8]?
@@ -22,10 +22,10 @@ extension ValueChange {
                 "a value must have at most \(CacheLimits.largestValue) bytes, this one has \(payload.count)"
             )
         }
-        let ttl = expires.map { min(max($0, .zero), HoldfastPersistDriver.longestLife) }
+        let ttl = expires.map { min(max($0, .zero), ValueStore.longestLife) }
         // The tier requires a positive time, so it keeps a value that has already expired for 1 ms. The value is never
         // valid.
-        self.init(payload: payload, ttl: ttl, keptFor: max(ttl ?? HoldfastPersistDriver.longestLife, .milliseconds(1)))
+        self.init(payload: payload, ttl: ttl, keptFor: max(ttl ?? ValueStore.longestLife, .milliseconds(1)))
     }
 }
 #endif

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Hummingbird
+#if Hummingbird || Vapor
 import HoldfastCache
 import HoldfastCore
 
-/// The state of one name of a ``HoldfastPersistDriver`` in its tier.
+/// The state of one name of a ``ValueStore`` in its tier.
 ///
 /// It contains the value, if there is one, and the version that makes a later write conditional. The tier stores values
 /// in the format of cache entries, so `holdfast cache` shows them.

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Hummingbird
+#if Hummingbird || Vapor
 import HoldfastCache
 import HoldfastCore
 
-/// What ``IdempotencyKey`` needs beyond `PersistDriver`.
-extension HoldfastPersistDriver {
+/// What idempotency keys need beyond a ``ResponseStorage``.
+extension ValueStore {
     /// What some keys have.
     enum Finding<Object> {
         /// A value of the key at an index.
