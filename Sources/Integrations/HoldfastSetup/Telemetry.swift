@@ -42,6 +42,18 @@ extension HoldfastConfiguration {
         #endif
     }
 
+    #if Metrics
+    /// Whether an observer reports metrics, which a second one would count twice.
+    package var hasMetrics: Bool { Self.reportsMetrics(self.lockObserver) || Self.reportsMetrics(self.cacheObserver) }
+
+    private static func reportsMetrics(_ observer: (any Sendable)?) -> Bool {
+        let members: [any Sendable]? =
+            (observer as? ObserverGroup)?.observers ?? (observer as? CacheObserverGroup)?.observers
+        return members?.contains(where: Self.reportsMetrics)
+            ?? (observer is MetricsObserver || observer is CacheMetricsObserver)
+    }
+    #endif
+
     private mutating func add(_ locks: any LockObserver, and caches: any CacheObserver) {
         self.lockObserver = self.lockObserver.map { ObserverGroup([$0, locks]) } ?? locks
         self.cacheObserver = self.cacheObserver.map { CacheObserverGroup([$0, caches]) } ?? caches

@@ -4,6 +4,7 @@
 import Fluent
 public import HoldfastCache
 public import HoldfastSetup
+public import Metrics
 public import Vapor
 
 extension Application {
@@ -19,6 +20,8 @@ extension Application {
 
     /// Starts Holdfast in a PostgreSQL database, with the application's logger.
     ///
+    /// Metrics go to `MetricsSystem` if that has been bootstrapped, unless the configuration has observers for them.
+    ///
     /// - Parameters:
     ///   - url: The URL of the database, or `memory:`. By default it is `DATABASE_URL`, or else is made of the variables
     ///     of Vapor's template, such as `DATABASE_HOST`.
@@ -27,14 +30,30 @@ extension Application {
     public func useHoldfast(url: String? = nil, configuration: HoldfastConfiguration = HoldfastConfiguration())
         async throws
     {
-        let url = url ?? HoldfastService.databaseURL(in: Environment.get)
-        try await self.useHoldfast(HoldfastService(postgres: url, logger: self.logger, configuration: configuration))
+        let factory = MetricsSystem.factory
+        let isWanted = !(factory is NOOPMetricsHandler) && !configuration.hasMetrics
+        try await self.useHoldfast(self.service(at: url, metrics: isWanted ? factory : nil, with: configuration))
+    }
+
+    /// Starts Holdfast in a PostgreSQL database, with the application's logger and with metrics.
+    ///
+    /// - Parameters:
+    ///   - url: The URL of the database; see `useHoldfast(url:configuration:)`.
+    ///   - metrics: Gets the metrics of locks, jobs and caches, such as a `PrometheusMetrics`.
+    ///   - configuration: Settings and further observers.
+    /// - Throws: `LockError` when the URL is invalid or the server refuses this program, but not if it is down.
+    public func useHoldfast(
+        url: String? = nil,
+        metrics: any MetricsFactory,
+        configuration: HoldfastConfiguration = HoldfastConfiguration()
+    ) async throws {
+        try await self.useHoldfast(self.service(at: url, metrics: metrics, with: configuration))
     }
 
     /// Starts a service, and stops it after the requests in flight and before the databases.
     ///
     /// Migrations then run under the lock `migrations`. Jobs that are added afterwards begin when the application has
-    /// booted, and not at all in the commands `migrate` and `routes`.
+    /// booted for the command `serve` or `queues`, and otherwise with `startHoldfastJobs()`.
     ///
     /// - Parameter service: A service with any store.
     /// - Throws: `LockError` when the store refuses this program, or the application already has a service.
@@ -43,7 +62,7 @@ extension Application {
             throw LockError(.invalidArgument, "useHoldfast was called before")
         }
         // Not in a hook: `app.testing()` runs only those that cannot wait.
-        try await service.start()
+        if !self.runsOperatorCommand { try await service.start() }
         service.holdJobs()
         self.storage[HoldfastKey.self] = service
         // This adds Fluent's hooks and its command first, so that it stops last.
@@ -54,16 +73,17 @@ extension Application {
             self.asyncCommands.use(LockedMigrateCommand(migrate: migrate), as: "migrate")
         }
         self.middleware.use(ErrorLog())
+        self.middleware.use(RateLimitHeaders(), at: .beginning)
     }
 
-    /// Runs work while no other replica migrates; use it if `configure` calls `autoMigrate()` itself.
-    ///
-    /// - Parameter work: The migration.
-    /// - Throws: The error of the work, or `LockError`.
-    public func withMigrationLock(_ work: () async throws -> Void) async throws {
-        try await self.holdfast.locks.withLease("migrations", options: LockOptions(lease: .seconds(60))) { _ in
-            try await work()
-        }
+    /// Begins the schedules and elections in a command other than `serve` and `queues`.
+    public func startHoldfastJobs() { self.holdfast.releaseJobs() }
+
+    private func service(at url: String?, metrics: (any MetricsFactory)?, with configuration: HoldfastConfiguration)
+        throws -> HoldfastService
+    {
+        let url = url ?? HoldfastService.databaseURL(in: Environment.get)
+        return try HoldfastService(postgres: url, logger: self.logger, metrics: metrics, configuration: configuration)
     }
 }
 
@@ -76,7 +96,9 @@ private struct HoldfastLifecycle: LifecycleHandler {
     }
 
     func didBoot(_ app: Application) {
-        if !["migrate", "routes"].contains(app.environment.arguments.dropFirst().first) { app.holdfast.releaseJobs() }
+        if app.runsJobs { return app.startHoldfastJobs() }
+        guard app.holdfast.holdsJobs, let command = app.ownCommand else { return }
+        app.logger.info("Holdfast runs no jobs in the command \(command), unless that calls startHoldfastJobs()")
     }
 
     func shutdownAsync(_ app: Application) async {
@@ -86,17 +108,6 @@ private struct HoldfastLifecycle: LifecycleHandler {
 
     func shutdown(_ app: Application) {
         try? app.eventLoopGroup.any().makeFutureWithTask { await self.shutdownAsync(app) }.wait()
-    }
-}
-
-private struct LockedMigrateCommand: AsyncCommand {
-    let migrate: MigrateCommand
-    var help: String { self.migrate.help }
-
-    func run(using context: CommandContext, signature: MigrateCommand.Signature) async throws {
-        try await context.application.withMigrationLock {
-            try await self.migrate.run(using: context, signature: signature)
-        }
     }
 }
 #endif

@@ -45,7 +45,7 @@ extension CacheService {
 
 /// Passes events and reports to several observers, in order.
 public struct CacheObserverGroup: CacheObserver {
-    fileprivate let observers: [any CacheObserver]
+    package let observers: [any CacheObserver]
 
     /// Creates a group.
     ///

@@ -99,8 +99,7 @@ private struct Exchange<Context: RequestContext>: WebExchange {
 
     func handle(with state: KeyState?) async throws -> Response {
         let leases = state?.leases ?? []
-        // An outer middleware may have the key.
-        return try await KeyState.$current.withValue(leases.isEmpty ? KeyState.current ?? state : state) {
+        return try await KeyState.$current.withValue(KeyState.inner(state, within: KeyState.current)) {
             try await Lease.adding(leases, as: Lease.ofRequest ?? leases.first) {
                 try await self.next.respond(to: self.request, context: self.context)
             }

@@ -20,7 +20,7 @@ extension HTTPError {
     /// Runs work of `HoldfastWeb`, and throws its rejection as an error that Hummingbird knows.
     static func converting<Result>(_ work: () async throws -> Result) async throws -> Result {
         do { return try await work() } catch let rejection as Rejection {
-            throw HTTPError(rejection.status, headers: rejection.fields, message: rejection.message)
+            throw HTTPError(rejection.httpStatus, headers: rejection.fields, message: rejection.message)
         }
     }
 }

@@ -18,6 +18,11 @@ package enum KeyState: Sendable {
     /// The leases of the key, its own first.
     package var leases: [Lease] { if case .open(let completion) = self { completion.leases } else { [] } }
 
+    /// Returns the state that counts behind two middlewares: that of the innermost one that has the key.
+    package static func inner(_ state: KeyState?, within outer: KeyState?) -> KeyState? {
+        if case .open? = state { state } else { outer ?? state }
+    }
+
     /// Fences the handler's transaction, and stores a response in it; does nothing for a request without a key.
     ///
     /// - Parameters:

@@ -8,14 +8,14 @@ package import HTTPTypes
 /// It reveals no names of locks or holders.
 package struct Rejection: Error {
     /// The status.
-    package let status: HTTPResponse.Status
+    package let httpStatus: HTTPResponse.Status
     /// The headers.
     package let fields: HTTPFields
     /// One sentence for the client.
     package let message: String
 
     init(_ status: HTTPResponse.Status, fields: HTTPFields = [:], message: String) {
-        self.status = status
+        self.httpStatus = status
         self.fields = fields
         self.message = message
     }

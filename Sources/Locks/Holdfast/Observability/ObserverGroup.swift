@@ -2,7 +2,7 @@
 
 /// An observer that forwards events to several others, in order.
 public struct ObserverGroup: LockObserver, StoreCallObserver, JobObserver {
-    fileprivate let observers: [any LockObserver]
+    package let observers: [any LockObserver]
 
     /// Combines observers.
     ///

@@ -23,6 +23,11 @@ extension CacheError: AbortError {
     public var headers: HTTPHeaders { self.httpRetryAfter.map { ["Retry-After": "\($0)"] } ?? [:] }
 }
 
+extension NotFound: AbortError {
+    /// Status 404.
+    public var status: HTTPResponseStatus { .notFound }
+}
+
 /// Logs the messages of Holdfast's errors, of which Vapor logs only what the client gets.
 struct ErrorLog: Middleware {
     func respond(to request: Request, chainingTo next: any Responder) -> EventLoopFuture<Response> {
