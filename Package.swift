@@ -2,7 +2,7 @@
 import CompilerPluginSupport
 import PackageDescription
 
-// The area Tool, and the tests that run the program or ZooKeeper from Debian's jars, need Linux.
+// The programs, and the tests that run the program or ZooKeeper from Debian's jars, need Linux.
 #if os(Linux)
 let isLinux = true
 #else
@@ -12,7 +12,7 @@ let isLinux = false
 let libraries = [
     "HoldfastCore", "Holdfast", "HoldfastSQLite", "HoldfastSQLiteLocks", "HoldfastRedis", "HoldfastZooKeeper",
     "HoldfastCache", "HoldfastFileCache", "HoldfastMemcached", "HoldfastNATS", "HoldfastHazelcast",
-    "HoldfastPostgres", "HoldfastPostgresCache", "HoldfastPostgresKit", "HoldfastVapor",
+    "HoldfastPostgres", "HoldfastPostgresCache", "HoldfastPostgresKit", "HoldfastVapor", "HoldfastVaporCommands",
     "HoldfastCodec", "HoldfastCompression", "HoldfastEncryption", "HoldfastKit",
     "HoldfastHummingbird", "HoldfastHTTPClient", "HoldfastGRDB", "HoldfastMacros", "HoldfastPrometheus",
     "HoldfastAlerts", "HoldfastServer", "HoldfastAccess", "HoldfastAudit", "HoldfastTesting",
@@ -218,15 +218,21 @@ area("Server") {
     module("HoldfastViews", uses: cache + ["HoldfastAlerts"])
     module("HoldfastServer", uses: cache + operations + ["HoldfastHTTP"] + hummingbird, embeds: "Page")
 }
+area("Tool") {
+    let postgres: Uses = cache + ["HoldfastPostgres", "HoldfastPostgresCache", "HoldfastTerminal"] + arguments
+    module("HoldfastTerminal", uses: isLinux ? ["CHoldfastProcess"] : [])
+    module("HoldfastStoreCommands", uses: postgres + operations)
+    module("HoldfastVaporCommands", uses: postgres + ["HoldfastStoreCommands", "HoldfastVapor"] + vapor)
+}
 area("Tool", if: isLinux) {
     let terminal: Uses = ["HoldfastConsole", "HoldfastDemo"]
     // Without the trait, holdfast-serve has nothing to do and links nothing.
     let served = use("HoldfastCommands", "HoldfastHummingbird", "HoldfastServer", if: "Hummingbird")
     let serverPackages = hummingbird + httpClient + tls + use("Yams", from: "Yams", if: "Hummingbird")
-    module("HoldfastConsole", uses: ["CHoldfastProcess"])
+    module("HoldfastConsole", uses: ["CHoldfastProcess", "HoldfastTerminal"])
     module("HoldfastDemo", uses: cache + ["HoldfastConsole"])
     module("HoldfastBench", uses: cache + ["HoldfastConsole", "HoldfastCodec", "CZlib", "CLzma"])
-    let parts = stores + tiers + values + operations + ["HoldfastKit"]
+    let parts = stores + tiers + values + operations + ["HoldfastKit", "HoldfastStoreCommands"]
     module("HoldfastCommands", uses: parts + terminal + ["HoldfastBench"] + arguments)
     program("HoldfastTool", uses: ["HoldfastCommands"])
     program("HoldfastServeTool", uses: ["HoldfastConsole"] + served + serverPackages + arguments)

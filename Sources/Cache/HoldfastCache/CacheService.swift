@@ -311,6 +311,8 @@ public final class CacheService: Sendable {
 
     /// The tier of shared caches, without the circuit breaker.
     package var sharedTier: (any CacheTier)? { self.tier?.tier }
+    /// The bus, for operators.
+    package var sharedBus: (any CacheBus)? { self.bus?.bus }
 
     /// The tiers that keep the entries of shared caches.
     package var servers: [any CacheTier] { self.tier?.traits.servers.map(\.tier) ?? [] }

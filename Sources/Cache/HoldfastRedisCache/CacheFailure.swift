@@ -4,12 +4,6 @@ import HoldfastCache
 package import HoldfastCore
 import HoldfastRedisClient
 
-/// Advice in error messages for programmers, which command-line tools leave out.
-package enum CacheAdvice {
-    /// Where to find the ACL rules for a user of a server.
-    package static let permissions = "RedisCachePermissions shows the least that is needed"
-}
-
 /// Converts errors of the Redis client to errors of a cache.
 enum CacheFailure {
     /// Returns the error to throw to the caller.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import ArgumentParser
-import HoldfastCache
+import ArgumentParser
 import HoldfastConsole
 import HoldfastCore
 import HoldfastSupport
@@ -36,58 +35,27 @@ public enum HoldfastProgram {
             let line = TerminalText.escaped(mended.joined(separator: " "))
             CommandFailure(ExitStatus.usage, message: "write -- before the command: holdfast \(line)").end()
         }
-        await Self.run {
+        await CommandRunner.run {
             try HoldfastCommand.parseAsRoot(arguments)
         } otherwise: { error in
             Self.end(error, arguments: arguments)
         }
     }
 
-    /// Runs a command and ends the process, with the exit code and one line for its error.
-    ///
-    /// - Parameters:
-    ///   - parse: Returns the command.
-    ///   - end: Ends the process after any other error, such as one of the parser.
-    package static func run(
-        _ parse: () throws -> any ParsableCommand,
-        otherwise end: (any Error) -> Never
-    ) async -> Never {
-        do {
-            var command = try parse()
-            if var command = command as? any AsyncParsableCommand {
-                try await command.run()
-            } else {
-                try command.run()
-            }
-            exit(ExitStatus.success)
-        } catch let failure as CommandFailure {
-            failure.end()
-        } catch let error as LockError {
-            CommandFailure(error).end()
-        } catch let error as CacheError {
-            CommandFailure(error).end()
-        } catch is CancellationError {
-            CommandFailure(signal: SIGINT).end()
-        } catch {
-            end(error)
-        }
-    }
-
-    /// Ends the process after an error of the parser: help goes to stdout unchanged, an error is one line with advice.
+    /// Ends the process after an error of the parser, with the advice that only this program has.
     private static func end(_ error: any Error, arguments: [String]) -> Never {
-        guard HoldfastCommand.exitCode(for: error) != .success else { HoldfastCommand.exit(withError: error) }
-        if let name = arguments.first, let hint = UnknownCommand.hint(for: name) {
+        if HoldfastCommand.exitCode(for: error) != .success, let name = arguments.first,
+            let hint = UnknownCommand.hint(for: name)
+        {
             CommandFailure(ExitStatus.usage, message: "there is no command '\(TerminalText.escaped(name))' (\(hint))")
                 .end()
         }
-        let message = HoldfastCommand.message(for: error).split(separator: "\n").first.map(String.init) ?? "\(error)"
         let command = arguments.first.map { " \($0)" } ?? ""
         let hint =
             Self.takesCommand(arguments) && !CText.arguments.contains(.terminator) && !arguments.contains("-c")
             ? "write -- before the command: holdfast\(command) NAME -- COMMAND"
             : CacheCommand.hint(for: arguments)
-                ?? "see holdfast\(HoldfastCommand.path(of: arguments)) --help"
-        CommandFailure(ExitStatus.usage, message: "\(TerminalText.escaped(message)) (\(hint))").end()
+        HoldfastCommand.end(after: error, in: arguments, hint: hint)
     }
 
     private static func takesCommand(_ arguments: [String]) -> Bool { ["run", "elect"].contains(arguments.first) }

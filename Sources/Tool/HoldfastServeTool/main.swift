@@ -7,7 +7,7 @@ import ArgumentParser
 import HoldfastCommands
 
 Reloading.catchSignal()
-await HoldfastProgram.run {
+await CommandRunner.run {
     try ServeCommand.parseAsRoot()
 } otherwise: { error in
     ServeCommand.exit(withError: error)

@@ -107,3 +107,9 @@ public struct NotFound: Error, Sendable, Hashable, CustomStringConvertible {
     /// The message.
     public var description: String { "the key has no value" }
 }
+
+/// Advice in error messages for programmers, which command-line tools leave out.
+package enum CacheAdvice {
+    /// Where to find the ACL rules for a user of a server.
+    package static let permissions = "RedisCachePermissions shows the least that is needed"
+}

@@ -26,25 +26,16 @@ package struct HoldfastCommand: AsyncParsableCommand {
         version: "holdfast \(HoldfastProgram.version)",
         subcommands: [
             RunCommand.self, ElectCommand.self, AcquireCommand.self, RenewCommand.self, ReleaseCommand.self,
-            ListCommand.self, JobsCommand.self, ShowCommand.self, WhyCommand.self, GraphCommand.self, WatchCommand.self,
+            ListCommand<StoreOptions>.self, JobsCommand<StoreOptions>.self, ShowCommand.self,
+            WhyCommand<StoreOptions>.self, GraphCommand.self, WatchCommand.self,
             TopCommand.self, SlowCommand.self, ProfileCommand.self, ServeCommand.self, RevokeCommand.self,
             CacheCommand.self,
-            KeysCommand.self, TokensCommand.self, AuditCommand.self, DoctorCommand.self, MonitoringCommand.self,
+            KeysCommand.self, TokensCommand.self, AuditCommand.self, DoctorCommand<StoreOptions>.self,
+            MonitoringCommand.self,
             SQLCommand.self, BenchCommand.self, BenchWorkerCommand.self,
             StampedeWorkerCommand.self, DemoCommand.self, DemoWorkerCommand.self,
         ]
     )
-
-    /// The names of the subcommands with which the arguments begin, each after a space.
-    package static func path(of arguments: [String]) -> String {
-        var (path, commands) = ("", self.configuration.subcommands)
-        for argument in arguments {
-            guard let command = commands.first(where: { $0.configuration.commandName == argument }) else { break }
-            path += " \(argument)"
-            commands = command.configuration.subcommands
-        }
-        return path
-    }
 
     /// Creates the command for the argument parser.
     package init() {}

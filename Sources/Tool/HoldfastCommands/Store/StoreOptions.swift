@@ -8,7 +8,10 @@ import HoldfastKit
 import HoldfastSupport
 
 /// The options that select the store.
-package struct StoreOptions: ParsableArguments {
+package struct StoreOptions: StoreSource {
+    /// The versions of the libraries that the stores use.
+    package static var libraries: [(name: String, version: String)] { StoreFactory.libraries }
+
     /// The store's URL.
     @Option(
         name: .long,
@@ -96,7 +99,7 @@ package struct StoreOptions: ParsableArguments {
     ///
     /// Where there is no lock file yet, none is made: no locks are held.
     package func withExistingStore<Result: Sendable>(
-        waitsOnlyForStore: Bool = true,
+        waitsOnlyForStore: Bool,
         _ work: @escaping @Sendable (LockService, any LockStore) async throws -> Result
     ) async throws -> Result {
         let url = try self.url()

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
-package import HoldfastConsole
 package import HoldfastSupport
+package import HoldfastTerminal
 
 extension OutputFormat: ExpressibleByArgument {}
 

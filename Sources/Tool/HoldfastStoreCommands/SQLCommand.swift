@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
-import HoldfastConsole
 import HoldfastCore
 import HoldfastPostgres
 import HoldfastPostgresCache
 import HoldfastPostgresClient
+import HoldfastTerminal
 
 /// `holdfast sql`.
 package struct SQLCommand: ParsableCommand {

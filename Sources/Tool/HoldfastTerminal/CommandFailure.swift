@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import CHoldfastProcess
 package import HoldfastCore
 import HoldfastSupport
 package import HoldfastSystem
+
+#if os(Linux)
+import CHoldfastProcess
+#endif
 
 /// The failure of a command: one line for the user, and the exit code.
 package struct CommandFailure: Error, Sendable {
@@ -34,7 +37,9 @@ package struct CommandFailure: Error, Sendable {
     /// Prints the message to stderr and ends the process.
     package func end() -> Never {
         if let message = self.message { Output.note(message) }
+        #if os(Linux)
         if let signal = self.signal { hf_signals_die(signal) }
+        #endif
         exit(self.status)
     }
 }

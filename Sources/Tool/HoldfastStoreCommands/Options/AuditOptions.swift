@@ -3,22 +3,23 @@
 import ArgumentParser
 import Holdfast
 import HoldfastAccess
-import HoldfastAudit
+package import HoldfastAudit
 import HoldfastCache
-import HoldfastConsole
 import HoldfastCore
 import HoldfastSupport
 import HoldfastSystem
+import HoldfastTerminal
 
 /// A change that a command is about to make.
-struct AuditedChange {
+package struct AuditedChange {
     let action: AuditAction
     /// The lock, the job or the cache.
     let resource: String
     /// The details of each entry.
     let details: [[String: String]]
 
-    init(_ action: AuditAction, of resource: String, details: [[String: String]]) {
+    /// Describes a change.
+    package init(_ action: AuditAction, of resource: String, details: [[String: String]]) {
         (self.action, self.resource, self.details) = (action, resource, details)
     }
 }
@@ -26,7 +27,7 @@ struct AuditedChange {
 /// The options with which a command records its change in an audit log.
 ///
 /// The file is locked only while entries are appended, so that commands can share it, however long they run.
-struct AuditOptions: ParsableArguments {
+package struct AuditOptions: ParsableArguments {
     /// The entries that are on the disk before a change is made.
     private static let begin = AuditAction("change.begin", kind: .change)
     /// How long a command waits for a file that another process has locked.
@@ -50,6 +51,9 @@ struct AuditOptions: ParsableArguments {
     @Option(name: .long, help: ArgumentHelp("Why you make the change, for the audit log.", valueName: "text"))
     var reason: String?
 
+    /// Creates the options for the argument parser.
+    package init() {}
+
     /// Makes a change after it is recorded, and then records its outcome.
     ///
     /// - Parameters:
@@ -58,7 +62,7 @@ struct AuditOptions: ParsableArguments {
     ///   - results: Further details about a change that was made.
     /// - Returns: The result of the change.
     /// - Throws: Its error, or ``CommandFailure`` if the log cannot be written.
-    func recording<Result>(
+    package func recording<Result>(
         _ subject: AuditedChange,
         change: () async throws -> Result,
         results: (Result) -> [String: String] = { _ in [:] }

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Holdfast
-import HoldfastConsole
-import HoldfastCore
+package import Holdfast
+package import HoldfastCore
 import HoldfastSupport
+import HoldfastTerminal
 import Synchronization
 
 /// The line on stderr that tells a wait from a hang, at a terminal and in logs.
-final class WaitNotice: Sendable {
+package final class WaitNotice: Sendable {
     private let store: String
     private let isQuiet: Bool
     /// Whether the line was printed for the present wait, which can consist of several attempts.
@@ -23,18 +23,18 @@ final class WaitNotice: Sendable {
     /// - Parameters:
     ///   - store: The name of the store for output.
     ///   - isQuiet: Whether to print nothing.
-    init(store: String, isQuiet: Bool = false) {
+    package init(store: String, isQuiet: Bool = false) {
         self.store = store
         self.isQuiet = isQuiet
     }
 
     /// Runs work that waits only for the store.
-    func awaitingStore<Result>(_ work: () async throws -> Result) async rethrows -> Result {
+    package func awaitingStore<Result>(_ work: () async throws -> Result) async rethrows -> Result {
         try await self.during(work) { self.print("waiting for an answer from \(self.store)") }
     }
 
     /// Runs work that waits for locks.
-    func awaiting<Result>(
+    package func awaiting<Result>(
         _ resources: [Resource],
         on service: LockService,
         work: () async throws -> Result
@@ -65,7 +65,7 @@ final class WaitNotice: Sendable {
     }
 
     /// Allows a line for the next wait.
-    func reset() { self.isPrinted.store(false, ordering: .relaxed) }
+    package func reset() { self.isPrinted.store(false, ordering: .relaxed) }
 
     private func print(_ line: String) {
         if !Task.isCancelled, !self.isPrinted.exchange(true, ordering: .relaxed) { Output.note(line) }

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Holdfast
-import HoldfastConsole
 import HoldfastCore
 import HoldfastSupport
 import HoldfastSystem
+import HoldfastTerminal
 import Synchronization
 
 /// Small files with secrets, which only their owner can read and which are replaced atomically.

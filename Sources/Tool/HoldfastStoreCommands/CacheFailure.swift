@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCache
-package import HoldfastConsole
 import HoldfastPostgresClient
-import HoldfastRedisCache
 import HoldfastSupport
+package import HoldfastTerminal
 
 extension PostgresFailure: StoreFailureCause {}
 

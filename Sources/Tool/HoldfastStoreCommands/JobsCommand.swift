@@ -4,41 +4,43 @@ package import ArgumentParser
 import Holdfast
 import HoldfastAccess
 import HoldfastAudit
-import HoldfastConsole
 import HoldfastCore
 import HoldfastSupport
 import HoldfastSystem
+import HoldfastTerminal
 import HoldfastViews
 
 /// `holdfast jobs`.
-package struct JobsCommand: AsyncParsableCommand {
+package struct JobsCommand<Storage: StoreSource>: StoreCommand {
     /// The name and the help text.
-    package static let configuration = CommandConfiguration(
-        commandName: "jobs",
-        abstract: "List, run, retry and pause the scheduled jobs of Swift programs.",
-        discussion: """
-            Examples:
-              holdfast jobs
-              holdfast jobs --format json | jq -r '.[] | select(.overdue) | .name'
-              holdfast jobs --retry shop/report --wait
-              holdfast jobs --pause shop/report --reason "the bank is down"
-              holdfast jobs --forget old-report
+    package static var configuration: CommandConfiguration {
+        CommandConfiguration(
+            commandName: "jobs",
+            abstract: "List, run, retry and pause the scheduled jobs of Swift programs.",
+            discussion: """
+                Examples:
+                  holdfast jobs
+                  holdfast jobs --format json | jq -r '.[] | select(.overdue) | .name'
+                  holdfast jobs --retry shop/report --wait
+                  holdfast jobs --pause shop/report --reason "the bank is down"
+                  holdfast jobs --forget old-report
 
-            Times are in UTC. A job is overdue from a minute after a time until it succeeds. Its run may take until \
-            its atMost, or else an hour if the next time is not missed. A schedule is listed until seven days after the \
-            next time that a process has recorded.
+                Times are in UTC. A job is overdue from a minute after a time until it succeeds. Its run may take until \
+                its atMost, or else an hour if the next time is not missed. A schedule is listed until seven days after the \
+                next time that a process has recorded.
 
-            --run and --retry return when one process has begun the run. They exit with 69 if none does within 12 s, with \
-            75 if the job is running, and after --wait with 1 unless it has succeeded.
+                --run and --retry return when one process has begun the run. They exit with 69 if none does within 12 s, with \
+                75 if the job is running, and after --wait with 1 unless it has succeeded.
 
-            Outcomes:
-              running      a process holds the lock and runs the job
-              succeeded    the job returned
-              failed       it threw an error, or its process died in three attempts
-              timedOut     it reached its time limit
-              interrupted  its process stopped or died; the next one restarts the run
-            """
-    )
+                Outcomes:
+                  running      a process holds the lock and runs the job
+                  succeeded    the job returned
+                  failed       it threw an error, or its process died in three attempts
+                  timedOut     it reached its time limit
+                  interrupted  its process stopped or died; the next one restarts the run
+                """
+        )
+    }
 
     @Argument(help: "The names of the jobs; * matches any text, ? one character.")
     var pattern = "*"
@@ -60,7 +62,8 @@ package struct JobsCommand: AsyncParsableCommand {
         help: ArgumentHelp("Remove the record of a job that no program has any more.", valueName: "name")
     )
     var forget: String?
-    @OptionGroup var storage: StoreOptions
+    /// The store.
+    @OptionGroup package var storage: Storage
     @OptionGroup var output: FormatOptions
     @OptionGroup var audit: AuditOptions
 

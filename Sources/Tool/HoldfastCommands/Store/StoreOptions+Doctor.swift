@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCache
+import HoldfastCore
+import HoldfastRedis
+import HoldfastRedisCache
+package import HoldfastStoreCommands
+
+extension StoreOptions {
+    /// Lets a doctor examine the locks and the caches of the URL.
+    package func examine(by doctor: Doctor) async throws -> Doctor.Examination {
+        let url = try self.url()
+        let missingFile = StoreFactory.missingFile(of: url)
+        let own = url.scheme == "file" || !url.keepsLocks ? [try await Self.checkTier(at: url)] : []
+        let caches = own.contains { $0.severity == .problem } ? nil : try self.cacheOperator(bus: nil)
+        var found: Doctor.Examination
+        if url.keepsLocks, url.scheme != "file" || missingFile == nil {
+            let store = try StoreFactory.make(url)
+            let notes = (store as? RedisLockStore).map { [Self.permissionsOfService(on: $0.configuration)] } ?? []
+            found = try await doctor.checkLocks(in: store, caches: caches, after: own, adding: notes)
+        } else {
+            found = await doctor.judge(locks: nil, caches: caches, after: own)
+        }
+        if let missingFile, StoreFactory.missingFile(of: url) == nil {
+            let (value, advice) = ("\(missingFile) was made just now", "check the path if locks should be in it")
+            found.findings.insert(Finding(name: "file", value: value, severity: .warning, advice: advice), at: 0)
+        }
+        if case .cacheServer(let server) = url, server.kind == .hazelcast {
+            found.findings.append(Self.hazelcastWarning)
+        }
+        return found
+    }
+
+    /// The ACL rule of a user that takes locks and keeps caches.
+    private static func permissionsOfService(on redis: RedisConfiguration) -> Finding {
+        let isCluster = redis.cluster != nil
+        let locks = RedisPermissions.rules(prefix: redis.prefix, isCluster: isCluster, database: redis.database)
+        let caches = RedisCachePermissions.rules(isCluster: isCluster)
+        // A second reset would undo the rules for locks, whose keys include those of caches.
+        let rules = locks + caches.filter { !locks.contains($0) && !$0.hasPrefix("~") }
+        return Finding(name: "permissions of a service", value: "ACL SETUSER NAME \(rules.joined(separator: " "))")
+    }
+
+    /// A client cannot read whether a map has split-brain protection.
+    private static let hazelcastWarning = Finding(
+        name: "hazelcast",
+        value: "the tier is experimental",
+        severity: .warning,
+        advice: "give the map split-brain-protection; without it, a cluster that was split can undo removals"
+    )
+
+    /// Reads from a store that keeps only caches, which also checks the settings of a bucket or a map.
+    private static func checkTier(at url: StoreURL) async throws -> Finding {
+        do {
+            let tier = try CacheParts.make(url, timeout: CacheParts.operatorTimeout, mayCreate: false).tier
+            _ = try await tier.read([], in: ClaimRecords.namespace)
+            return Finding(name: "reachable", value: "yes, for caches")
+        } catch let error as CacheError {
+            let name = error.code == .tierRefused ? "usable" : "reachable"
+            return Finding(name: name, value: "no", severity: .problem, advice: error.message)
+        }
+    }
+}

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import ArgumentParser
+package import Holdfast
+package import HoldfastCore
+import HoldfastSupport
+import HoldfastTerminal
+import HoldfastViews
+
+/// `holdfast ls`.
+package struct ListCommand<Storage: StoreSource>: StoreCommand {
+    /// The name and the help text.
+    package static var configuration: CommandConfiguration {
+        CommandConfiguration(
+            commandName: "ls",
+            abstract: "List locks and their holders.",
+            discussion: """
+                Examples:
+                  holdfast ls
+                  holdfast ls 'invoices/*' --format json | jq -r '.[].resource'
+                """
+        )
+    }
+
+    @Argument(help: "The names of the locks; * matches any text, ? one character.")
+    var pattern = "*"
+    /// The store.
+    @OptionGroup package var storage: Storage
+    @OptionGroup var output: FormatOptions
+
+    /// Creates the command for the argument parser.
+    package init() {}
+
+    /// Lists the locks.
+    package func run() async throws {
+        let pattern = ResourcePattern(shown: self.pattern)
+        let statuses = try await self.storage.withExistingStore { service, _ in
+            try await service.found(pattern)
+        }.sorted { $0.resource < $1.resource }
+        switch self.output.format {
+        case .table:
+            if statuses.isEmpty { return Output.note("no locks are held in \(try self.storage.name())") }
+            let style = TerminalStyle.forOutput()
+            for line in StatusView.holders(statuses).lines(style: style) { try Output.line(line) }
+        case .json, .jsonl: try self.output.writeJSON(statuses.map(StatusView.json))
+        }
+    }
+}
+
+extension LockService {
+    /// The locks that are not free.
+    ///
+    /// Prints a message if the user has no permission to read some of them.
+    package func found(_ pattern: ResourcePattern) async throws -> [ResourceStatus] {
+        var statuses: [ResourceStatus] = []
+        var pages = self.survey(pattern).makeAsyncIterator()
+        while let status = try await pages.next() { statuses.append(status) }
+        if pages.hidden > 0 {
+            let nodes = pages.hidden == 1 ? "one node" : "\(pages.hidden) nodes"
+            Output.note("the list is incomplete: this user has no permission to read \(nodes) of the store")
+        }
+        return statuses
+    }
+}
