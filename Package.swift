@@ -326,14 +326,31 @@ if kinds.contains("plugin") {
     target.path = "Tests/Traits/Integrations/MacrosPlugin"
     package.targets.append(target)
 }
-// `make vapor`, which needs the trait Vapor.
+// `make vapor`, which needs the trait Vapor. It borrows the targets of Examples/VaporShop.
 if kinds.contains("vapor") {
-    package.dependencies.append(.package(url: "https://github.com/vapor/fluent-postgres-driver.git", from: "2.12.0"))
-    let driver = use("FluentPostgresDriver", from: "fluent-postgres-driver") + use("VaporTesting", from: "vapor")
-    let uses: Uses = ["HoldfastVapor", "PostgresTestSupport"] + vapor + driver
-    package.targets.append(
-        .testTarget(name: "HoldfastVaporTests", dependencies: uses, path: "Tests/Traits/Integrations/Vapor")
-    )
+    package.dependencies += [
+        .package(url: "https://github.com/vapor/fluent-postgres-driver.git", from: "2.12.0"),
+        .package(url: "https://github.com/vapor/queues.git", from: "1.17.0"),
+    ]
+    let driver = use("FluentPostgresDriver", from: "fluent-postgres-driver")
+    let shop: Uses = ["HoldfastVapor", "HoldfastVaporCommands", "HoldfastPrometheus"] + vapor + driver
+    let uses: Uses = ["VaporShop"] + use("VaporTesting", from: "vapor")
+    let own: Uses = uses + ["PostgresTestSupport"] + use("Queues", "XCTQueues", from: "queues")
+    package.targets += [
+        .executableTarget(
+            name: "VaporShop",
+            dependencies: shop,
+            path: "Examples/VaporShop/Sources/VaporShop",
+            packageAccess: false
+        ),
+        .testTarget(
+            name: "VaporShopTests",
+            dependencies: uses,
+            path: "Examples/VaporShop/Tests/VaporShopTests",
+            packageAccess: false
+        ),
+        .testTarget(name: "HoldfastVaporTests", dependencies: own, path: "Tests/Traits/Integrations/Vapor"),
+    ]
 }
 if kinds.contains("fault") || kinds.contains("trait") {
     let uses: Uses = cache + tiers + ["HoldfastTesting", "CacheTestSupport"]
