@@ -97,9 +97,13 @@ traits: ## Test what needs further packages: macros, Hummingbird, encryption, â€
 		--skip 'BrowserTests|ClientTableTests' --experimental-maximum-parallelization-width 4
 	@[ -n "$(ONLY)" ] || PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Examples/run CacheGuard Shop
 
-vapor: ## Test HoldfastVapor with Vapor and Fluent, which nothing else fetches (15 minutes the first time)
+VAPOR := --scratch-path .build-vapor --traits Vapor --disable-xctest $(UNCHECKED) $(DEBUG)
+
+vapor: ## Test HoldfastVapor and its example with Vapor and Fluent, which nothing else fetches (15 minutes the first time)
 	@.ci/bootstrap $(LIBRARIES) redis-server postgresql
-	@HOLDFAST_TESTS=vapor $(COMPILE) $(SWIFT) test --scratch-path .build-vapor --traits Vapor --disable-xctest
+	@HOLDFAST_TESTS=vapor $(COMPILE) $(SWIFT) test $(VAPOR) --filter HoldfastVaporTests --experimental-maximum-parallelization-width 2
+	@HOLDFAST_TESTS=vapor pg_virtualenv -t sh -c 'TEST_DATABASE_URL="postgres://$$PGUSER:$$PGPASSWORD@127.0.0.1:$$PGPORT/postgres?sslmode=disable" "$$@"' \
+		sh $(SWIFT) test $(VAPOR) --skip-build --filter VaporShopTests
 
 # Without debug information, and only the modules of HoldfastKit.
 COMPILE_OPTIMISED = HOLDFAST_TESTS=optimised,bench $(COMPILE) .ci/quietly $(SWIFT) build --scratch-path "$(OPTIMISED_BUILD)" -c release \
@@ -182,7 +186,7 @@ check: ## Run the checks beyond .ci/run that your changes need (BASE=main; LIST=
 
 lint: ## Check format, documentation and house rules
 	@.ci/bootstrap shellcheck python3-pip
-	@$(SWIFT) format lint --strict --parallel --recursive Sources Tests Benchmarks Package.swift Examples/Sources Examples/Package.swift
+	@$(SWIFT) format lint --strict --parallel --recursive Sources Tests Benchmarks Package.swift Examples/Sources Examples/VaporShop Examples/Package.swift
 	@.ci/lint-scripts
 	@.ci/house-rules
 	@.ci/release.py
@@ -220,7 +224,7 @@ check-manifests: ## Build and run the README's sample with the manifest of the d
 	@$(COMPILE) python3 -B Tests/Documentation/manifests.py $(if $(filter yes,$(RESOLVE_ONLY)),--resolve-only)
 
 format: ## Format the sources in place
-	@$(SWIFT) format --in-place --parallel --recursive Sources Tests Benchmarks Package.swift Examples/Sources Examples/Package.swift
+	@$(SWIFT) format --in-place --parallel --recursive Sources Tests Benchmarks Package.swift Examples/Sources Examples/VaporShop Examples/Package.swift
 
 bench: export HOLDFAST_STORE := $(value STORE)
 bench: command ## Measure the rates of the README: in memory, on SQLite and on Redis (STORE=URL for another store)
@@ -261,4 +265,4 @@ package: program ## Build a Debian package with all that `make install` installs
 	@Packaging/package .build/release/holdfast "$(OUTPUT)"
 
 clean: ## Remove what was built
-	@rm -rf .build .build-chaos .build-soak .build-demo .build-docs .build-tls .build-optimised .build-traits .build-fuzz .build-thread .build-address
+	@rm -rf .build .build-chaos .build-soak .build-demo .build-docs .build-tls .build-optimised .build-traits .build-vapor .build-fuzz .build-thread .build-address

@@ -352,6 +352,17 @@ if kinds.contains("vapor") {
         .testTarget(name: "HoldfastVaporTests", dependencies: own, path: "Tests/Traits/Integrations/Vapor"),
     ]
 }
+// `make traits` fetches no Vapor. It compiles the libraries for Vapor against stand-ins, so that `make api` guards them.
+if words("HOLDFAST_TESTS").contains("trait"), !kinds.contains("vapor") {
+    let uses = use("NIOCore", "NIOHTTP1", "NIOPosix", from: "swift-nio") + logging + metrics
+    for (name, uses) in [("Vapor", uses), ("Fluent", ["Vapor"]), ("SQLKit", [])] {
+        package.targets.append(.target(name: name, dependencies: uses, path: "Tests/Support/Vapor/\(name)"))
+    }
+    for target in package.targets where target.name.hasPrefix("HoldfastVapor") {
+        target.dependencies += use("Vapor", "Fluent", "SQLKit")
+        target.swiftSettings?.append(.define("Vapor"))
+    }
+}
 if kinds.contains("fault") || kinds.contains("trait") {
     let uses: Uses = cache + tiers + ["HoldfastTesting", "CacheTestSupport"]
     package.targets.append(program("CacheWorker", uses: uses, at: "Tests/Support/CacheWorker"))

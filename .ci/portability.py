@@ -77,7 +77,7 @@ def imported(files: Iterable[pathlib.Path]) -> set[str]:
 LIBRARIES = {
     folder.name: folder
     for folder in [ROOT / "Sources" / "HoldfastTesting", *ROOT.glob("Sources/*/Holdfast*/")]
-    if folder.parent.name != "Tool" and "Macros" not in folder.name
+    if (folder.parent.name != "Tool" or folder.name in ("HoldfastTerminal", "HoldfastStoreCommands")) and "Macros" not in folder.name
 }
 SUPPORT = {name: ROOT / "Tests" / "Support" / it for name, it in re.findall(r'support\("(\w+)", in: "(\w+)"', MANIFEST)}
 # The tests of `swift test`, except those that need the program.

@@ -11,7 +11,7 @@ that begins with ```swift manifest is left to manifests.py. The samples of a pag
 Statements become the body of an asynchronous function; a sample with @main, @Test or an extension stands by itself.
 Context/Common.swift, and Context/PAGE.swift for one page, declare what samples use without saying where it comes from.
 The pages of Docs/Reference.docc share Context/Reference.swift.
-The page on Vapor is checked together with the sources of HoldfastVapor, against the stand-ins of its context.
+The page on Vapor is checked against the stand-ins of Tests/Support/Vapor, and must quote its example unchanged.
 """
 
 import concurrent.futures
@@ -31,12 +31,13 @@ REFERENCE = ROOT / "Docs" / "Reference.docc"
 # The modules that only `make traits` compiles completely.
 TRAIT_MODULES = {
     "AsyncHTTPClient", "Configuration", "HoldfastCodec", "HoldfastCompression", "HoldfastEncryption", "HoldfastHTTPClient",
-    "HoldfastHummingbird", "HoldfastMacros", "HoldfastPython", "HoldfastServer", "Hummingbird", "NIOSSL",
+    "HoldfastHummingbird", "HoldfastMacros", "HoldfastPython", "HoldfastServer", "Hummingbird", "NIOSSL", "Vapor",
 }
 IMPORT = re.compile(r"^(?:public )?import (?:struct |class |enum |protocol )?(\w+)", re.MULTILINE)
 SAMPLE = re.compile(r"^```swift *\n(.*?)^```", re.MULTILINE | re.DOTALL)
 STANDS_ALONE = re.compile(r"^(@main|@Test |(public |package |private )?(extension|protocol|actor) )", re.MULTILINE)
-STAND_INS = re.compile(r"^import (Vapor|Fluent|FluentPostgresDriver|SQLKit|HoldfastVapor)$")  # Context/Vapor.swift declares what samples use of these
+STAND_INS = re.compile(r"^import (FluentPostgresDriver|Queues)$")  # Context/Vapor.swift declares what samples use of these
+QUOTED = {"Vapor": ROOT / "Examples" / "VaporShop" / "Sources" / "VaporShop" / "configure.swift"}
 
 
 def source(page: pathlib.Path) -> tuple[str, int]:
@@ -79,22 +80,15 @@ def compiler(modules: pathlib.Path) -> list[str]:
     return command
 
 
-def vapor_product(folder: pathlib.Path) -> list[str]:
-    """The arguments that add the sources of HoldfastVapor, which use declarations of the package."""
-    for file in (ROOT / "Sources" / "Integrations" / "HoldfastVapor").glob("*.swift"):
-        lines = re.sub(r"\bpublic ", "", file.read_text(encoding="utf-8")).split("\n")
-        (folder / f"Product{file.name}").write_text("\n".join(STAND_INS.sub("import NIOCore", line) for line in lines), encoding="utf-8")
-    return ["-DVapor", "-Xfrontend", "-disable-access-control", *map(str, folder.glob("Product*"))]
-
-
 def check(page: pathlib.Path, command: list[str]) -> bool:
     """Whether all samples of a page pass; prints what the compiler says otherwise."""
     text, count = source(page)
+    if page.stem in QUOTED and QUOTED[page.stem].read_text(encoding="utf-8").split("\n", 2)[2] not in page.read_text(encoding="utf-8"):
+        sys.stderr.write(f"{page.relative_to(ROOT)}:1: the sample differs from {QUOTED[page.stem].relative_to(ROOT)}\n")
+        return False
     with tempfile.TemporaryDirectory() as folder:
         file = pathlib.Path(folder, f"{page.stem}Samples.swift")
         file.write_text(text, encoding="utf-8")
-        if page.stem == "Vapor":
-            command = [*command, *vapor_product(pathlib.Path(folder))]
         result = subprocess.run([*command, file, *context(page)], capture_output=True, text=True, check=False)
     errors = [line for line in result.stderr.split("\n") if re.match(r"\S+:\d+:\d+: error: ", line)]
     if result.returncode:

@@ -32,6 +32,9 @@ struct FollowTests {
                 try await server.execute("INSERT INTO \(schema).price VALUES (\(id))")
                 try await eventually { try await prices.get(id) == nil }
             }
+            _ = try await prices.value(for: 9, tags: TableTags().row(9, of: "price")) { 0 }
+            try await holdfast.invalidateFollowedTables()
+            try await eventually { try await prices.get(9) == nil }
         }
         #expect(throws: LockError.self) { try holdfast.follow(["price"], invalidating: [prices]) }
     }

@@ -124,6 +124,23 @@ struct ServiceJobTests {
         #expect(self.steps.all == ["1970-01-01T00:00:00Z", "2030-01-31T03:00:00Z"])
     }
 
+    @Test func `a second completion throws on memory, as it does on PostgreSQL`() async throws {
+        let twice: @Sendable (Lease) async throws -> Void = { lease in
+            for _ in 0..<2 { try await lease.fence { _ in } }
+            try await lease.fenceAndComplete { _ in }
+            self.steps.add("completed")
+            try await lease.fenceAndComplete { _ in }
+        }
+        try await withHoldfast(url: "memory:") { holdfast in
+            try holdfast.schedule("job", .cron("0 3 1 1 *")) { try await twice($0.lease) }
+            #expect(await lockErrorCode { try await holdfast.runJob("job") } == .fenced)
+            #expect(
+                await lockErrorCode { _ = try await holdfast.locks.once("a", keptFor: .seconds(60), twice) } == .fenced
+            )
+        }
+        #expect(self.steps.all == ["completed", "completed"])
+    }
+
     #if Logging && Metrics
     @Test("Errors of jobs and leaders are logged and counted, and end nothing")
     func failures() async throws {

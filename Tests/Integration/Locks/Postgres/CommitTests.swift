@@ -180,6 +180,44 @@ final class CommitTests: Sendable {
         #expect(times.values[0] == times.values[1] && times.values[1] < times.values[2])
     }
 
+    @Test(
+        arguments: [
+            (["COMMIT"], nil), (["ROLLBACK", "COMMIT"], nil), (["COMMIT", "COMMIT"], .fenced),
+            (["ROLLBACK"], LockError.Code.fenced),
+        ] as [([String], LockError.Code?)]
+    )
+    func `a run in a test is refused where one of the schedule is`(ends: [String], code: LockError.Code?) async throws {
+        try await withLockService(store: self.store) { locks in
+            for _ in 0..<2 {
+                let found = await lockErrorCode {
+                    try await locks.runUnrecorded(self.name, for: nil, options: ScheduleOptions()) { run in
+                        for end in ends { try await self.complete(run.lease, at: "READ COMMITTED", ending: end) }
+                    }
+                }
+                #expect(found == code)
+            }
+        }
+    }
+
+    @Test func `an error after the commit stays in the record of a run that has succeeded`() async throws {
+        try await withLockService(store: self.store) { locks in
+            try await withThrowingDiscardingTaskGroup { group in
+                group.addTask {
+                    try await locks.runScheduled(self.name, every: .cron("0 3 1 1 *")) { run in
+                        try await self.complete(run.lease, at: "READ COMMITTED", ending: "COMMIT")
+                        throw Broken()
+                    }
+                }
+                try await eventually { try await !locks.jobs().isEmpty }
+                _ = try await JobControl(of: self.name, on: locks).run(isRetry: false)
+                try await eventually { try await locks.jobs().first?.hasThrownAfterCommit == true }
+                group.cancelAll()
+            }
+            let run = try await locks.jobs().first?.record.run
+            #expect(run?.outcome == .succeeded && run?.error == "after its commit: Broken()")
+        }
+    }
+
     @Test(arguments: ["COMMIT", "ROLLBACK"])
     func `a transaction that outlasts the time limit decides the run, which is not begun again`(end: String)
         async throws

@@ -39,6 +39,15 @@ struct URLTests {
         #expect(endpoint.url.hasSuffix(end) && endpoint.allowsServerWithoutTLS == isOptional, "\(endpoint)")
     }
 
+    @Test(arguments: [
+        ("sslmode=verify-full", true), ("sslmode=verify-full&sslrootcert=system", true),
+        ("sslmode=verify-full&sslrootcert=own.crt", false), ("sslmode=verify-full&service=shop", false),
+        ("sslmode=verify-ca", false), ("sslmode=require", false),
+    ])
+    func `only a check of the host name trusts the roots of the system`(query: String, hasRoots: Bool) throws {
+        #expect(try PostgresURL("postgres://db/x?\(query)").endpoint.url.contains("&sslrootcert=%") == hasRoots)
+    }
+
     @Test func `the settings of Holdfast are taken out of the query`() throws {
         let settings = try PostgresPool(url: "postgres://db/x?timeout=2s&sslmode=disable&install=no&listen=off")
             .settings

@@ -136,6 +136,19 @@ struct HealthCheckTests {
         #expect(check?.status == .warn && check?.output == "removals have not reached the shared tier")
     }
 
+    @Test func `a failing change feed is a warning`() async throws {
+        struct BrokenFeed: ChangeFeed {
+            func changes() async throws -> AsyncThrowingStream<TableChanges, any Error> { throw NotFound() }
+        }
+        let holdfast = HoldfastService(locks: try LockService(store: self.store), caches: try CacheService())
+        try holdfast.follow(BrokenFeed(), invalidating: [holdfast.caches.cache("c", of: Int.self, keyedBy: Int.self)])
+        try await withHoldfast(holdfast) { _ in
+            try await eventually { holdfast.caches.failures[.feed] != nil }
+            let check = await HealthCheck(holdfast).report().checks["caches"]?.first
+            #expect(check?.status == .warn && check?.output?.contains("change feed") == true)
+        }
+    }
+
     @Test("An outage of the shared cache tier is a warning")
     func caches() async throws {
         let tier = MemoryCacheTier()
