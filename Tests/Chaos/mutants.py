@@ -116,8 +116,8 @@ MUTANTS = [
         "outcome: fields[outcome: 11]", "outcome: .succeeded", work="schedule",
     ),
     Mutant(
-        "pause", "a process does not read the pause of its job", "sqlite", "Locks/Holdfast/Schedule/JobRecorder.swift",
-        "jobs(named: [name, pause])", "jobs(named: [name])", work="control",
+        "pause", "a process does not read the pause of its job", "sqlite", "Locks/Holdfast/Schedule/JobState.swift",
+        "jobs(named: [name, notes])", "jobs(named: [name])", work="control",
     ),
     Mutant(
         "request", "a request stays open when a process takes it", "sqlite", "Locks/Holdfast/Schedule/RunOperation.swift",

@@ -48,7 +48,7 @@ router.post("messages/:id") { _, context in
 }
 router.group("limited").add(middleware: RequestRateLimit(limiter) { _, _ in "all" }).get { _, _ in "allowed" }
 
-try holdfast.schedule("shop/nightly", .cron("0 3 * * *")) { run in logger.info("report for \(run.time)") }
+try holdfast.schedule("shop/nightly", every: .cron("0 3 * * *")) { run in logger.info("report for \(run.time)") }
 try holdfast.lead("shop/leader") { _ in
     logger.info("leading")
     while true { try await Task.sleep(for: .seconds(60)) }

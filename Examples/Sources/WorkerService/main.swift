@@ -44,7 +44,7 @@ let logger = Logger(label: "worker")
 let holdfast = try HoldfastService.fromEnvironment(default: "sqlite:", logger: logger, metrics: metrics)
 
 // One process of all writes a report every second. A nightly one would have the schedule `.cron("0 3 * * *")`.
-try holdfast.schedule("reports", .interval(.seconds(1))) { _ in Counter(label: "reports_total").increment() }
+try holdfast.schedule("reports", every: .interval(.seconds(1))) { _ in Counter(label: "reports_total").increment() }
 
 // One process of all watches the outbox, and the others stand by. After a shutdown, the next one leads at once.
 try holdfast.lead("supervisor") { [logger] term in

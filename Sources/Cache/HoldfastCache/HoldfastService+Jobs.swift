@@ -55,7 +55,7 @@ extension HoldfastService {
     public func schedule(
         _ name: Resource,
         every schedule: Schedule,
-        options: ScheduleOptions,
+        options: ScheduleOptions = ScheduleOptions(),
         _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
     ) throws(LockError) {
         var continuing = options

@@ -16,7 +16,8 @@ package enum JobView {
     package static func table(_ jobs: [JobStatus]) -> TextTable {
         var table = TextTable([
             ("JOB", .left), ("LAST RUN", .left), ("OUTCOME", .left), ("DURATION", .right), ("PROCESS", .left),
-            ("LAST SUCCESS", .left), ("NEXT", .left), ("OVERDUE", .left), ("SCHEDULE", .left), ("ERROR", .left),
+            ("LAST SUCCESS", .left), ("NEXT", .left), ("OVERDUE", .left), ("OPEN", .right), ("SCHEDULE", .left),
+            ("ERROR", .left),
         ])
         for job in jobs {
             let (record, run) = (job.record, job.record.run)
@@ -24,7 +25,8 @@ package enum JobView {
                 job.name.name, Self.text(run?.time), job.state, job.duration.map(DurationText.short),
                 run?.owner?.process.name, Self.text(record.lastSuccess.map { Int64($0) }),
                 job.pause == nil ? Self.text(job.next) : "paused",
-                job.isOverdue ? DurationText.short(.seconds(job.lateness)) : "no", record.schedule, run?.error ?? "",
+                job.isOverdue ? DurationText.short(.seconds(job.lateness)) : "no",
+                "\(job.openTimes.count + record.times.unlisted)", record.schedule, run?.error ?? "",
             ]
             table.append(cells.map { $0 ?? "-" })
         }
@@ -38,10 +40,20 @@ package enum JobView {
         }
     }
 
+    /// Lines with the latest open times of a job, and a line that counts the others.
+    package static func openNotes(of job: JobStatus, limit: Int) -> [String] {
+        let more = max(0, job.openTimes.count - limit) + job.record.times.unlisted
+        return (more > 0 ? ["'\(job.name.name)' has \(more) earlier open times"] : [])
+            + job.openTimes.suffix(limit).map {
+                "'\(job.name.name)' is open for \(Self.text($0.time) ?? ""): \($0.reason.rawValue)"
+                    + ($0.error.map { ", \($0)" } ?? "")
+            }
+    }
+
     /// The numbers of schedules and the first of them, failed and overdue ones first.
     package static func summary(of jobs: [JobStatus], limit: Int, isOperable: (Resource) -> Bool) -> JSONObject {
         let isUrgent: (JobStatus) -> Bool = {
-            $0.hasFailed || $0.hasThrownAfterCommit || $0.isOverdue || $0.isRunningAfterFailure
+            $0.hasFailed || $0.hasThrownAfterCommit || $0.isOverdue || $0.isRunningAfterFailure || $0.owesTimes
         }
         let shown = (jobs.filter(isUrgent) + jobs.filter { !isUrgent($0) }).prefix(limit)
         return [
@@ -57,10 +69,24 @@ package enum JobView {
 
     /// A run on request as JSON.
     package static func json(_ request: JobRecord.Request, of name: Resource) -> JSONValue {
+        Self.json(time: request.time, outcome: request.outcome, error: request.error, of: name)
+    }
+
+    /// A run that an operator has cancelled as JSON.
+    package static func json(_ run: JobRecord.Run, of name: Resource) -> JSONValue {
+        Self.json(time: run.time, outcome: run.outcome, error: run.error, of: name)
+    }
+
+    private static func json(time: Int64?, outcome: JobEvent.Outcome?, error: String?, of name: Resource) -> JSONValue {
         .object([
-            "name": .string(name.name), "time": .optional(Self.text(request.time)),
-            "outcome": .string(request.outcome?.rawValue ?? "running"), "error": .optional(request.error),
+            "name": .string(name.name), "time": .optional(Self.text(time)),
+            "outcome": .string(outcome?.rawValue ?? "running"), "error": .optional(error),
         ])
+    }
+
+    /// The result of a dismissal as JSON.
+    package static func json(dismissed count: Int, of name: Resource) -> JSONValue {
+        .object(["name": .string(name.name), "dismissed": .integer(Int64(count))])
     }
 
     /// The result of a pause or a resume as JSON.
@@ -83,6 +109,12 @@ package enum JobView {
                 "retry_at": .optional(Self.text(run.retryAt.map { Int64($0) })),
             ])
         }
+        let open = job.openTimes.map {
+            JSONValue.object([
+                "time": .optional(Self.text($0.time)), "reason": .string($0.reason.rawValue),
+                "error": .optional($0.error),
+            ])
+        }
         let pause = job.pause.map {
             JSONValue.object([
                 "since": .optional(Self.text(Int64($0.since))), "by": .string($0.actor), "reason": .optional($0.reason),
@@ -96,9 +128,25 @@ package enum JobView {
             "overdue": .bool(job.isOverdue),
             "schedule": .optional(record.schedule),
             "at_most_s": StatusView.seconds(record.atMost.map { .seconds($0) }),
-            "failed_time": .optional(Self.text(record.failedTime)),
+            "failed_time": .optional(Self.text(record.times.lastFailed)),
+            "open_times": .array(open),
+            "unlisted_open_times": .integer(Int64(record.times.unlisted)),
+            "makes_up": .bool(record.makesUp),
             "paused": pause ?? .null,
         ]
+    }
+
+    /// How to write a time, for errors.
+    package static let timeForm = "a time such as 2027-04-30T22:00:00Z, or 2027-04-30 22:00 in UTC"
+
+    /// Reads a time as people write it: with or without seconds, and in UTC unless it has an offset.
+    package static func time(in text: String) -> Int64? {
+        let form = /\s*(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d)?(?:\.0+)? ?(?:Z|UTC|([+-])(\d\d)(?::?(\d\d))?)?\s*/
+        guard let match = text.uppercased().wholeMatch(of: form) else { return nil }
+        let utc = "\(match.1)T\(match.2)\(match.3 ?? ":00")Z"
+        guard let date = try? Date(utc, strategy: .iso8601), date.formatted(.iso8601) == utc else { return nil }
+        let offset = (Int64(match.5 ?? "") ?? 0) * 3600 + (Int64(match.6 ?? "") ?? 0) * 60
+        return Int64(date.timeIntervalSince1970) + (match.4 == "-" ? offset : -offset)
     }
 
     /// A time in UTC.

@@ -16,12 +16,14 @@ package struct JobsCommand<Storage: StoreSource>: StoreCommand {
     package static var configuration: CommandConfiguration {
         CommandConfiguration(
             commandName: "jobs",
-            abstract: "List, run, retry and pause the scheduled jobs of Swift programs.",
+            abstract: "List, run, retry, cancel and pause the scheduled jobs of Swift programs.",
             discussion: """
                 Examples:
                   holdfast jobs
                   holdfast jobs --format json | jq -r '.[] | select(.overdue) | .name'
                   holdfast jobs --retry shop/report --wait
+                  holdfast jobs --run shop/invoices --for 2027-04-30T22:00:00Z
+                  holdfast jobs --dismiss shop/invoices --for 2027-03-31T22:00:00Z
                   holdfast jobs --pause shop/report --reason "the bank is down"
                   holdfast jobs --forget old-report
 
@@ -29,13 +31,16 @@ package struct JobsCommand<Storage: StoreSource>: StoreCommand {
                 its atMost, or else an hour if the next time is not missed. A schedule is listed until seven days after the \
                 next time that a process has recorded.
 
+                A time that has failed or was missed is open until it succeeds or you dismiss it. A job lists \
+                \(TimeAccount.limit) and counts further ones. Name one job to see all of them.
+
                 --run and --retry return when one process has begun the run. They exit with 69 if none does within 12 s, with \
-                75 if the job is running, and after --wait with 1 unless it has succeeded.
+                75 if the job is running, and otherwise with 1 if it may have begun and, after --wait, has not succeeded.
 
                 Outcomes:
                   running      a process holds the lock and runs the job
                   succeeded    the job returned
-                  failed       it threw an error, or its process died in three attempts
+                  failed       it threw an error, was cancelled, or its process died in three attempts
                   timedOut     it reached its time limit
                   interrupted  its process stopped or died; the next one restarts the run
                 """
@@ -48,9 +53,30 @@ package struct JobsCommand<Storage: StoreSource>: StoreCommand {
     var runNow: String?
     @Option(
         name: .long,
-        help: ArgumentHelp("Run a job again for the last time at which it has failed.", valueName: "name")
+        help: ArgumentHelp("Run a job again for an open time, by default the last that has failed.", valueName: "name")
     )
     var retry: String?
+    @Option(name: .long, help: ArgumentHelp("Close the open times of a job without a run.", valueName: "name"))
+    var dismiss: String?
+    @Option(
+        name: .customLong("for"),
+        help: ArgumentHelp("With --run, --retry or --dismiss: one time of the schedule.", valueName: "time"),
+        transform: { text in
+            guard let time = JobView.time(in: text) else { throw ValidationError("write \(JobView.timeForm)") }
+            return time
+        }
+    )
+    var time: Int64?
+    @Flag(
+        name: .long,
+        help: "With --run and --for: run a time although the record cannot know whether it has succeeded."
+    )
+    var force = false
+    @Option(
+        name: .long,
+        help: ArgumentHelp("End the run of a job or its retries; its time stays open.", valueName: "name")
+    )
+    var cancel: String?
     @Flag(name: .long, help: "With --run or --retry, wait for the outcome.")
     var wait = false
     @Option(name: .long, help: ArgumentHelp("Begin no more runs of a job; needs --reason.", valueName: "name"))
@@ -72,10 +98,15 @@ package struct JobsCommand<Storage: StoreSource>: StoreCommand {
 
     /// Checks that the options fit together.
     package func validate() throws {
-        guard [self.runNow, self.retry, self.pause, self.resume, self.forget].count(where: { $0 != nil }) <= 1 else {
-            throw ValidationError("choose one of --run, --retry, --pause, --resume and --forget")
+        let changes = [self.runNow, self.retry, self.dismiss, self.cancel, self.pause, self.resume].compactMap(\.self)
+        guard changes.count + (self.forget == nil ? 0 : 1) <= 1 else {
+            throw ValidationError("choose one of --run, --retry, --dismiss, --cancel, --pause, --resume and --forget")
         }
-        if self.pattern != "*", self.runNow ?? self.retry ?? self.pause ?? self.resume != nil {
+        if self.time != nil, self.runNow ?? self.retry ?? self.dismiss == nil {
+            throw ValidationError("--for needs --run, --retry or --dismiss")
+        }
+        if self.force, self.runNow == nil || self.time == nil { throw ValidationError("--force needs --run and --for") }
+        if self.pattern != "*", !changes.isEmpty {
             throw ValidationError("name only one job")
         }
         if self.wait, self.runNow ?? self.retry == nil { throw ValidationError("--wait needs --run or --retry") }
@@ -89,6 +120,8 @@ package struct JobsCommand<Storage: StoreSource>: StoreCommand {
         do {
             if let name = self.runNow ?? self.retry { return try await self.request(Resource(shown: name)) }
             if let name = self.pause ?? self.resume { return try await self.setPause(of: Resource(shown: name)) }
+            if let name = self.dismiss { return try await self.dismiss(Resource(shown: name)) }
+            if let name = self.cancel { return try await self.cancel(Resource(shown: name)) }
             if let name = self.forget { return try await self.forget(Resource(shown: name)) }
             try await self.list()
         } catch let refusal as JobControl.Refusal {
@@ -96,9 +129,10 @@ package struct JobsCommand<Storage: StoreSource>: StoreCommand {
                 switch refusal.reason {
                 case .noProcess: ExitStatus.unavailable
                 case .busy: ExitStatus.notAcquired
-                case .unknownJob, .nothingFailed, .requestLost: ExitStatus.failure
+                default: ExitStatus.failure
                 }
-            throw CommandFailure(status, message: TerminalText.escaped(refusal.description))
+            let hint = refusal.reason == .outcomeUnknown ? " with --force" : ""
+            throw CommandFailure(status, message: TerminalText.escaped(refusal.description + hint))
         }
     }
 
@@ -111,6 +145,8 @@ package struct JobsCommand<Storage: StoreSource>: StoreCommand {
             let which = self.pattern == "*" ? "" : " with such a name"
             if jobs.isEmpty { return Output.note("no schedules\(which) are recorded in \(try self.storage.name())") }
             for line in JobView.table(jobs).lines(style: TerminalStyle.forOutput()) { try Output.line(line) }
+            let open = jobs.flatMap { JobView.openNotes(of: $0, limit: jobs.count == 1 ? TimeAccount.limit : 3) }
+            for line in open { try Output.line(TerminalText.escaped(line)) }
             for note in jobs.compactMap(JobView.pauseNote) { Output.note(TerminalText.escaped(note)) }
         case .json, .jsonl: try self.output.writeJSON(jobs.map(JobView.json))
         }
@@ -118,9 +154,9 @@ package struct JobsCommand<Storage: StoreSource>: StoreCommand {
 
     private func request(_ name: Resource) async throws {
         let isRetry = self.retry != nil
-        let change = AuditedChange(isRetry ? .jobRetry : .jobRun, of: name.name, details: [[:]])
+        let change = AuditedChange(isRetry ? .jobRetry : .jobRun, of: name.name, details: [self.details])
         let taken = try await self.audit.recording(change) {
-            try await self.control(name) { try await $0.run(isRetry: isRetry) }
+            try await self.control(name) { try await $0.run(isRetry: isRetry, for: self.time, isForced: self.force) }
         } results: { request in
             ["time": JobView.text(request.time) ?? ""]
         }
@@ -129,6 +165,9 @@ package struct JobsCommand<Storage: StoreSource>: StoreCommand {
         Output.note(TerminalText.escaped("\(subject) has begun"))
         let ended = try await self.control(name) { try await $0.awaitOutcome(of: taken) }
         try self.print(ended.outcome?.rawValue ?? "", or: JobView.json(ended, of: name))
+        if ended.outcome == .succeeded, let error = ended.error {
+            Output.note(TerminalText.escaped("it has thrown \(error)"))
+        }
         guard ended.outcome != .succeeded else { return }
         let cause = ended.error ?? "it waits for a process to restart it"
         throw CommandFailure(
@@ -137,14 +176,43 @@ package struct JobsCommand<Storage: StoreSource>: StoreCommand {
         )
     }
 
+    /// The details of the audit log.
+    private var details: [String: String] {
+        ["time": JobView.text(self.time), "forced": self.force ? "true" : nil].compactMapValues(\.self)
+    }
+
+    private var actor: String {
+        "\(Environment.process["SUDO_USER"] ?? AuditOptions.user)@\(ProcessIdentity.current(instance: 0).host)"
+    }
+
+    private func dismiss(_ name: Resource) async throws {
+        let count = try await self.audit.recording(AuditedChange(.jobDismiss, of: name.name, details: [self.details])) {
+            try await self.control(name) { try await $0.dismiss(self.time) }
+        }
+        let text = "dismissed \(count) open time\(count == 1 ? "" : "s") of '\(name.name)'"
+        try self.print(text, or: JobView.json(dismissed: count, of: name))
+    }
+
+    private func cancel(_ name: Resource) async throws {
+        let run = try await self.audit.recording(AuditedChange(.jobCancel, of: name.name, details: [[:]])) {
+            try await self.control(name) { try await $0.cancel(by: self.actor) }
+        } results: { run in
+            ["time": JobView.text(run.time) ?? ""]
+        }
+        let end =
+            run.outcome == .succeeded ? "has succeeded before it could be cancelled" : "has ended, and its time is open"
+        try self.print(
+            "the run of '\(name.name)' for \(JobView.text(run.time) ?? "") \(end)",
+            or: JobView.json(run, of: name)
+        )
+    }
+
     private func setPause(of name: Resource) async throws {
         let isPaused = self.pause != nil
-        let actor =
-            "\(Environment.process["SUDO_USER"] ?? AuditOptions.user)@\(ProcessIdentity.current(instance: 0).host)"
         let reason = self.audit.reason.map(ClientToken.hidingSecrets)
         let change = AuditedChange(isPaused ? .jobPause : .jobResume, of: name.name, details: [[:]])
         let hasChanged = try await self.audit.recording(change) {
-            try await self.control(name) { try await $0.setPaused(isPaused, by: actor, reason: reason) }
+            try await self.control(name) { try await $0.setPaused(isPaused, by: self.actor, reason: reason) }
         }
         let changed = isPaused ? "is paused; a run in progress goes on" : "is resumed"
         let unchanged = isPaused ? "was already paused" : "was not paused"

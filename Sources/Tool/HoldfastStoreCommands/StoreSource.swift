@@ -32,7 +32,7 @@ extension StoreSource {
 }
 
 /// A command that works on a store.
-package protocol StoreCommand<Storage>: AsyncParsableCommand {
+package protocol StoreCommand<Storage>: AsyncParsableCommand, Sendable {
     associatedtype Storage: StoreSource
 
     /// The store.

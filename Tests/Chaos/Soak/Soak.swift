@@ -52,7 +52,8 @@ enum Soak {
         for run in runs { try await run.start() }
         var reports: [Report] = []
         try await withThrowingDiscardingTaskGroup { monitors in
-            for run in runs { monitors.addTask { [monitor = try run.startMonitor()] in await monitor.run() } }
+            let started = try runs.map { try $0.startMonitor() }
+            for monitor in started { monitors.addTask { await monitor.run() } }
             // The stores take turns, so that one waits for its TTLs while the other has the processor.
             if days == .pressure {
                 for run in runs { try await run.dayOfPressure() }
@@ -66,7 +67,7 @@ enum Soak {
                 for run in runs { try await run.dayOfIncidents() }
             }
             var histories: [History] = []
-            for run in runs { histories.append(try await run.end()) }
+            for (run, monitor) in zip(runs, started) { histories.append(try await run.end(seenBy: monitor)) }
             monitors.cancelAll()
             reports = zip(runs, histories).map { Report($1, title: $0.title) }
         }

@@ -46,7 +46,7 @@ func configure(_ app: Application, databaseURL url: String) async throws {
         }
 
     // One replica writes the invoices of a night, and they commit exactly once.
-    try app.holdfast.schedule("invoices", .cron("0 3 * * *")) { run in
+    try app.holdfast.schedule("invoices", every: .cron("0 3 * * *")) { run in
         try await app.withDedicatedDB { connection in
             try await connection.transaction(completing: run) { db in try await writeInvoices(until: run.time, on: db) }
         }

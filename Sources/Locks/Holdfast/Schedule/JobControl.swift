@@ -11,6 +11,7 @@ package struct JobControl: Sendable {
         /// The reasons, whose names are codes of the HTTP API.
         package enum Reason: String, Sendable {
             case unknownJob, busy, nothingFailed, noProcess, requestLost
+            case notScheduled, succeeded, outcomeUnknown, nothingOpen, notRunning, stillRunning
         }
 
         /// The reason.
@@ -20,7 +21,7 @@ package struct JobControl: Sendable {
     }
 
     /// How long the processes have to take a request; more than twice the interval of ``RequestWatch``.
-    private static let answerTimeout: Duration = .seconds(12)
+    static let answerTimeout: Duration = .seconds(12)
     /// How long to wait for the lock of a record.
     private static let lockTimeout: Duration = .seconds(5)
     private static let pollInterval: Duration = .milliseconds(200)
@@ -29,117 +30,15 @@ package struct JobControl: Sendable {
     /// How long a resume counts: the longest window for a missed time.
     private static let resumeRetention: Duration = .seconds(366 * 24 * 60 * 60)
 
-    private let name: Resource
-    private let locks: LockService
+    let name: Resource
+    let locks: LockService
 
-    private var engine: Engine { self.locks.engine }
+    var engine: Engine { self.locks.engine }
 
     /// Creates the control of a job, without a request to the store.
     package init(of name: Resource, on locks: LockService) {
         self.name = name
         self.locks = locks
-    }
-
-    // MARK: - Runs
-
-    /// Asks for a run, also during a pause, and waits until one process has begun it.
-    ///
-    /// A run that waits for a restart or a retry is begun instead of a new one.
-    ///
-    /// - Parameter isRetry: Whether to run the last time that has failed, and not the present one.
-    /// - Returns: The request, with the time of its run.
-    /// - Throws: ``Refusal``, or an error of the store.
-    package func run(isRetry: Bool) async throws -> JobRecord.Request {
-        let seen = try await self.read().record
-        if let run = seen.run, run.outcome == nil,
-            let holder = try await self.locks.holders(of: self.name).first(where: { $0.owner == run.owner })
-        {
-            throw self.busy(because: holder)
-        }
-        let id = try await self.changeRecord { record, token, now in
-            // The run of another operator's request may have ended while this one waited for the lock.
-            guard seen.openRequest(at: now) == nil, record.request?.id == seen.request?.id else {
-                throw self.refusal(.busy, saying: "already has a request for a run")
-            }
-            if isRetry {
-                guard let failed = record.failedTime else {
-                    throw self.refusal(.nothingFailed, saying: "has no failed run")
-                }
-                guard record.unfinishedRun?.time ?? failed == failed else {
-                    throw self.refusal(.busy, saying: "has to finish an interrupted run first")
-                }
-            }
-            // If this process dies, nobody withdraws the request.
-            let end = now + Self.answerTimeout.inSeconds + Double(JobClock.tolerance)
-            record.request = JobRecord.Request(id: token, openUntil: end, time: isRetry ? record.failedTime : nil)
-            return token
-        }
-        let deadline = self.engine.now.advanced(by: Self.answerTimeout)
-        while true {
-            let request = try await self.poll(id).request
-            if request.openUntil == nil { return request }
-            guard self.engine.now >= deadline, try await self.withdraw(id) else { continue }
-            throw self.refusal(
-                .noProcess,
-                saying:
-                    "was not run: no process that has this job is alive, or only ones of 0.3, or this host's clock is behind"
-            )
-        }
-    }
-
-    /// Waits until the run of a request has ended, with its restarts and retries, or no process goes on with it.
-    ///
-    /// - Returns: The request with an outcome.
-    package func awaitOutcome(of taken: JobRecord.Request) async throws -> JobRecord.Request {
-        var lastActive = self.engine.now
-        while true {
-            let (request, state) = try await self.poll(taken.id, orElse: taken)
-            if request.outcome != nil { return request }
-            guard let run = state.record.run, run.time == taken.time else { throw self.lostRequest }
-            let awaitsRetry = self.engine.jobTime.now(for: state.record) < run.retryAt ?? 0
-            if (try? await self.locks.holders(of: self.name).isEmpty) != true
-                || awaitsRetry && state.pause?.isPaused != true
-            {
-                lastActive = self.engine.now
-            }
-            let isAbandoned = lastActive.duration(to: self.engine.now) > Scheduler.lookInterval + Self.answerTimeout
-            guard state.record.unfinishedRun == nil || isAbandoned else { continue }
-            return JobRecord.Request(
-                id: taken.id,
-                time: run.time,
-                outcome: run.outcome ?? .interrupted,
-                error: run.error
-            )
-        }
-    }
-
-    /// Reads a request after a pause, and waits out a short outage.
-    private func poll(_ id: FencingToken, orElse known: JobRecord.Request? = nil) async throws -> (
-        request: JobRecord.Request, state: JobState
-    ) {
-        let clock = self.engine.clock
-        try await clock.sleep(until: clock.now.advanced(by: Self.pollInterval), tolerance: nil)
-        let deadline = self.engine.now.advanced(by: Self.answerTimeout)
-        let state = try await BackgroundWork("request for a run", of: self.name, in: self.engine, hasStarted: true)
-            .retrying(while: { self.engine.now < deadline }, self.read)
-        guard let request = state.record.request?.id == id ? state.record.request : known else {
-            throw self.lostRequest
-        }
-        return (request, state)
-    }
-
-    /// - Returns: Whether the request was still open; not if a process has taken it or is about to.
-    private func withdraw(_ id: FencingToken) async throws -> Bool {
-        do {
-            return try await self.changeRecord { record, _, _ in
-                guard record.request?.id == id, record.request?.openUntil != nil else { return false }
-                record.request = nil
-                return true
-            }
-        } catch let refusal as Refusal where refusal.reason == .busy {
-            guard try await self.poll(id).request.openUntil != nil else { return false }
-            throw self.refusal(.requestLost, saying: "runs if the holder of its lock releases it within ten minutes")
-        }
     }
 
     // MARK: - Pauses
@@ -152,13 +51,81 @@ package struct JobControl: Sendable {
         let state = try await self.read()
         let time = self.engine.jobTime
         let now = state.record.trustsStoreClock ? time.store ?? time.host : time.host
-        let pause = JobPause(isPaused: isPaused, since: now, actor: actor, reason: reason)
-        let retention = isPaused ? Self.longestRetention : try self.retention(ofRemoval: Self.resumeRetention)
-        return try await self.withRecord(JobPause.name(of: self.name)) { stored, lease in
-            guard isPaused != (stored.flatMap(JobPause.init)?.isPaused ?? false) else { return false }
-            try await self.write(pause.content, after: stored, under: lease, keptFor: retention)
-            return true
+        return try await self.changeNotes { notes in
+            guard isPaused != (notes.pause != nil) else { return }
+            if isPaused {
+                notes.pause = JobPause(since: now, actor: actor, reason: reason)
+            } else {
+                notes.resume(at: now)
+            }
         }
+    }
+
+    // MARK: - Open times
+
+    /// Closes open times without a run.
+    ///
+    /// - Parameter time: One time; `nil` for all, those that are only counted and an error after a commit too.
+    /// - Returns: How many were closed.
+    /// - Throws: ``Refusal``, or an error of the store.
+    package func dismiss(_ time: Int64?) async throws -> Int {
+        try await self.changeRecord(with: self.read().notes) { state, _, _ in
+            let before = state.record
+            let times = before.times.open.map(\.time).filter { $0 == time ?? $0 && $0 != before.unfinishedRun?.time }
+            state.record.dismiss(times)
+            if time == nil { state.record.times.unlisted = 0 }
+            if let run = before.run, run.completion == .done, run.time == time ?? run.time {
+                state.record.run?.error = nil
+            }
+            guard state.record != before else {
+                throw self.refusal(.nothingOpen, saying: "has no \(time == nil ? "" : "such ")open time")
+            }
+            return times.count + before.times.unlisted - state.record.times.unlisted
+        }
+    }
+
+    /// Ends the run in progress or its retries, and waits until it has ended; its time stays open unless it succeeds.
+    ///
+    /// - Returns: The run with its outcome.
+    /// - Throws: ``Refusal``, or an error of the store.
+    package func cancel(by actor: String) async throws -> JobRecord.Run {
+        let seen = try await self.read().record
+        guard let run = seen.unfinishedRun else { throw self.refusal(.notRunning, saying: "has no run in progress") }
+        let order = JobNotes.Cancellation(time: run.time, request: seen.request?.id, actor: actor)
+        try await self.changeNotes { $0.cancellation = order }
+        let deadline = self.engine.now.advanced(by: Self.answerTimeout)
+        while self.engine.now < deadline {
+            let state = try await self.read()
+            guard state.notes.cancellation(in: state.record) != nil else { return Self.end(of: run, in: state.record) }
+            // Without a holder, nobody else would record the end soon.
+            if try await self.locks.holders(of: self.name).isEmpty { try await self.endCancelledRun(by: state.notes) }
+            try await self.pause()
+        }
+        throw self.refusal(
+            .stillRunning,
+            saying: "ignores its cancellation, or runs in a process of 0.4 or one that has died; stop that process"
+        )
+    }
+
+    private func endCancelledRun(by notes: JobNotes) async throws {
+        do {
+            try await self.changeRecord(with: notes) { state, _, now in
+                if let reason = notes.cancellation(in: state.record) { state.record.giveUp(because: reason, at: now) }
+            }
+        } catch let refusal as Refusal where refusal.reason == .busy {
+            // A process has come first, and finds the order itself.
+        }
+    }
+
+    /// Returns how a run has ended, although the next one may have begun.
+    private static func end(of run: JobRecord.Run, in record: JobRecord) -> JobRecord.Run {
+        if let last = record.run, last.time == run.time { return last }
+        let open = record.times.open.first { $0.time == run.time }
+        return JobRecord.Run(time: run.time, outcome: open?.reason ?? .succeeded, error: open?.error)
+    }
+
+    func pause() async throws {
+        try await self.engine.clock.sleep(until: self.engine.clock.now.advanced(by: Self.pollInterval), tolerance: nil)
     }
 
     /// Removes the records of a job that no process has any more.
@@ -167,7 +134,7 @@ package struct JobControl: Sendable {
     package func forget() async throws {
         _ = try await self.read()
         let retention = try self.retention(ofRemoval: .milliseconds(1))
-        for name in [self.name, try JobPause.name(of: self.name)] {
+        for name in [self.name, try JobNotes.name(of: self.name)] {
             guard try await self.engine.jobStore().job(named: name)?.isRemoved == false else { continue }
             try await self.withRecord(name) { try await self.write("", after: $0, under: $1, keptFor: retention) }
         }
@@ -175,24 +142,45 @@ package struct JobControl: Sendable {
 
     // MARK: - Records
 
-    private func read() async throws -> JobState {
+    func read() async throws -> JobState {
         let state = try await self.engine.state(ofJob: self.name)
-        guard state.isRecorded || state.pause?.isPaused == true else { throw self.unknownJob }
-        guard state.stored.flatMap(JobPause.init) == nil else { throw self.unknownJob }
+        let isAnnounced = state.announcement(at: self.engine.jobTime.host) != nil
+        guard state.isRecorded || state.notes.pause != nil || isAnnounced, state.stored.flatMap(JobNotes.init) == nil
+        else {
+            throw self.unknownJob
+        }
         return state
     }
 
-    /// Changes the record of the schedule; the closure also gets a fencing token and the time.
-    private func changeRecord<Result: Sendable>(
-        _ change: @escaping @Sendable (inout JobRecord, FencingToken, Double) throws -> Result
+    /// Changes the notes of the job, and returns whether they are different.
+    @discardableResult
+    func changeNotes(_ change: @escaping @Sendable (inout JobNotes) -> Void) async throws -> Bool {
+        try await self.withRecord(JobNotes.name(of: self.name)) { stored, lease in
+            let before = stored.flatMap(JobNotes.init) ?? JobNotes()
+            var notes = before
+            change(&notes)
+            guard notes != before else { return false }
+            let usual = notes.endedPauses.isEmpty ? .seconds(JobRecord.retention) : Self.resumeRetention
+            let retention = notes.pause == nil ? try self.retention(ofRemoval: usual) : Self.longestRetention
+            try await self.write(notes.content, after: stored, under: lease, keptFor: retention)
+            return true
+        }
+    }
+
+    /// Changes the settled record of the schedule; the closure also gets a fencing token and the time.
+    func changeRecord<Result: Sendable>(
+        with notes: JobNotes,
+        _ change: @escaping @Sendable (inout JobState, FencingToken, Double) throws -> Result
     ) async throws -> Result {
         do {
             return try await self.withRecord(self.name) { stored, lease in
                 guard let stored, !stored.isRemoved else { throw self.unknownJob }
-                var record = JobRecord(stored)
-                let now = self.engine.jobTime.now(for: record)
-                let result = try change(&record, lease.fencingToken, now)
-                try await self.write(record.content, after: stored, under: lease, keptFor: record.retention(at: now))
+                var state = JobState(record: JobRecord(stored), notes: notes, stored: stored)
+                let now = self.engine.jobTime.now(for: state.record)
+                state.settle(at: now)
+                let result = try change(&state, lease.fencingToken, now)
+                let retention = state.record.retention(at: now, window: state.record.window)
+                try await self.write(state.record.content, after: stored, under: lease, keptFor: retention)
                 return result
             }
         } catch let error as LockError where error.code == .timeout {
@@ -224,16 +212,12 @@ package struct JobControl: Sendable {
 
     private var unknownJob: Refusal { self.refusal(.unknownJob, saying: "has no record (`holdfast jobs` lists them)") }
 
-    private func busy(because holder: Holder?) -> Refusal {
+    func busy(because holder: Holder?) -> Refusal {
         let process = holder?.owner?.process.name ?? "another process"
-        return self.refusal(.busy, saying: "cannot start: \(process) is running it, or holds its lock")
+        return self.refusal(.busy, saying: "is busy: \(process) is running it, or holds its lock")
     }
 
-    private var lostRequest: Refusal {
-        self.refusal(.requestLost, saying: "may have run: another request or a process of 0.3 has replaced this one")
-    }
-
-    private func refusal(_ reason: Refusal.Reason, saying text: String) -> Refusal {
+    func refusal(_ reason: Refusal.Reason, saying text: String) -> Refusal {
         Refusal(reason: reason, description: "'\(self.name.name)' \(text)")
     }
 }

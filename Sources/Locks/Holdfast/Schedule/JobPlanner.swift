@@ -9,7 +9,7 @@ struct JobPlanner: Sendable {
     /// How often a run is begun that never records its end, unless the job has more retries.
     private static let maximumAttempts = 3
     /// For how long after its last sign of life a run is restarted.
-    private static let restartLimit: Double = 24 * 60 * 60
+    private static let restartLimit = 24 * 60 * 60
     /// A run that is further ahead of a plausible clock was begun by a wrong one.
     private static let implausibleLead: Int64 = 366 * 24 * 60 * 60
     /// A clock that shows an earlier time, in 2026, has not been set.
@@ -34,37 +34,67 @@ struct JobPlanner: Sendable {
     func reconcile(_ state: inout JobState, at time: JobClock.Reading) {
         if time.agrees { state.record.trustsStoreClock = true }
         let now = time.now(for: state.record)
-        state.record.schedule = self.schedule.text
-        state.record.atMost = self.options.atMost.map { min($0, Limits.maximumWait).inSeconds }
-        if let ended = self.lastEnded { state.record.end(ended, of: self.schedule) }
-        if let pause = state.pause { state.record.excuse(through: pause.end(at: now), of: self.schedule) }
+        self.adoptSchedule(in: &state, at: now)
+        state.settle(self.schedule, at: now)
+        if let ended = self.lastEnded {
+            if !state.record.isPast(ended.time) { state.pass(through: ended.time - 1, of: self.schedule, at: now) }
+            state.record.end(ended, of: self.schedule)
+        }
         self.reopenTimes(in: &state.record, at: now)
 
-        let next = self.dueTime(in: state, at: now) ?? state.record.firstTime(of: self.schedule, after: Int64(now))
+        let next = self.dueTime(in: state, at: now) ?? state.firstTime(of: self.schedule, after: Int64(now), at: now)
         if !self.isStillDue(in: state.record, at: now) { state.record.due = next }
         state.record.next = next
     }
 
+    /// Notes the beginning of an attempt, with which the times before it are missed.
+    func begin(_ run: JobRecord.Run, in state: inout JobState, at time: JobClock.Reading) {
+        state.pass(through: run.time - 1, of: self.schedule, at: time.now(for: state.record))
+        state.record.begin(run, of: self.schedule)
+        self.reconcile(&state, at: time)
+    }
+
+    /// Writes this process's settings into a record, and decides from which time on the record accounts for them.
+    private func adoptSchedule(in state: inout JobState, at now: Double) {
+        if state.record.schedule ?? self.schedule.text != self.schedule.text {
+            state.settle(at: min(now, Double(self.start)))
+            state.record.times.restart(after: max((state.record.times.accounted?.upperBound ?? 0) - 1, self.start))
+        } else if state.record.owed == nil, state.record.times.accounted == nil {
+            let announced = state.announcement(at: now).flatMap { $0.schedule == self.schedule.text ? $0.first : nil }
+            state.record.due = announced
+            let first =
+                announced
+                ?? self.schedule.last(after: self.start - self.lookback(in: state, at: now), through: self.start)
+            state.record.times.restart(after: max(state.record.latest ?? .min, first.map { $0 - 1 } ?? self.start))
+        }
+        state.record.schedule = self.schedule.text
+        state.record.atMost = self.options.atMost.map { min($0, Limits.maximumWait).inSeconds }
+        state.record.window = self.options.window
+        state.record.makesUp = self.options.retries > 0 || self.options.missedWindow != nil
+    }
+
     /// Keeps a process whose clock was far ahead from stopping the schedule.
     private func reopenTimes(in record: inout JobRecord, at now: Double) {
-        let lead = record.trustsStoreClock ? 2 * JobClock.tolerance : Self.implausibleLead
-        guard now > Self.firstPlausibleTime, let latest = record.latest, latest > Int64(now) + lead,
-            record.isPast(Int64(now) + JobClock.tolerance)
-        else { return }
-        record.addGap(Int64(now)..<latest)
+        guard now > Self.firstPlausibleTime else { return }
+        let limit = Int64(now) + (record.trustsStoreClock ? 2 * JobClock.tolerance : Self.implausibleLead)
+        let latest = record.latest ?? .min
+        if record.times.accounted?.upperBound ?? .min > limit + 1 {
+            record.times.rewind(to: latest > limit ? Int64(now) : max(latest, Int64(now)))
+        }
+        if latest > limit, record.isPast(Int64(now) + JobClock.tolerance) { record.addGap(Int64(now)..<latest) }
     }
 
     /// Returns whether the first time without a success was begun or missed, and not only planned.
     private func isStillDue(in record: JobRecord, at now: Double) -> Bool {
         guard let due = record.due else { return false }
-        guard due == record.next else { return true }
+        guard due == record.next, due != record.unfinishedRun?.time else { return true }
         return due <= Int64(now) && due > record.latest ?? .min && !self.isOfReplacedSchedule(due)
     }
 
     /// Returns whether a time is of another schedule, and came when this one was there to replace it.
     private func isOfReplacedSchedule(_ time: Int64) -> Bool {
         let deployment = self.options.window > MissedRuns.skip.reach ? 0 : MissedRuns.skip.reach
-        return time > self.start - deployment && self.schedule.next(after: time - 1) != time
+        return time > self.start - deployment && !self.schedule.contains(time)
     }
 
     // MARK: - Runs
@@ -78,18 +108,19 @@ struct JobPlanner: Sendable {
     /// - Returns: The attempt, or `nil` if there is nothing to run.
     func owedRun(in state: JobState, at now: Double, awaited: Int64? = nil) -> JobRecord.Run? {
         let record = state.record
-        let earliest = max(Int64(now) - min(self.options.window, MissedRuns.skip.reach), state.pause?.end(at: now) ?? 0)
         let awaited = awaited.flatMap { record.isPast($0) ? nil : $0 }
         if let request = record.openRequest(at: now) {
             let unused = record.isPast(Int64(now)) ? (record.latest ?? 0) + 1 : Int64(now)
             return JobRecord.Run(time: record.unfinishedRun?.time ?? request.time ?? awaited ?? unused)
         }
-        guard state.pause?.isPaused != true else { return nil }
+        guard state.notes.pause == nil else { return nil }
         if let run = record.unfinishedRun {
             return now < run.retryAt ?? 0 ? nil : JobRecord.Run(time: run.time, earlierAttempts: run.spentAttempts)
         }
         guard let due = self.dueTime(in: state, at: now) else { return nil }
-        guard let awaited, awaited > earliest, self.schedule.next(after: awaited - 1) == awaited else {
+        let earliest = Int64(now) - min(self.options.window, MissedRuns.skip.reach)
+        guard let awaited, awaited > earliest, self.schedule.contains(awaited), !state.isExcused(awaited, at: now)
+        else {
             return JobRecord.Run(time: due)
         }
         return JobRecord.Run(time: min(awaited, due))
@@ -98,13 +129,12 @@ struct JobPlanner: Sendable {
     /// Returns the time that has come and may still be begun; of several, the last.
     func dueTime(in state: JobState, at now: Double) -> Int64? {
         let window = self.window(in: state)
-        let excused = state.pause?.end(at: now) ?? .min
-        let earliest = max(Int64(now) - window - Self.outageAllowance, self.start - window, excused)
+        let earliest = max(Int64(now) - window - Self.outageAllowance, self.start - self.lookback(in: state, at: now))
         let owed = state.record.owed
-        var time = self.schedule.last(after: earliest, through: Int64(now))
+        var time = state.lastTime(of: self.schedule, after: earliest, at: now)
         if let last = time, last <= self.start, last < owed ?? .min { time = nil }
         if time == nil, let owed, owed > earliest, owed <= Int64(now), !self.isOfReplacedSchedule(owed) { time = owed }
-        guard let time, !state.record.isPast(time) else { return nil }
+        guard let time, !state.record.isPast(time), !state.isExcused(time, at: now) else { return nil }
         return time > Int64(now) - window || self.lastOutage >= Double(time) ? time : nil
     }
 
@@ -113,9 +143,19 @@ struct JobPlanner: Sendable {
         state.isRecorded ? self.options.window : min(self.options.window, MissedRuns.runLast.reach)
     }
 
+    /// Returns how many seconds before the start of this process a time may be: a new job owes nothing unless it asks.
+    private func lookback(in state: JobState, at now: Double) -> Int64 {
+        let isNew = state.keepsRecords && !state.isRecorded && state.announcement(at: now) == nil
+        return isNew ? min(self.options.window, self.options.missed.reach) : self.window(in: state)
+    }
+
     /// Returns why an unfinished run, whose process does not hold the lock, is not begun again.
-    func reasonToGiveUp(_ run: JobRecord.Run, at now: Double) -> LockError? {
-        if now > max(run.idleSince, self.lastSeenRunning) + Self.restartLimit {
+    func reasonToGiveUp(in state: JobState, at now: Double) -> (any Error)? {
+        guard let run = state.record.unfinishedRun else { return nil }
+        if let cancellation = state.notes.cancellation(in: state.record) { return cancellation }
+        let idle = Int64(min(max(run.idleSince, self.lastSeenRunning), now))..<Int64(now)
+        let paused = state.notes.pauses(at: now).map { $0.clamped(to: idle).count }.reduce(0, +)
+        if idle.count - paused > Self.restartLimit {
             return LockError(.limitReached, "the run was not finished, and no process took it up for 24 hours")
         }
         guard run.outcome == nil, run.spentAttempts >= max(Self.maximumAttempts, self.options.retries + 1) else {
@@ -128,7 +168,8 @@ struct JobPlanner: Sendable {
     }
 
     /// Returns when an attempt that has ended is followed by another one.
-    func retryTime(after run: JobRecord.Run) -> Double? {
+    func retryTime(after run: JobRecord.Run, error: (any Error)? = nil) -> Double? {
+        guard !(error is NonRetryableError || error is CancelledRun) else { return nil }
         guard run.completion == .failed, run.earlierAttempts < self.options.retries else { return nil }
         let first = self.options.retryDelay.inSeconds
         let doubled = first * Double(1 << min(max(0, run.earlierAttempts), 32))

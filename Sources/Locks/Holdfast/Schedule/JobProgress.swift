@@ -27,7 +27,9 @@ final class JobProgress: Sendable {
     /// Reports that a schedule starts.
     init(of job: ScheduledJob) {
         let now = Int64(job.clock())
-        let first = job.schedule.last(after: now - job.options.window, through: now) ?? job.schedule.next(after: now)
+        let first =
+            job.schedule.last(after: now - min(job.options.window, job.options.missed.reach), through: now)
+            ?? job.schedule.next(after: now)
         self.job = job
         self.state = Mutex(State(due: first))
         self.send(nil)
@@ -72,9 +74,9 @@ final class JobProgress: Sendable {
             if job.isRecorded, !state.hasSeenRecord { start = min(start, (job.record.next ?? .max) - 1) }
             state.hasSeenRecord = state.hasSeenRecord || job.isRecorded
             state.cursor = due == nil ? max(start, end) : end
-            return max(start, job.pause?.end(at: now) ?? .min)
+            return start
         }
-        guard let time = job.record.firstTime(of: planner.schedule, after: start), time <= end else { return }
+        guard let time = job.firstTime(of: planner.schedule, after: start, at: now), time <= end else { return }
         self.report(JobRecord.Run(time: time), as: .missed, error: error)
     }
 

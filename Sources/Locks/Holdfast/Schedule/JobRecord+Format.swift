@@ -55,6 +55,40 @@ struct RecordFields {
         set { self[index] = newValue?.rawValue }
     }
 
+    /// Ranges as `START,END`, with spaces between them.
+    subscript(ranges index: Int) -> [Range<Int64>] {
+        get { Self.ranges(in: self[index] ?? "") }
+        set { self[index] = newValue.map { "\($0.lowerBound),\($0.upperBound)" }.joined(separator: " ") }
+    }
+
+    static func ranges(in text: String) -> [Range<Int64>] {
+        text.split(separator: " ").compactMap { text in
+            let ends = text.split(separator: ",").compactMap { Int64($0) }.filter { $0.magnitude < 1 << 50 }
+            return ends.count == 2 && ends[0] <= ends[1] ? ends[0]..<ends[1] : nil
+        }
+    }
+
+    /// Open times as `TIME REASON ERROR`, with `|` between them, which an error has as `¦`.
+    subscript(openTimes index: Int) -> [TimeAccount.OpenTime] {
+        get {
+            (self[index] ?? "").utf8.split(separator: UInt8(ascii: "|")).compactMap { entry in
+                let words = entry.split(separator: UInt8(ascii: " "), maxSplits: 2).map {
+                    String(decoding: $0, as: UTF8.self)
+                }
+                guard words.count > 1, let time = Int64(words[0]), time.magnitude < 1 << 50 else { return nil }
+                return .init(time: time, reason: .init(rawValue: words[1]) ?? .failed, error: words.dropFirst(2).first)
+            }
+        }
+        set {
+            self[index] = newValue.map { open in
+                let error = open.error.map {
+                    " " + String(String.UnicodeScalarView($0.unicodeScalars.map { $0 == "|" ? "¦" : $0 }))
+                }
+                return "\(open.time) \(open.reason.rawValue)\(error ?? "")"
+            }.joined(separator: "|")
+        }
+    }
+
     subscript(owner range: Range<Int>) -> OwnerID? {
         get { OwnerID(line: range.map { self[$0] ?? "" }.joined(separator: "\t")) }
         set { for (index, field) in zip(range, RecordFields(newValue?.line ?? "").fields) { self[index] = field } }
@@ -69,11 +103,7 @@ extension JobRecord {
         self.due = fields[number: 1]
         self.lastSuccess = fields[seconds: 2]
         self.latest = fields[number: 3]
-        let bounds = "\(fields[30] ?? "") \(fields[4] ?? ""),\(fields[5] ?? "")".split(separator: " ")
-        self.gaps = bounds.compactMap { text in
-            let ends = text.split(separator: ",").compactMap { Int64($0) }.filter { $0.magnitude < 1 << 50 }
-            return ends.count == 2 && ends[0] <= ends[1] ? ends[0]..<ends[1] : nil
-        }
+        self.gaps = fields[ranges: 30] + RecordFields.ranges(in: "\(fields[4] ?? ""),\(fields[5] ?? "")")
         self.run = fields[number: 6].map { time in
             Run(
                 time: time,
@@ -91,7 +121,20 @@ extension JobRecord {
         self.schedule = fields[21]
         self.atMost = fields[seconds: 22]
         self.trustsStoreClock = fields[23] != nil
-        self.failedTime = self.run?.completion == .failed ? self.run?.time : fields[number: 24]
+        self.window = fields[number: 31] ?? self.window
+        self.makesUp = fields[32] != nil
+        self.times = TimeAccount(
+            open: fields[openTimes: 33],
+            unlisted: Int(max(0, fields[number: 34] ?? 0)),
+            accounted: fields[ranges: 35].first,
+            excused: fields[ranges: 36]
+        )
+        if fields[31] == nil {
+            // Holdfast 0.4 keeps only the last time that has failed.
+            let failed =
+                self.run?.completion == .failed ? self.run : fields[number: 24].map { Run(time: $0, outcome: .failed) }
+            if let failed { self.times.end(failed) }
+        }
         self.request = fields[token: 25].map { id in
             Request(
                 id: id,
@@ -125,33 +168,66 @@ extension JobRecord {
         fields[21] = self.schedule
         fields[seconds: 22] = self.atMost
         fields[23] = self.trustsStoreClock ? "1" : nil
-        fields[number: 24] = self.failedTime
+        fields[number: 24] = self.times.lastFailed
         fields[token: 25] = self.request?.id
         fields[seconds: 26] = self.request?.openUntil
         fields[number: 27] = self.request?.time
         fields[outcome: 28] = self.request?.outcome
         fields[29] = self.request?.error
-        fields[30] = self.gaps.dropLast().map { "\($0.lowerBound),\($0.upperBound)" }.joined(separator: " ")
+        fields[ranges: 30] = self.gaps.dropLast()
+        fields[number: 31] = self.window
+        fields[32] = self.makesUp ? "1" : nil
+        fields[openTimes: 33] = self.times.open
+        fields[number: 34] = Int64(self.times.unlisted)
+        fields[ranges: 35] = self.times.accounted.map { [$0] } ?? []
+        fields[ranges: 36] = self.times.excused
         return fields.content
     }
 }
 
 // The first fields stay empty, so that 0.3, which lists this record as a job, finds nothing overdue in it.
-extension JobPause {
-    /// Reads a record; `nil` if it is not that of a pause.
+extension JobNotes {
+    /// Reads a record; `nil` if it is not that of notes.
     init?(_ stored: StoredJob) {
         let fields = RecordFields(stored.content)
         guard fields[7] == "paused" || fields[7] == "resumed", let since = fields[seconds: 8] else { return nil }
-        self.init(isPaused: fields[7] == "paused", since: since, actor: fields[9] ?? "", reason: fields[10])
+        self.endedPauses = fields[ranges: 11]
+        if fields[7] == "paused" {
+            self.pause = JobPause(since: since, actor: fields[9] ?? "", reason: fields[10])
+        } else if self.endedPauses.isEmpty, since > 0 {
+            // A resume by Holdfast 0.4 does not say when the pause began.
+            self.endedPauses = [0..<Int64(since) + 1]
+        }
+        self.cancellation = fields[number: 12].map {
+            Cancellation(time: $0, request: fields[token: 13], actor: fields[14] ?? "")
+        }
+        if let name = fields[15].flatMap({ try? Resource($0) }), let schedule = fields[16],
+            let first = fields[number: 17]
+        {
+            self.announcement = Announcement(
+                name: name,
+                schedule: schedule,
+                first: first,
+                until: fields[number: 18] ?? 0
+            )
+        }
     }
 
     /// The stored form.
     var content: String {
         var fields = RecordFields()
-        fields[7] = self.isPaused ? "paused" : "resumed"
-        fields[seconds: 8] = self.since
-        fields[9] = RecordFields.shortened(self.actor)
-        fields[10] = self.reason.map(RecordFields.shortened)
+        fields[7] = self.pause == nil ? "resumed" : "paused"
+        fields[seconds: 8] = self.pause?.since ?? self.endedPauses.last.map { Double($0.upperBound - 1) } ?? 0
+        fields[9] = self.pause.map { RecordFields.shortened($0.actor) }
+        fields[10] = self.pause?.reason.map(RecordFields.shortened)
+        fields[ranges: 11] = self.endedPauses
+        fields[number: 12] = self.cancellation?.time
+        fields[token: 13] = self.cancellation?.request
+        fields[14] = self.cancellation.map { RecordFields.shortened($0.actor) }
+        fields[15] = self.announcement?.name.name
+        fields[16] = self.announcement?.schedule
+        fields[number: 17] = self.announcement?.first
+        fields[number: 18] = self.announcement?.until
         return fields.content
     }
 }

@@ -46,7 +46,7 @@ package struct JobRecord: Sendable, Hashable {
     }
 
     /// How long the record outlasts the next time of its schedule, at least.
-    private static let retention: Int64 = 7 * 24 * 60 * 60
+    static let retention: Int64 = 7 * 24 * 60 * 60
     private static let maximumGaps = 8
 
     /// The last run.
@@ -67,8 +67,12 @@ package struct JobRecord: Sendable, Hashable {
     package var atMost: Double?
     /// Whether the clock of a process has agreed with that of the store.
     var trustsStoreClock = false
-    /// The last time that has failed, unless it has succeeded since.
-    package var failedTime: Int64?
+    /// How many seconds after its time a run may begin.
+    var window = MissedRuns.skip.reach
+    /// Whether the job has asked that its times are made up for, by retries or a window.
+    package var makesUp = false
+    /// What has become of past times.
+    package var times = TimeAccount()
     var request: Request?
 
     /// The run that is in progress, or waits for another attempt.
@@ -97,7 +101,9 @@ package struct JobRecord: Sendable, Hashable {
     /// Notes the beginning of an attempt.
     mutating func begin(_ run: Run, of schedule: Schedule) {
         defer { self.run = run }
-        self.due = min(self.due ?? run.time, run.time)
+        self.times.begin(run.time)
+        // An earlier time that an operator makes up for does not make the job overdue.
+        if run.time >= self.latest ?? .min { self.due = min(self.due ?? run.time, run.time) }
         if run.time > self.latest ?? .min {
             let first = schedule.next(after: self.latest ?? run.time - JobClock.tolerance) ?? run.time
             if first < run.time { self.addGap(first..<run.time) }
@@ -124,12 +130,31 @@ package struct JobRecord: Sendable, Hashable {
             guard !self.isPast(ended.time) else { return }
         }
         self.begin(ended, of: schedule)
-        if ended.completion == .failed { self.failedTime = ended.time }
         if ended.completion == .done {
             self.lastSuccess = ended.ended
-            self.due = nil
-            if self.failedTime == ended.time { self.failedTime = nil }
+            if ended.time >= self.due ?? .min { self.due = self.firstTimeLost(to: ended, of: schedule) }
         }
+        self.close(ended)
+    }
+
+    /// Ends the unfinished run as failed, without a retry.
+    mutating func giveUp(because error: any Error, at now: Double) {
+        if let run = self.unfinishedRun { self.close(run.ending(as: .failed, error: error, at: now)) }
+    }
+
+    /// Returns the first time that was missed after a run, unless a later one is about to run.
+    ///
+    /// A job whose own time limit lets its first attempt outlast a time is not overdue for that.
+    private func firstTimeLost(to run: Run, of schedule: Schedule) -> Int64? {
+        guard self.atMost == nil || self.times.isOpen(run.time),
+            let last = schedule.last(after: run.time, through: Int64(run.ended ?? 0)), self.times.isOpen(last)
+        else { return nil }
+        return self.times.open.first { $0.time > run.time }?.time
+    }
+
+    private mutating func close(_ ended: Run) {
+        self.run = ended
+        if ended.completion != nil { self.times.end(ended) }
         if self.unfinishedRun == nil, self.request?.time == ended.time, self.request?.openUntil == nil {
             self.request?.outcome = ended.outcome
             self.request?.error = ended.error
@@ -144,10 +169,11 @@ package struct JobRecord: Sendable, Hashable {
         }
     }
 
-    /// Drops what is owed up to a time, as during a pause; a run that has failed still lacks its success.
-    mutating func excuse(through end: Int64, of schedule: Schedule) {
-        if self.next ?? .max <= end { self.next = self.firstTime(of: schedule, after: end) }
-        if let due = self.due, due <= end, due > self.failedTime ?? .min { self.due = self.next }
+    /// Closes open times without a run, so that the job is neither failed nor overdue because of them.
+    mutating func dismiss(_ times: [Int64]) {
+        for time in times { self.times.dismiss(time) }
+        guard let due = self.due, due <= times.max() ?? .min else { return }
+        self.due = self.times.open.first { $0.time >= due }?.time ?? self.unfinishedRun?.time ?? self.next
     }
 }
 

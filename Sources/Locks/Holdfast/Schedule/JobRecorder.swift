@@ -3,34 +3,6 @@
 import HoldfastCore
 import Synchronization
 
-/// What the store has on a job.
-struct JobState: Sendable {
-    var record = JobRecord()
-    var pause: JobPause?
-    /// The version of the record that the next write follows.
-    var stored: StoredJob?
-
-    /// Whether the store has a record, and not only the trace of one that was removed.
-    var isRecorded: Bool { self.stored?.isRemoved == false }
-}
-
-extension Engine {
-    /// Returns the store as one that keeps records of schedules, or throws `unsupported`.
-    func jobStore() throws(LockError) -> any JobStore {
-        if let store = self.jobs { return store }
-        return try self.store.keepingJobs()
-    }
-
-    /// Reads the records of a job.
-    func state(ofJob name: Resource) async throws -> JobState {
-        let pause = try JobPause.name(of: name)
-        try await self.jobClock.refresh(in: self)
-        let found = try await self.jobStore().jobs(named: [name, pause])
-        let record = found[name].map(JobRecord.init) ?? JobRecord()
-        return JobState(record: record, pause: found[pause].flatMap(JobPause.init), stored: found[name])
-    }
-}
-
 /// Reads and writes the record of one schedule for a process that has it.
 final class JobRecorder: Sendable {
     /// What stands in for a record that the store does not have.
@@ -47,7 +19,9 @@ final class JobRecorder: Sendable {
 
     /// Reads the state, also of the time for which this process holds the lock.
     func read(holdingFor time: Int64? = nil) async throws -> JobState {
-        var state = try await self.ifSupported { try await self.job.engine.state(ofJob: self.job.name) } ?? JobState()
+        var state =
+            try await self.ifSupported { try await self.job.engine.state(ofJob: self.job.name) }
+            ?? JobState(keepsRecords: false)
         if state.isRecorded {
             self.fallback.remember(state)
         } else {
@@ -103,6 +77,30 @@ final class JobRecorder: Sendable {
             var state = try await self.read()
             planner.reconcile(&state, at: self.job.time)
             return try await self.write(state, under: lease) != nil
+        }
+    }
+
+    /// Lets operators see a job that cannot write its first record, because something else holds its lock.
+    func announceIfBlocked(_ state: JobState, at now: Double) async throws {
+        let known = state.announcement(at: now).flatMap { $0.schedule == self.job.schedule.text ? $0 : nil }
+        guard state.keepsRecords, !state.isRecorded, let first = known?.first ?? state.record.due,
+            known?.until ?? 0 < Int64(now) + JobRecord.retention / 2,
+            let holder = try await self.job.locks.holders(of: self.job.name).first
+        else { return }
+        // Another replica may just be writing the record.
+        let isReplica = holder.owner?.process.program == self.job.locks.identity.program
+        guard !isReplica || holder.heldFor ?? .zero >= JobStatus.shortestBlock else { return }
+        let until = Int64(now) + JobRecord.retention
+        let announcement = JobNotes.Announcement(
+            name: self.job.name,
+            schedule: self.job.schedule.text,
+            first: first,
+            until: until
+        )
+        do {
+            try await JobControl(of: self.job.name, on: self.job.locks).changeNotes { $0.announcement = announcement }
+        } catch let error as LockError where error.code == .timeout {
+            self.background.warn("schedule is blocked, and cannot tell operators", error: error)
         }
     }
 

@@ -4,6 +4,9 @@ package import HoldfastCore
 
 /// The state of a schedule, for operators.
 package struct JobStatus: Sendable, Hashable {
+    /// A holder that has the lock of a job for a shorter time may only be writing its record.
+    static let shortestBlock: Duration = .seconds(2)
+
     /// The name of the job.
     package let name: Resource
     /// Its record.
@@ -14,6 +17,25 @@ package struct JobStatus: Sendable, Hashable {
     package let now: Double
     /// The pause of the job, while it lasts.
     package var pause: JobPause?
+    /// Who holds the lock of an overdue job without running it.
+    package var blocker: String?
+
+    /// The listed times that have failed or were missed, and wait for an operator; the oldest first.
+    package var openTimes: [TimeAccount.OpenTime] {
+        self.record.times.open.filter { open in
+            // A host whose clock is behind can still begin a time that another one has passed over.
+            let isPending = open.reason == .missed && Double(open.time + MissedRuns.skip.reach) > self.now
+            return !isPending && open.time != self.record.unfinishedRun?.time
+        }
+    }
+
+    /// Whether the job has open times, and has asked that they are made up for.
+    package var owesTimes: Bool { self.record.makesUp && self.openTimes.count + self.record.times.unlisted > 0 }
+
+    /// Whether a run goes on, or waits for a retry that is not late.
+    package var isInProgress: Bool {
+        self.isRunning || self.record.run?.retryAt.map { self.now <= $0 + Double(MissedRuns.skip.reach) } == true
+    }
 
     /// When the job runs next, for a retry or a time of its schedule; `nil` during a pause.
     package var next: Int64? {
@@ -40,12 +62,15 @@ package struct JobStatus: Sendable, Hashable {
 
     /// Whether a run goes on within the job's own time limit, and no earlier time lacks a success.
     private var isWithinLimit: Bool {
-        guard self.isRunning, !self.isRunningAfterFailure, let limit = self.record.atMost else { return false }
-        return self.duration ?? .zero <= .seconds(limit)
+        guard self.isInProgress, self.record.due ?? .max >= self.record.run?.time ?? 0, let limit = self.record.atMost
+        else { return false }
+        return !self.isRunning || self.duration ?? .zero <= .seconds(limit)
     }
 
-    /// Whether the last run has failed or reached its time limit.
-    package var hasFailed: Bool { self.record.run?.completion == .failed }
+    /// Whether the last run has failed or reached its time limit, and was not dismissed.
+    package var hasFailed: Bool {
+        self.record.run.map { $0.completion == .failed && !self.record.times.isExcused($0.time) } ?? false
+    }
 
     /// Whether the last run has committed and then thrown, so that the rest of its work was not done.
     package var hasThrownAfterCommit: Bool { self.record.run?.completion == .done && self.record.run?.error != nil }
@@ -58,7 +83,7 @@ package struct JobStatus: Sendable, Hashable {
     /// The run for that time may go on until its `atMost`. Without one it has an hour, but not until the next time is missed.
     package var isOverdue: Bool {
         let grace = Double(MissedRuns.skip.reach)
-        guard self.isRunning, self.record.run?.time == self.record.due, self.record.atMost == nil, self.pause == nil
+        guard self.isInProgress, self.record.run?.time == self.record.due, self.record.atMost == nil, self.pause == nil
         else { return self.lateness > grace }
         return self.lateness > 3600 || self.record.next.map { self.now > Double($0) + grace } == true
     }
@@ -73,25 +98,43 @@ extension LockService {
         let store = try self.engine.jobStore()
         let all = try await store.jobs()
         if !all.isEmpty { try await self.engine.jobClock.refresh(in: self.engine) }
+        var names = Set(all.filter { !$0.value.isRemoved && JobNotes($0.value) == nil }.keys)
+        names.formUnion(all.values.compactMap { JobNotes($0)?.announcement?.name })
         var statuses: [JobStatus] = []
-        for (name, stored) in all.sorted(by: { $0.key < $1.key }) where !stored.isRemoved && JobPause(stored) == nil {
-            var record = JobRecord(stored)
-            var isRunning = false
-            if let run = record.run, run.outcome == nil {
-                isRunning = try await self.holders(of: name).contains { $0.owner == run.owner }
-                // The run may just have ended.
-                if !isRunning, let later = try await store.job(named: name) { record = JobRecord(later) }
-            }
-            let now = self.engine.jobTime.now(for: record)
-            var pause = all[try JobPause.name(of: name)].flatMap(JobPause.init)
-            if let end = pause?.end(at: now), record.due ?? .max <= end,
-                let schedule = record.schedule.flatMap(Schedule.parse)
-            {
-                record.excuse(through: end, of: schedule)
-            }
-            if pause?.isPaused == false { pause = nil }
-            statuses.append(JobStatus(name: name, record: record, isRunning: isRunning, now: now, pause: pause))
+        for name in names.sorted() {
+            let state = JobState(of: name, notes: try JobNotes.name(of: name), in: all)
+            if let status = try await self.status(ofJob: name, in: state) { statuses.append(status) }
         }
         return statuses
+    }
+
+    private func status(ofJob name: Resource, in read: JobState) async throws -> JobStatus? {
+        var state = read
+        var isRunning = false
+        if let run = state.record.run, run.outcome == nil {
+            isRunning = try await self.holders(of: name).contains { $0.owner == run.owner }
+            // The run may just have ended.
+            if !isRunning, let later = try await self.engine.jobStore().job(named: name) {
+                state.record = JobRecord(later)
+            }
+        }
+        let now = self.engine.jobTime.now(for: state.record)
+        if !state.isRecorded {
+            guard let announced = state.announcement(at: now) else { return nil }
+            state.record = JobRecord(due: announced.first, next: announced.first, schedule: announced.schedule)
+        }
+        state.settle(at: now)
+        var status = JobStatus(
+            name: name,
+            record: state.record,
+            isRunning: isRunning,
+            now: now,
+            pause: state.notes.pause
+        )
+        if status.isOverdue, !isRunning {
+            let holders = try await self.holders(of: name)
+            status.blocker = holders.first { $0.heldFor ?? JobStatus.shortestBlock >= JobStatus.shortestBlock }?.name
+        }
+        return status
     }
 }

@@ -105,7 +105,7 @@ extension LockService {
                 try CompletionRecord(of: name, suffix: suffix, retention: Limits.maximumLease, on: self)
             }
             let commit = PendingCommit { .completion(try record.get().request(.done)) }
-            try await lease.offering(commit) { try await work(ScheduledRun(time: time, lease: lease)) }
+            try await lease.offering(commit) { try await work(ScheduledRun(time: time, attempt: 1, lease: lease)) }
             if commit.isSent, try await record.get().read() == nil { throw LockError.uncommittedRun }
         }
     }

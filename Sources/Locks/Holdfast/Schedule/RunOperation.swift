@@ -25,6 +25,8 @@ final class RunOperation: Sendable {
     private struct State {
         /// The state with the beginning of the attempt.
         var begun = JobState()
+        /// An operator's order to end the run.
+        var cancellation: CancelledRun?
         var isEnding = false
         var ending: Ending?
         /// Whether the store has the end, or the observer knows that it has not.
@@ -91,30 +93,38 @@ final class RunOperation: Sendable {
             !self.background.isStopping
         else { return nil }
 
-        if let last = state.record.run, last.outcome == nil, try await self.timeoutMarker(of: last)?.read() != nil {
-            var ended = last.ending(as: .timedOut, at: now)
-            ended.retryAt = self.planner.retryTime(after: ended)
-            _ = try await self.writeWhileHeld(self.state(state, endedBy: ended))
+        if let ended = try await self.endOfLastAttempt(in: state, at: now) {
+            _ = try await self.writeWhileHeld(self.state(state, endedBy: ended.run))
+            if let error = ended.error { self.scheduler.progress.report(ended.run, as: .failed, error: error) }
             return nil
         }
         if state.record.openRequest(at: now) != nil {
             state.record.request?.openUntil = nil
             state.record.request?.time = run.time
-        } else if let last = state.record.unfinishedRun, let reason = self.planner.reasonToGiveUp(last, at: now) {
-            let failed = last.ending(as: .failed, error: reason, at: now)
-            _ = try await self.writeWhileHeld(self.state(state, endedBy: failed))
-            self.scheduler.progress.report(failed, as: .failed, error: reason)
-            return nil
         }
         run.owner = self.lease.owner
         run.token = self.lease.fencingToken
         run.started = now
-        state.record.begin(run, of: self.job.schedule)
-        self.planner.reconcile(&state, at: clocks)
+        self.planner.begin(run, in: &state, at: clocks)
         let begun = try await self.writeWhileHeld(state)
         self.state.withLock { $0.begun = begun }
         try self.lease.checkValid()
         return run
+    }
+
+    /// Returns the end that has to be recorded instead of a new attempt.
+    private func endOfLastAttempt(in state: JobState, at now: Double) async throws -> Ending? {
+        guard let last = state.record.unfinishedRun else { return nil }
+        if last.outcome == nil, try await self.timeoutMarker(of: last)?.read() != nil {
+            var ended = last.ending(as: .timedOut, at: now)
+            ended.retryAt = self.planner.retryTime(after: ended)
+            return Ending(run: ended)
+        }
+        guard state.record.openRequest(at: now) == nil, let reason = self.planner.reasonToGiveUp(in: state, at: now)
+        else {
+            return nil
+        }
+        return Ending(run: last.ending(as: .failed, error: reason, at: now), error: reason)
     }
 
     /// Repeats a write for a short while: one whose reply was lost would otherwise count as an attempt.
@@ -142,15 +152,37 @@ final class RunOperation: Sendable {
             }
             defer { group.cancelAll() }
             do {
-                try await self.lease.offering(commit) {
-                    try await self.scheduler.work(ScheduledRun(time: Date(seconds: self.time), lease: self.lease))
-                }
+                try await self.lease.offering(commit) { try await self.callJob(for: run) }
                 return self.ending(of: run, error: nil)
             } catch {
                 return self.ending(of: run, error: error)
             }
         }
         await self.finish(ending, after: commit, since: started)
+    }
+
+    /// Calls the job, and cancels it when an operator says so.
+    private func callJob(for run: JobRecord.Run) async throws {
+        let scheduled = ScheduledRun(time: Date(seconds: run.time), attempt: run.earlierAttempts + 1, lease: self.lease)
+        let record = self.begun.record
+        let ordered = Wakeup()
+        do {
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                group.addTask { try await self.scheduler.work(scheduled) }
+                group.addTask { _ = await ordered.wait() }
+                group.addTask {
+                    try? await self.engine.jobRequests.watch(JobNotes.name(of: self.job.name), in: self.engine) {
+                        stored in
+                        guard let found = JobNotes(stored)?.cancellation(in: record) else { return }
+                        self.state.withLock { $0.cancellation = found }
+                        ordered.wake(.signal)
+                    }
+                }
+                while try await group.next() != nil { group.cancelAll() }
+            }
+        } catch {
+            throw self.state.withLock { $0.cancellation } ?? error
+        }
     }
 
     /// Records that the run goes on, until the job ends or loses its lock.
@@ -171,7 +203,7 @@ final class RunOperation: Sendable {
     private func ending(of run: JobRecord.Run, error: (any Error)?) -> Ending {
         func ending(_ outcome: JobEvent.Outcome, because error: (any Error)?, isToBeRecorded: Bool = true) -> Ending {
             var ended = run.ending(as: outcome, error: error, at: self.now)
-            ended.retryAt = self.planner.retryTime(after: ended)
+            ended.retryAt = self.planner.retryTime(after: ended, error: error)
             return Ending(run: ended, error: error, isToBeRecorded: isToBeRecorded)
         }
         guard self.engine.isStillHeld(self.lease) else {
@@ -185,7 +217,8 @@ final class RunOperation: Sendable {
         }
         guard let error else { return ending(.succeeded, because: nil) }
         // During a shutdown, an error can also come from what has stopped before the job.
-        return ending(Task.isCancelled || self.background.isStopping ? .interrupted : .failed, because: error)
+        let isInterrupted = (Task.isCancelled || self.background.isStopping) && !(error is CancelledRun)
+        return ending(isInterrupted ? .interrupted : .failed, because: error)
     }
 
     /// Reports the first ending, and keeps the lock while the store refuses its record.

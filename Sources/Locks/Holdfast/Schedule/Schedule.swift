@@ -94,6 +94,17 @@ public struct Schedule: Sendable, Hashable {
         }
     }
 
+    /// The number of times after one and up to another; of a cron line, at most 10,000.
+    func count(after start: Int64, through end: Int64) -> Int {
+        if case .interval(let seconds) = self.rule {
+            return Int(max(0, end.dividedDown(by: seconds) - start.dividedDown(by: seconds)))
+        }
+        return sequence(first: start, next: self.next(after:)).dropFirst().prefix(10_000).prefix { $0 <= end }.count
+    }
+
+    /// Returns whether a time is one of the schedule.
+    func contains(_ time: Int64) -> Bool { self.next(after: time - 1) == time }
+
     /// The last time of those after one and up to another.
     func last(after start: Int64, through end: Int64) -> Int64? {
         if case .interval(let seconds) = self.rule {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
+import HoldfastSupport
 
 #if canImport(FoundationEssentials)
 public import FoundationEssentials
@@ -12,13 +13,33 @@ public import Foundation
 public struct ScheduledRun: Sendable {
     /// The time of the schedule that this run is for; the clock may show a later one.
     ///
-    /// A restart or a retry has the same time. For a run on request, it is the second in which a process took it.
+    /// A restart or a retry has the same time. For a request without a time, it is the second in which a process took it.
     public let time: Date
+    /// The number of this attempt, from 1.
+    ///
+    /// One that a shutdown has interrupted does not count, and an operator's request begins with 1 again.
+    public let attempt: Int
     /// The lock under which the job runs.
     public let lease: Lease
 
     /// The fencing token of the run, which is greater than that of every earlier run.
     public var fencingToken: FencingToken { self.lease.fencingToken }
+}
+
+/// An error with which a job fails without its remaining retries, because they would fail too.
+public struct NonRetryableError: Error, CustomStringConvertible, CustomDebugStringConvertible {
+    /// The cause.
+    public let underlying: any Error
+
+    /// Wraps an error.
+    ///
+    /// - Parameter underlying: The cause.
+    public init(_ underlying: any Error) { self.underlying = underlying }
+
+    /// The description of the cause.
+    public var description: String { "\(self.underlying)" }
+    /// The details of the cause.
+    public var debugDescription: String { ErrorText.detailed(self.underlying) }
 }
 
 /// What to do about times of a schedule at which no process was running, or at which the previous run had not ended.

@@ -68,7 +68,9 @@ final class Scheduler: Sendable {
                 return nil
             }
             group.addTask {
-                try? await self.engine.jobRequests.watch(self.job.name, waking: self.request, in: self.engine)
+                try? await self.engine.jobRequests.watch(self.job.name, in: self.engine) {
+                    if JobRecord($0).request?.openUntil != nil { self.request.wake(.signal) }
+                }
                 return nil
             }
             group.addTask {
@@ -127,6 +129,7 @@ final class Scheduler: Sendable {
         let now = time.now(for: state.record)
         self.progress.follow(state.record, by: memory.planner)
         self.progress.reportMissed(in: read, by: memory.planner, at: now, error: memory.obstacle.take())
+        try await self.recorder.announceIfBlocked(state, at: now)
 
         if let run = memory.planner.owedRun(in: state, at: now) {
             return try await self.standBy(for: run.time, with: &memory)
@@ -189,7 +192,7 @@ final class Scheduler: Sendable {
     private func endsSchedule(_ ending: RunOperation.Ending) -> Bool {
         guard ending.run.outcome == .interrupted else {
             return ending.run.completion == .failed && ending.run.retryAt == nil
-                && !self.job.options.continuesAfterFailure
+                && !self.job.options.continuesAfterFailure && !(ending.error is CancelledRun)
         }
         return Task.isCancelled && !self.background.isStopping && (ending.error as? LockError)?.code != .lost
     }

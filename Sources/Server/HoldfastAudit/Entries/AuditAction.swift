@@ -67,6 +67,10 @@ extension AuditAction {
     public static let jobPause = AuditAction("job.pause", kind: .change)
     /// A job was resumed.
     public static let jobResume = AuditAction("job.resume", kind: .change)
+    /// The run of a job, or its retries, were cancelled.
+    public static let jobCancel = AuditAction("job.cancel", kind: .change)
+    /// Open times of a job were closed without a run.
+    public static let jobDismiss = AuditAction("job.dismiss", kind: .change)
     /// The record of a job was removed.
     public static let jobForget = AuditAction("job.forget", kind: .change)
     /// Values of a cache were invalidated.

@@ -37,12 +37,15 @@ enum APIRoute: String, RouteList {
     case retryJob = "POST /jobs/retry"
     case pauseJob = "POST /jobs/pause"
     case resumeJob = "POST /jobs/resume"
+    case cancelJob = "POST /jobs/cancel"
+    case dismissJob = "POST /jobs/dismiss"
     case description = "GET /openapi.yaml"
 
     /// Renewals and releases are never limited, because a refused one could cost a lock.
     var isLimited: Bool {
         switch self {
-        case .acquire, .hold, .revoke, .list, .why, .leader, .events, .jobs, .runJob, .retryJob, .pauseJob, .resumeJob:
+        case .acquire, .hold, .revoke, .list, .why, .leader, .events, .jobs, .runJob, .retryJob, .pauseJob, .resumeJob,
+            .cancelJob, .dismissJob:
             true
         case .renew, .release, .convert, .description: false
         }

@@ -24,10 +24,11 @@ extension LockAPI {
 
     /// Asks for a run, and answers when a process has begun it.
     func runJob(_ call: APICall, isRetry: Bool) async throws -> Response {
-        try await self.control(call, as: isRetry ? .jobRetry : .jobRun) { job, body in
+        try await self.control(call, as: isRetry ? .jobRetry : .jobRun, takesTime: true) { job, body in
             let slot = try self.calls.take(for: call.caller.client.name)
             defer { slot.release() }
-            return Response(json: JobView.json(try await job.run(isRetry: isRetry), of: body.name), status: 202)
+            let request = try await job.run(isRetry: isRetry, for: body.time, isForced: body.isForced)
+            return Response(json: JobView.json(request, of: body.name), status: 202)
         }
     }
 
@@ -40,13 +41,32 @@ extension LockAPI {
         }
     }
 
+    /// Ends a run or its retries, and answers when it has ended.
+    func cancelJob(_ call: APICall) async throws -> Response {
+        try await self.control(call, as: .jobCancel) { job, body in
+            let slot = try self.calls.take(for: call.caller.client.name)
+            defer { slot.release() }
+            return Response(json: JobView.json(try await job.cancel(by: call.caller.client.name), of: body.name))
+        }
+    }
+
+    /// Closes open times.
+    func dismissJob(_ call: APICall) async throws -> Response {
+        try await self.control(call, as: .jobDismiss, takesTime: true) { job, body in
+            Response(json: JobView.json(dismissed: try await job.dismiss(body.time), of: body.name))
+        }
+    }
+
     private func control(
         _ call: APICall,
         as action: AuditAction,
+        takesTime: Bool = false,
         operation: (JobControl, JobBody) async throws -> Response
     ) async throws -> Response {
-        let body = try call.body(as: JobBody.self)
-        let entry = AuditEntry(action, by: call.caller.actor, on: body.name.name, reason: body.reason)
+        let body = takesTime ? try call.body(as: TimedJobBody.self).body : try call.body(as: JobBody.self)
+        var entry = AuditEntry(action, by: call.caller.actor, on: body.name.name, reason: body.reason)
+        entry.details["time"] = JobView.text(body.time)
+        entry.details["forced"] = body.isForced ? "true" : nil
         return try await self.audit.recording(entry) {
             try call.caller.require(.operate, on: body.name)
             do { return try await operation(JobControl(of: body.name, on: self.locks), body) } catch let refusal
@@ -56,7 +76,7 @@ extension LockAPI {
                     refusal.reason == .unknownJob ? 404 : 409,
                     code: refusal.reason.rawValue,
                     detail: refusal.description,
-                    isOutcomeKnown: refusal.reason != .requestLost
+                    isOutcomeKnown: ![.requestLost, .stillRunning].contains(refusal.reason)
                 )
             }
         }

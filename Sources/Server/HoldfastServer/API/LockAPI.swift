@@ -96,6 +96,8 @@ public final class LockAPI: Sendable {
         case .jobs: return try await self.jobs(call)
         case .runJob, .retryJob: return try await self.runJob(call, isRetry: route == .retryJob)
         case .pauseJob, .resumeJob: return try await self.pauseJob(call, isPaused: route == .pauseJob)
+        case .cancelJob: return try await self.cancelJob(call)
+        case .dismissJob: return try await self.dismissJob(call)
         case .description:
             return Response(
                 status: .ok,

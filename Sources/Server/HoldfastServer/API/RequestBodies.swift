@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastViews
 
 /// The body of a request for a lock.
 struct AcquireBody: Decodable {
@@ -139,10 +140,27 @@ struct RevokeBody: Decodable {
 struct JobBody: Decodable {
     let name: Resource
     let reason: String?
+    let time: Int64?
+    let isForced: Bool
 
-    init(from decoder: any Decoder) throws {
-        let fields = try RequestFields(from: decoder, known: ["name", "reason"])
+    init(from decoder: any Decoder) throws { try self.init(RequestFields(from: decoder, known: ["name", "reason"])) }
+
+    fileprivate init(_ fields: RequestFields) throws {
         self.name = try fields.resource()
         self.reason = try fields.reason()
+        self.isForced = try fields.flag("force") ?? false
+        self.time = try fields.text("time").map { text in
+            guard let time = JobView.time(in: text) else { throw Problem.invalid("time must be \(JobView.timeForm)") }
+            return time
+        }
+    }
+}
+
+/// The body of a change of a job that can name one of its times.
+struct TimedJobBody: Decodable {
+    let body: JobBody
+
+    init(from decoder: any Decoder) throws {
+        self.body = try JobBody(RequestFields(from: decoder, known: ["name", "reason", "time", "force"]))
     }
 }

@@ -23,7 +23,7 @@ final class JobGauges: Sendable {
                 let figures: [(String, Double?)] = [
                     (LockNames.jobDue, job.record.due.map { Double($0) }),
                     (LockNames.jobLastSuccess, job.record.lastSuccess), (LockNames.jobLateSeconds, job.lateness),
-                    (LockNames.jobRunning, job.isRunning ? 1 : 0),
+                    (LockNames.jobRunning, job.isInProgress ? 1 : 0),
                 ]
                 for case (let label, let value?) in figures {
                     let key = [label, job.name.name]

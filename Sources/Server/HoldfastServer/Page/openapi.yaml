@@ -263,11 +263,14 @@ paths:
     post:
       operationId: runJob
       tags: [state]
-      summary: Run a job now, also while it is paused.
-      description: Needs the permission to operate. Fails with 409 `busy` during a run, and with 409 `noProcess` if no process takes the request within 12 s.
+      summary: Run a job now or for one of its times, also while it is paused.
+      description: >-
+        Needs the permission to operate. Fails with 409 `busy` during a run, and with 409 `noProcess` if no process takes the request within 12 s.
+        With `time`, it fails with 409 `notScheduled` if the job has had no such time, with 409 `succeeded` if that has, and without `force`
+        with 409 `outcomeUnknown` if the record cannot know.
       requestBody:
         required: true
-        content: { application/json: { schema: { $ref: "#/components/schemas/JobChange" } } }
+        content: { application/json: { schema: { $ref: "#/components/schemas/JobTime" } } }
       responses:
         "202":
           description: One process has begun the run. `GET /jobs` has its outcome.
@@ -277,11 +280,11 @@ paths:
     post:
       operationId: retryJob
       tags: [state]
-      summary: Run a job again for the last time at which it has failed.
+      summary: Run a job again for an open time, by default the last that has failed.
       description: As `/jobs/run`. Fails with 409 `nothingFailed` if there is no such time.
       requestBody:
         required: true
-        content: { application/json: { schema: { $ref: "#/components/schemas/JobChange" } } }
+        content: { application/json: { schema: { $ref: "#/components/schemas/JobTime" } } }
       responses:
         "202":
           description: One process has begun the run.
@@ -314,6 +317,39 @@ paths:
         "200":
           description: The job is not paused.
           content: { application/json: { schema: { $ref: "#/components/schemas/JobPaused" } } }
+        default: { $ref: "#/components/responses/Problem" }
+  /jobs/cancel:
+    post:
+      operationId: cancelJob
+      tags: [state]
+      summary: End the run in progress or its retries, and leave its time open.
+      description: Needs the permission to operate. Fails with 409 `notRunning` without a run, and with 409 `stillRunning` if it has not ended within 12 s.
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/JobChange" } } }
+      responses:
+        "200":
+          description: The run has ended; it may have succeeded just before.
+          content: { application/json: { schema: { $ref: "#/components/schemas/JobRun" } } }
+        default: { $ref: "#/components/responses/Problem" }
+  /jobs/dismiss:
+    post:
+      operationId: dismissJob
+      tags: [state]
+      summary: Close one open time without a run, or all of them.
+      description: Needs the permission to operate. Fails with 409 `nothingOpen` if there is no such time, and with 409 `busy` during a run.
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/JobTime" } } }
+      responses:
+        "200":
+          description: The times are closed.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [name, dismissed]
+                properties: { name: { type: string }, dismissed: { type: integer } }
         default: { $ref: "#/components/responses/Problem" }
   /events:
     get:
@@ -743,6 +779,18 @@ components:
         schedule: { type: [string, "null"], examples: ["0 3 * * * UTC", every 300s] }
         at_most_s: { type: [number, "null"] }
         failed_time: { type: [string, "null"], format: date-time, description: The time that `/jobs/retry` runs. }
+        open_times:
+          type: array
+          description: Up to 32 times that have failed or were missed, and have not succeeded since; the oldest first.
+          items:
+            type: object
+            required: [time, reason, error]
+            properties:
+              time: { type: string, format: date-time }
+              reason: { type: string, enum: [failed, timedOut, missed] }
+              error: { type: [string, "null"] }
+        unlisted_open_times: { type: integer, description: How many further ones there are. }
+        makes_up: { type: boolean, description: "Whether the job has retries or a window, so that an open time is a warning." }
         paused:
           type: [object, "null"]
           required: [since, by, reason]
@@ -753,6 +801,15 @@ components:
       required: [name]
       properties:
         name: { $ref: "#/components/schemas/Name" }
+        reason: { type: string, description: "Why, for the audit log." }
+    JobTime:
+      type: object
+      additionalProperties: false
+      required: [name]
+      properties:
+        name: { $ref: "#/components/schemas/Name" }
+        time: { type: string, format: date-time, description: One time of the schedule. }
+        force: { type: boolean, description: Run a time of which the record cannot know whether it has succeeded. }
         reason: { type: string, description: "Why, for the audit log." }
     JobPause:
       type: object

@@ -9,7 +9,8 @@ package struct HealthProblem: Sendable, Hashable {
     package enum Kind: String, Sendable, CaseIterable {
         case tierFull, storeDown, storeUnsafe, tierDown, busSilent, loadsFail, deadLetters, partFailing, deadlock,
             holderBlocks
-        case jobOverdue, jobFailed, processSilent, workOutlivedLease, lockLost, renewalsUnanswered, requestsFail
+        case jobOverdue, jobFailed, jobOpenTimes, processSilent, workOutlivedLease, lockLost, renewalsUnanswered,
+            requestsFail
         case callsFail, loadsSlow, hitRatioFell, memoryFull, memoryLarge
         /// An alert of the user's own fires.
         case alert
@@ -41,7 +42,7 @@ package struct HealthProblem: Sendable, Hashable {
             case .memoryFull: [.cacheMemoryFull]
             case .memoryLarge: [.cacheMemoryLarge]
             case .unchecked: [.surveyStale]
-            case .storeUnsafe, .callsFail, .processSilent, .alert, .checking: []
+            case .storeUnsafe, .jobOpenTimes, .callsFail, .processSilent, .alert, .checking: []
             }
         }
 

@@ -111,7 +111,7 @@ package struct HealthVerdict: Sendable {
         self.add(.unchecked, of: subject, saying: "\(name) \(text)", next: Self.adviceOnUnchecked)
     }
 
-    private static let adviceOnRun =
+    static let adviceOnRun =
         "find out whether its run hangs; if so, restart its process, and give the job an atMost"
     static let adviceOnHolder =
         "find out with `holdfast why` whether the holder hangs; if so, stop or restart its process"
@@ -137,37 +137,6 @@ package struct HealthVerdict: Sendable {
                 next: jobs.contains(blocker.resource) ? Self.adviceOnRun : Self.adviceOnHolder
             )
         }
-    }
-
-    private mutating func judge(_ job: JobStatus) {
-        let name = job.name.name
-        if job.hasFailed || job.isRunningAfterFailure {
-            let error = job.record.run?.error ?? (job.isRunning ? "it runs again now" : "it reached its time limit")
-            let what = job.hasFailed ? "has failed" : "had no success at its last time"
-            let remedy =
-                job.record.run?.retryAt == nil ? "`holdfast jobs --retry` repeats a failed run" : "it is retried"
-            let next = "read the log of \(job.record.run?.owner?.process.name ?? "its process"); \(remedy)"
-            self.add(.jobFailed, of: .job(name), saying: "The job '\(name)' \(what): \(error)", next: next)
-        }
-        if job.hasThrownAfterCommit, let run = job.record.run {
-            self.add(
-                .jobFailed,
-                of: .job(name),
-                saying: "The job '\(name)' has thrown \(run.error ?? "")",
-                next:
-                    "read the log of \(run.owner?.process.name ?? "its process"), and do the rest of its work by hand: "
-                    + "a run that has committed is not repeated"
-            )
-        }
-        guard job.isOverdue else { return }
-        let next =
-            if job.isRunning {
-                Self.adviceOnRun
-            } else if job.hasFailed {
-                "mend the cause of its error, and run it again with `holdfast jobs --retry`"
-            } else { "start a process that has the job and use `holdfast jobs --run`, or retire it with `--forget`" }
-        let lateness = DurationText.short(.seconds(job.lateness.rounded()))
-        self.add(.jobOverdue, of: .job(name), saying: "The job '\(name)' is overdue by \(lateness)", next: next)
     }
 
     /// Adds the alerts whose cause was not observed otherwise.

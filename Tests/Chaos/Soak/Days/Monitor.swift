@@ -24,6 +24,24 @@ struct Monitor: Sendable {
         let jobs: Jobs?
     }
 
+    /// A job in the answer of `holdfast jobs`.
+    private struct ListedJob: Decodable {
+        struct OpenTime: Decodable { let time: Date }
+
+        let name: String
+        let openTimes: [OpenTime]
+        let unlistedOpenTimes: Int
+    }
+
+    private static var decoder: JSONDecoder {
+        let decoder = JSONDecoder()
+        decoder.keyDecodingStrategy = .convertFromSnakeCase
+        decoder.dateDecodingStrategy = .iso8601
+        return decoder
+    }
+
+    private let jobsCommand: [String]
+    private let jobsFile: String
     private let server: ChildProcess
     private let port: ReservedPort
     private let fleet: Fleet
@@ -37,6 +55,8 @@ struct Monitor: Sendable {
         let command = [program, "serve", "--listen", "127.0.0.1:\(self.port.number)", "--alerts-command", alerts]
         // The replicas install and migrate the tables.
         let environment = servers.environment(of: "serve", installs: false)
+        self.jobsCommand = environment + [program, "jobs", "--format", "json"]
+        self.jobsFile = "\(directory)/jobs.json"
         self.server = try ChildProcess("/usr/bin/env", arguments: environment + command, log: "\(directory)/serve.log")
     }
 
@@ -49,12 +69,22 @@ struct Monitor: Sendable {
         }
     }
 
+    /// Records what `holdfast jobs` says is open.
+    func recordOpenTimes() async throws {
+        let askedAt = History.now
+        let command = try ChildProcess("/usr/bin/env", arguments: self.jobsCommand, log: self.jobsFile)
+        while !command.hasExited { try await Task.sleep(for: .milliseconds(50)) }
+        // Notes on standard error come before the answer.
+        let answer = try String(contentsOfFile: self.jobsFile, encoding: .utf8).split(separator: "\n").last ?? ""
+        for job in try Self.decoder.decode([ListedJob].self, from: Data(answer.utf8)) {
+            let listed = Set(job.openTimes.map(\.time.timeIntervalSince1970))
+            self.fleet.history.withLock { $0.openTimes[job.name] = (askedAt, listed, job.unlistedOpenTimes) }
+        }
+    }
+
     @Sendable private func recordVerdict() async {
-        let decoder = JSONDecoder()
-        decoder.keyDecodingStrategy = .convertFromSnakeCase
-        decoder.dateDecodingStrategy = .iso8601
         let answer = await HTTPAnswer.to(get: "/health", port: self.port.number)
-        let health = answer.flatMap { try? decoder.decode(Health.self, from: $0.body) }
+        let health = answer.flatMap { try? Self.decoder.decode(Health.self, from: $0.body) }
         var verdict = History.Verdict(time: History.now, status: health?.status ?? "missing")
         verdict.problems = health?.problems.map(\.summary) ?? [answer?.text ?? self.server.report]
         for job in health?.jobs?.rows ?? [] where ["running", "interrupted"].contains(job.lastRun?.outcome) {

@@ -188,11 +188,12 @@ final class ServiceRun {
     }
 
     /// Waits for the verdict to recover, stops the replicas, and returns all that was seen.
-    func end() async throws -> History {
+    func end(seenBy monitor: Monitor) async throws -> History {
         try await wait(atMost: .seconds(self.lastCall + Judge.timeToBeWell + 3 - History.now)) {
             self.settings.isShort || self.fleet.isWell
         }
         let end = History.now
+        try await monitor.recordOpenTimes()
         for number in 0..<Fleet.size { try await self.fleet.stop(number) }
         var history = self.fleet.history.withLock { $0 }
         history.isTimed = !self.settings.isShort

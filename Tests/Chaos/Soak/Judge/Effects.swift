@@ -60,7 +60,7 @@ extension Judge {
     /// Each time of a schedule has one result or a reported reason, no other time has a result, and one replica leads.
     func jobs() -> [Finding] {
         Shop.jobs(inRelease: 0).keys.flatMap {
-            self.wrongResults(of: $0) + self.missingResults(of: $0)
+            self.wrongResults(of: $0) + self.missingResults(of: $0) + self.wrongOpenTimes(of: $0)
         }
             + self.history.repeatedRuns.keys.flatMap(self.repeats) + self.leaders()
     }
@@ -120,6 +120,23 @@ extension Judge {
                 allowedBy: wasBusy ? .skippedTime : nil
             )
         }
+    }
+
+    /// Compares the open times of `holdfast jobs` with the results; the previous version drops them from the record.
+    private func wrongOpenTimes(of job: String) -> [Finding] {
+        guard let open = self.history.openTimes[job], !self.hasPreviousVersion(during: self.history.time) else {
+            return []
+        }
+        // A missed time is listed after a minute.
+        let hidden = self.timesWithoutResult(of: job).filter { $0 < open.askedAt - 60 && !open.listed.contains($0) }
+        let lost = hidden.dropFirst(open.unlisted).map {
+            Finding("a time of a job has no result, and is not open", [Event("\(job) is due", at: $0)])
+        }
+        let committed = open.listed.filter { self.history.commits[job]?[$0] ?? .infinity < open.askedAt }
+        return lost
+            + committed.sorted().filter { _ in self.history.commitsRecords }.map {
+                Finding("a time of a job is open after its commit", [Event("\(job) is due", at: $0)]).atAnySpeed
+            }
     }
 
     private func leaders() -> [Finding] {

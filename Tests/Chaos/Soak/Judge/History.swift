@@ -184,6 +184,8 @@ struct History: Sendable {
     var repeatedRuns: [String: [Double]] = [:]
     /// The times for which a replica has logged that a job failed or timed out.
     var failedRuns: [String: Set<Double>] = [:]
+    /// The last answer of `holdfast jobs` for each job: when it was asked, the open times, and how many it only counts.
+    var openTimes: [String: (askedAt: Double, listed: Set<Double>, unlisted: Int)] = [:]
     var heartbeats: [Heartbeat] = []
     /// When each job committed the result for each of its times.
     var commits: [String: [Double: Double]] = [:]

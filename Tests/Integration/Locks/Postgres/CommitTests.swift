@@ -175,7 +175,7 @@ final class CommitTests: Sendable {
                 try await eventually { times.values.count >= 3 }
                 group.cancelAll()
             }
-            #expect(try await locks.jobs().map(\.record.failedTime) == [nil])
+            #expect(try await locks.jobs().map(\.record.times.lastFailed) == [nil])
         }
         #expect(times.values[0] == times.values[1] && times.values[1] < times.values[2])
     }
@@ -243,7 +243,7 @@ final class CommitTests: Sendable {
                 try await eventually { times.values.count >= 2 }
                 group.cancelAll()
             }
-            #expect(try await locks.jobs().map { $0.record.failedTime == nil } == [end == "COMMIT"])
+            #expect(try await locks.jobs().map { $0.record.times.lastFailed == nil } == [end == "COMMIT"])
         }
         #expect(times.values[0] < times.values[1])
     }

@@ -48,7 +48,7 @@ struct JobsCommandTests {
         try await withHoldfast(url: "sqlite:\(files)/locks.db") { holdfast in
             try holdfast.schedule("leap", .cron("0 3 29 2 *")) { run in
                 times.append("\(run.time)")
-                if times.values.count == 1 { throw Broken() }
+                if times.values.count != 2 { throw Broken() }
             }
             try await eventually { try await !holdfast.locks.jobs().isEmpty }
             let end = try await directory.script(
@@ -62,10 +62,19 @@ struct JobsCommandTests {
                 holdfast jobs --retry leap --wait --format json | grep -q '"outcome":"succeeded"' || exit 5
                 holdfast jobs --resume leap && holdfast jobs --format json | grep -q '"paused":null' || exit 6
                 [ "$(grep -v change.begin audit.log | grep -c '"action":"job\.')" = 3 ] || exit 7
+                holdfast jobs --run leap --for '2024-02-29 04:00+01' 2>error; [ $? = 1 ] && grep -q 'cannot know.*--force' error || exit 8
+                holdfast jobs --run leap --for 2024-02-30T03:00:00Z; [ $? = 64 ] || exit 9
+                holdfast jobs --run leap --for 2024-02-29T03:00:00Z --force --wait; [ $? = 1 ] || exit 10
+                holdfast jobs | grep -q 'open for 2024-02-29T03:00:00Z: failed, Broken' || exit 11
+                holdfast jobs --dismiss leap --for '2024-02-29 03:00' && holdfast jobs --format json | grep -q '"open_times":..,' || exit 12
+                holdfast jobs --cancel leap; [ $? = 1 ] || exit 13
+                grep '"action":"job.dismiss"' audit.log | grep -q 2024-02-29T03:00:00Z || exit 14
                 """#
             )
             #expect(end == .exited(0), "\(directory.text("said"))")
         }
-        #expect(times.values.count == 2 && Set(times.values).count == 1)
+        #expect(
+            times.values.count == 3 && times.values[0] == times.values[1] && times.values[2].hasPrefix("2024-02-29 03")
+        )
     }
 }

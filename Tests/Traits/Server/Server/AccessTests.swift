@@ -83,6 +83,8 @@ struct AccessTests {
                 (.retryJob, .operate, #"{"name":"NAME"}"#),
                 (.pauseJob, .operate, #"{"name":"NAME"}"#),
                 (.resumeJob, .operate, #"{"name":"NAME"}"#),
+                (.cancelJob, .operate, #"{"name":"NAME"}"#),
+                (.dismissJob, .operate, #"{"name":"NAME","time":"2027-04-30T22:00:00Z"}"#),
                 (.why, .seeNames, ""), (.leader, .seeNames, ""),
             ]
             for (route, permission, body) in requests {

@@ -144,6 +144,10 @@ struct JudgeTests {
         #expect(self.broken == ["jobs"])
         self.history.failedRuns[job] = [110]
         #expect(self.broken == [])
+        self.history.openTimes[job] = (askedAt: 200, listed: [], unlisted: 0)
+        #expect(self.broken == ["jobs"], "holdfast jobs does not say that it is open")
+        self.history.openTimes[job]?.listed = [110]
+        #expect(self.broken == [])
         self.history.failedRuns = [:]
         self.history.verdicts[112].runsInProgress[job] = 99
         #expect(self.broken == [], "the previous run was still in progress")

@@ -144,6 +144,17 @@ struct HealthVerdictTests {
         #expect(try Self.verdict { $0.job(nil, for: 10, now: 11) }.problems.map(\.subject) == [.job("nightly")])
     }
 
+    @Test(arguments: [true, false])
+    func `an open time is a warning only for a job that makes up for times`(makesUp: Bool) throws {
+        var record = JobRecord(run: JobRecord.Run(time: 600, outcome: .succeeded))
+        record.makesUp = makesUp
+        record.times.open = [.init(time: 0, reason: .missed)]
+        let verdict = try Self.verdict { [record] in
+            $0.jobs = .seen([JobStatus(name: "sync", record: record, isRunning: false, now: 700)])
+        }
+        #expect(verdict.problems.map(\.kind) == (makesUp ? [.jobOpenTimes] : []) && verdict.status != .critical)
+    }
+
     @Test func `a run is late a minute after the time of the next one`() throws {
         var record = JobRecord(run: JobRecord.Run(time: 0, outcome: nil), due: 0)
         record.next = 30

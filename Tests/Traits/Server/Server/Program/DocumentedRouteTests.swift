@@ -45,6 +45,8 @@ struct DocumentedRouteTests {
         Sample("POST /v1/jobs/retry", 404, #"{"name":"@","reason":"test"}"#),
         Sample("POST /v1/jobs/pause", 404, #"{"name":"@","reason":"test"}"#),
         Sample("POST /v1/jobs/resume", 404, #"{"name":"@","reason":"test"}"#),
+        Sample("POST /v1/jobs/cancel", 404, #"{"name":"@","reason":"test"}"#),
+        Sample("POST /v1/jobs/dismiss", 404, #"{"name":"@","time":"2027-04-30T22:00:00Z"}"#),
         Sample("GET /"), Sample("GET /metrics"), Sample("GET /v1/locks"), Sample("GET /v1/events"),
         Sample("GET /v1/locks/why", 200, "name=@"), Sample("GET /v1/locks/leader", 200, "name=@"),
         Sample("GET /v1/jobs"), Sample("GET /v1/caches"), Sample("GET /v1/caches/show", 200, "cache=products"),

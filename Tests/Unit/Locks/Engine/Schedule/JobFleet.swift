@@ -30,8 +30,15 @@ struct JobFleet: Sendable {
     var now: Int64 { Int64(self.bench.locks.engine.timeOfDay) - Self.midnight }
     var status: JobStatus { get async throws { try #require(try await self.bench.locks.jobs().first) } }
 
+    /// The open times that operators see.
+    var open: [Int64] { get async throws { try await self.status.openTimes.map { $0.time - Self.midnight } } }
+
     static func run(_ test: @escaping @Sendable (JobFleet) async throws -> Void) throws {
         try Bench.run(for: .seconds(100 * Self.day)) { try await test(JobFleet(bench: $0)) }
+    }
+
+    func giveStoreAClock() {
+        self.bench.store.script.withLock { $0.timeOfDay = { [clock = self.bench.clock] in clock.sinceEpoch } }
     }
 
     func sleep(until time: Int64) async throws { try await self.bench.sleep(.seconds(time - self.now)) }

@@ -78,7 +78,7 @@ struct ReconciliationTests {
     @Test(arguments: [-day, day])
     func `a host with a wrong clock goes by that of the store`(error: Int64) throws {
         try JobFleet.run { fleet in
-            fleet.bench.store.script.withLock { $0.timeOfDay = { [clock = fleet.bench.clock] in clock.sinceEpoch } }
+            fleet.giveStoreAClock()
             try await fleet.replica("* * * * *", until: 1810)
             try await fleet.replica("* * * * *", ahead: { error }, during: { _ in try await fleet.sleep(until: 1930) })
             #expect(fleet.runs.values == [1800, 1860, 1920])

@@ -288,12 +288,24 @@ struct ScheduleRecordTests {
         record.schedule = "0 3 * * * UTC"
         record.atMost = 0.5
         record.trustsStoreClock = true
-        record.failedTime = 4
+        record.window = 600
+        record.makesUp = true
+        record.times = TimeAccount(
+            open: [.init(time: 2, reason: .missed), .init(time: 4, reason: .timedOut, error: "a b, 3")],
+            unlisted: 7,
+            accounted: 1..<9,
+            excused: [3..<4, 5..<7]
+        )
         record.request = .init(id: FencingToken(rawValue: 11), openUntil: 12, time: 13, outcome: .failed, error: "e")
         for rest in ["", "\tmore"] {
             let read = JobRecord(StoredJob(record.content + rest, after: nil, token: .zero))
             #expect(read == record && read.run?.owner?.process.host == "web-1" && read.run?.owner?.label == nil)
         }
+        // Holdfast 0.4 writes the first 31 fields.
+        let old = record.content.split(separator: "\t", omittingEmptySubsequences: false).prefix(31).joined(
+            separator: "\t"
+        )
+        #expect(JobRecord(StoredJob(old, after: nil, token: .zero)).times.open.map(\.time) == [4])
         #expect(JobRecord(StoredJob("x\t\t-9223372036854775808\ty", after: nil, token: .zero)) == JobRecord())
     }
 }
