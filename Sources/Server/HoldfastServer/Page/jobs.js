@@ -55,7 +55,7 @@ const openColumns = [
 // The latest three of each job, or all that are listed of one job.
 function openTimes(jobs) {
   const rows = jobs.flatMap(job => job.open_times.slice(jobs.length > 1 ? -3 : 0).reverse().map(open => ({ ...open, job })));
-  return rows.length > 0 && card('Open times', [tableOr('', openColumns, rows, row => `${row.job.name} ${row.time}`)]);
+  return rows.length > 0 && card('Open times', [table(openColumns, rows, row => ({ kind: `${row.job.name} ${row.time}` }))]);
 }
 
 function nextRun(job) {
