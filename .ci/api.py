@@ -79,7 +79,8 @@ def lines(node: dict, path: str, module: str) -> list[str]:
             found.append(f"{'static ' if child.get('static') else ''}{word}{name}{signature(child)}")
         for conformance in child.get("conformances", []):
             # Types of other modules conform to much that is not ours.
-            is_ours = not child.get("isExternal") or "Holdfast" in conformance.get("usr", "")
+            is_moved = child.get("moduleName") in EXPORTED.get(module, [])
+            is_ours = not child.get("isExternal") or is_moved or "Holdfast" in conformance.get("usr", "")
             if is_ours and conformance["name"] not in COMMON | HIDDEN:
                 found.append(f"{name}: {conformance['printedName']}")
         found += lines(child, f"{name}.", module)

@@ -14,7 +14,8 @@ extension Application {
 
     /// Runs work while no other replica migrates; use it if `configure` calls `autoMigrate()` itself.
     ///
-    /// A replica that waits logs for whom. If the work prepares or reverts a migration of Fluent, or throws, all replicas
+    /// A replica that waits logs for whom, and in `serve` and `queues` it also waits for a database that is down.
+    /// If the work prepares or reverts a migration of Fluent, or throws, all replicas
     /// invalidate what they have cached of followed tables.
     ///
     /// - Parameter work: The migration.
@@ -23,15 +24,30 @@ extension Application {
         if self.runsOperatorCommand { try await self.holdfast.start() }
         let hasLock = Mutex(false)
         async let _: Void = self.logWait { hasLock.withLock { $0 } }
-        try await self.holdfast.locks.withLease(Self.migrationLock, options: LockOptions(lease: .seconds(60))) { _ in
-            hasLock.withLock { $0 = true }
-            let before = try await self.appliedMigrations()
-            do { try await work() } catch {
-                await self.invalidateFollowedTables()
-                throw error
+        let options = LockOptions(lease: .seconds(60))
+        // A server waits for its database, as it does without a migration; another command fails.
+        try await RetrySchedule(base: .seconds(1), cap: .seconds(1)).retrying(
+            while: { error in
+                self.runsJobs && !hasLock.withLock { $0 }
+                    && (error as? LockError)?.isWaitedOut(afterSuccess: true) == true
+            },
+            sleep: { try await Task.sleep(for: $0) },
+            {
+                try await self.holdfast.locks.withLease(Self.migrationLock, options: options) { _ in
+                    hasLock.withLock { $0 = true }
+                    try await self.migrate(by: work)
+                }
             }
-            if (try? await self.appliedMigrations()) != before { await self.invalidateFollowedTables() }
+        )
+    }
+
+    private func migrate(by work: () async throws -> Void) async throws {
+        let before = try await self.appliedMigrations()
+        do { try await work() } catch {
+            await self.invalidateFollowedTables()
+            throw error
         }
+        if (try? await self.appliedMigrations()) != before { await self.invalidateFollowedTables() }
     }
 
     /// Names the holder of the lock after a second, and then twice a minute.

@@ -16,7 +16,8 @@ enum Entrypoint {
             try await configure(app, databaseURL: url)
             try await app.execute()
         } catch {
-            app.logger.report(error: error)
+            // `report(error:)` would log only what a client may see.
+            app.logger.critical("\(String(reflecting: error))")
             try await app.asyncShutdown()
             exit(1)
         }

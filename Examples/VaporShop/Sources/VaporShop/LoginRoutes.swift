@@ -8,6 +8,7 @@ import Vapor
 struct LoginRoutes: RouteCollection {
     func boot(routes: any RoutesBuilder) {
         routes.post("login", ":account") { request -> HTTPStatus in
+            guard request.session.data["account"] == nil else { throw Abort(.conflict, reason: "log out first") }
             // A new ID, so that nobody who knew the old one shares the login.
             request.session.id = nil
             request.session.data["account"] = try request.parameters.require("account")

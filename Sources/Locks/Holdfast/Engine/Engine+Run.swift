@@ -17,7 +17,7 @@ extension Engine {
     ///
     /// - Parameter endsService: Returns whether an error that has ended the work of the store also ends the service.
     /// - Throws: That error.
-    func run(endingIf endsService: @escaping @Sendable (any Error) -> Bool = { _ in true }) async throws {
+    func run(endingIf endsService: @escaping @Sendable (any Error) -> Bool) async throws {
         guard self.begin() else {
             throw LockError(.invalidArgument, "run() of a lock service can be called only once")
         }

@@ -73,6 +73,18 @@ struct LifecycleTests {
         #expect(try await self.shop.server.execute("SELECT name FROM _fluent_migrations") == ["product"])
     }
 
+    @Test func `a server that migrates waits for a database that is down`() async throws {
+        try await self.shop.server.shutDown()
+        try await self.shop.withApp(arguments: ["serve", "--auto-migrate"]) { app in
+            app.migrations.add(Shop.SQLMigration(name: "product", statement: "CREATE TABLE product (n int)"))
+            async let boot: Void = app.asyncBoot()
+            try await eventually { self.shop.hasLogged("lock not acquired") }
+            try await self.shop.server.process.start()
+            try await boot
+        }
+        #expect(try await self.shop.server.execute("SELECT name FROM _fluent_migrations") == ["product"])
+    }
+
     @Test func `a replica says that it waits for a migration`() async throws {
         try await self.shop.withApp { app in
             let other = try await app.holdfast.locks.acquire("migrations")
