@@ -50,7 +50,7 @@ extension JobControl {
                 isSent.withLock { $0 = true }
                 return token
             }
-            return try await self.awaitBeginning(of: id)
+            return try await self.awaitBeginning(of: id, after: seen.request)
         } catch let error as LockError where isSent.withLock({ $0 }) {
             throw self.refusal(
                 .requestLost,
@@ -67,7 +67,9 @@ extension JobControl {
         }
         let isListed = state.record.times.isOpen(time) || state.record.run?.time == time
         let schedule = state.record.schedule.flatMap(Schedule.parse)
-        guard isListed || schedule?.contains(time) == true && time <= Int64(now) else {
+        // An earlier schedule can have had any time.
+        let isPossible = schedule?.contains(time) == true || isForced && state.fate(of: time) == .unknown
+        guard isListed || isPossible && time <= Int64(now) else {
             let last = schedule?.last(after: 0, through: min(time, Int64(now))).map {
                 "; the last one before it is \(Date(seconds: $0).text)"
             }
@@ -85,12 +87,14 @@ extension JobControl {
         }
     }
 
-    private func awaitBeginning(of id: FencingToken) async throws -> JobRecord.Request {
+    private func awaitBeginning(of id: FencingToken, after previous: JobRecord.Request?) async throws
+        -> JobRecord.Request
+    {
         let deadline = self.engine.now.advanced(by: Self.answerTimeout)
         while true {
             let request = try await self.poll(id).request
             if request.openUntil == nil { return request }
-            guard self.engine.now >= deadline, try await self.withdraw(id) else { continue }
+            guard self.engine.now >= deadline, try await self.withdraw(id, restoring: previous) else { continue }
             throw self.refusal(
                 .noProcess,
                 saying:
@@ -146,12 +150,14 @@ extension JobControl {
         return (request, state)
     }
 
+    /// Puts the request before it back, by which a cancellation knows its run.
+    ///
     /// - Returns: Whether the request was still open; not if a process has taken it or is about to.
-    private func withdraw(_ id: FencingToken) async throws -> Bool {
+    private func withdraw(_ id: FencingToken, restoring previous: JobRecord.Request?) async throws -> Bool {
         do {
             return try await self.changeRecord(with: self.read().notes) { state, _, _ in
                 guard state.record.request?.id == id, state.record.request?.openUntil != nil else { return false }
-                state.record.request = nil
+                state.record.request = previous
                 return true
             }
         } catch let refusal as Refusal where refusal.reason == .busy {

@@ -56,7 +56,7 @@ package struct JobControl: Sendable {
             if isPaused {
                 notes.pause = JobPause(since: now, actor: actor, reason: reason)
             } else {
-                notes.resume(at: now)
+                notes.resume(state.record.schedule.flatMap(Schedule.parse), at: now)
             }
         }
     }
@@ -93,6 +93,15 @@ package struct JobControl: Sendable {
         guard let run = seen.unfinishedRun else { throw self.refusal(.notRunning, saying: "has no run in progress") }
         let order = JobNotes.Cancellation(time: run.time, request: seen.request?.id, actor: actor)
         try await self.changeNotes { $0.cancellation = order }
+        do { return try await self.awaitEnd(of: run) } catch let error as LockError {
+            throw self.refusal(
+                .stillRunning,
+                saying: "is being cancelled, but its end cannot be read (\(error.message))"
+            )
+        }
+    }
+
+    private func awaitEnd(of run: JobRecord.Run) async throws -> JobRecord.Run {
         let deadline = self.engine.now.advanced(by: Self.answerTimeout)
         while self.engine.now < deadline {
             let state = try await self.read()
@@ -177,9 +186,9 @@ package struct JobControl: Sendable {
                 guard let stored, !stored.isRemoved else { throw self.unknownJob }
                 var state = JobState(record: JobRecord(stored), notes: notes, stored: stored)
                 let now = self.engine.jobTime.now(for: state.record)
-                state.settle(at: now)
+                self.engine.settle(&state)
                 let result = try change(&state, lease.fencingToken, now)
-                let retention = state.record.retention(at: now, window: state.record.window)
+                let retention = state.record.retention(at: now)
                 try await self.write(state.record.content, after: stored, under: lease, keptFor: retention)
                 return result
             }

@@ -52,9 +52,15 @@ struct JobNotes: Sendable, Hashable {
         self.endedPauses.filter { $0.upperBound <= Int64(now) + JobClock.tolerance } + self.present(until: now)
     }
 
-    mutating func resume(at now: Double) {
-        self.endedPauses = (self.endedPauses + self.present(until: now)).suffix(Self.maximumPauses)
+    /// Ends the pause; beyond the limit, it forgets the oldest one without a time of the schedule, or else the oldest.
+    mutating func resume(_ schedule: Schedule?, at now: Double) {
+        self.endedPauses += self.present(until: now)
         self.pause = nil
+        guard self.endedPauses.count > Self.maximumPauses else { return }
+        let empty = self.endedPauses.dropLast().firstIndex {
+            schedule?.last(after: $0.lowerBound - 1, through: $0.upperBound - 1) == nil
+        }
+        self.endedPauses.remove(at: empty ?? 0)
     }
 
     private func present(until now: Double) -> [Range<Int64>] {

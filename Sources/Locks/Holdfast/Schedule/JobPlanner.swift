@@ -23,6 +23,8 @@ struct JobPlanner: Sendable {
     var lastOutage = -Double.infinity
     /// When this process last saw a run in progress.
     var lastSeenRunning = -Double.infinity
+    /// By how many seconds this host was behind the store when it last saw the job without a pause.
+    var lag = 0.0
     /// The last attempt that this process has ended, which the store may have missed or lost.
     var lastEnded: JobRecord.Run?
 
@@ -35,6 +37,7 @@ struct JobPlanner: Sendable {
         if time.agrees { state.record.trustsStoreClock = true }
         let now = time.now(for: state.record)
         self.adoptSchedule(in: &state, at: now)
+        self.excuseLateTimes(in: &state, at: now)
         state.settle(self.schedule, at: now)
         if let ended = self.lastEnded {
             if !state.record.isPast(ended.time) { state.pass(through: ended.time - 1, of: self.schedule, at: now) }
@@ -57,8 +60,7 @@ struct JobPlanner: Sendable {
     /// Writes this process's settings into a record, and decides from which time on the record accounts for them.
     private func adoptSchedule(in state: inout JobState, at now: Double) {
         if state.record.schedule ?? self.schedule.text != self.schedule.text {
-            state.settle(at: min(now, Double(self.start)))
-            state.record.times.restart(after: max((state.record.times.accounted?.upperBound ?? 0) - 1, self.start))
+            self.replaceSchedule(in: &state, at: now)
         } else if state.record.owed == nil, state.record.times.accounted == nil {
             let announced = state.announcement(at: now).flatMap { $0.schedule == self.schedule.text ? $0.first : nil }
             state.record.due = announced
@@ -71,6 +73,33 @@ struct JobPlanner: Sendable {
         state.record.atMost = self.options.atMost.map { min($0, Limits.maximumWait).inSeconds }
         state.record.window = self.options.window
         state.record.makesUp = self.options.retries > 0 || self.options.missedWindow != nil
+    }
+
+    /// Opens the times that another schedule has missed before this one was there, except one that this makes up for.
+    private func replaceSchedule(in state: inout JobState, at now: Double) {
+        if let former = state.record.schedule.flatMap(Schedule.parse) {
+            let end = min(Int64(now), self.start)
+            state.settle(former, at: Double(end))
+            state.pass(through: end - MissedRuns.skip.reach, of: former, at: now)
+        }
+        state.record.times.restart(after: max((state.record.times.accounted?.upperBound ?? 0) - 1, self.start))
+        guard let substitute = self.dueTime(in: state, at: now), substitute <= self.start,
+            !state.record.times.isOpen(substitute), let missed = state.record.times.open.last, missed.reason == .missed,
+            missed.time > Int64(now) - self.options.window
+        else { return }
+        state.record.times.dismiss(missed.time)
+    }
+
+    /// Excuses the times before a pause that had not come for this host yet, and that the operator saw as the next ones.
+    private func excuseLateTimes(in state: inout JobState, at now: Double) {
+        guard let since = state.notes.pause?.since else { return }
+        let first = Int64((since - self.lag).rounded(.up))
+        guard let last = self.schedule.last(after: first - 1, through: Int64(min(since, now))) else { return }
+        state.record.times.pass(
+            through: last,
+            of: self.schedule,
+            excusing: state.notes.endedPauses + [first..<last + 1]
+        )
     }
 
     /// Keeps a process whose clock was far ahead from stopping the schedule.

@@ -93,9 +93,10 @@ package struct JobRecord: Sendable, Hashable {
         return self.isPast(time) ? self.latest.flatMap(schedule.next(after:)) : time
     }
 
-    /// Returns how long the store has to keep the record, if a run may begin some seconds late.
-    func retention(at now: Double, window: Int64 = 0) -> Duration {
-        .seconds(max(0, (self.next ?? 0) - Int64(now)) + max(window, Self.retention))
+    /// Returns how long the store has to keep the record; for a year while it owes times.
+    func retention(at now: Double) -> Duration {
+        let least = self.makesUp && !self.times.open.isEmpty ? 366 * 24 * 60 * 60 : Self.retention
+        return .seconds(max(0, (self.next ?? 0) - Int64(now)) + max(self.window, least))
     }
 
     /// Notes the beginning of an attempt.
@@ -172,6 +173,9 @@ package struct JobRecord: Sendable, Hashable {
     /// Closes open times without a run, so that the job is neither failed nor overdue because of them.
     mutating func dismiss(_ times: [Int64]) {
         for time in times { self.times.dismiss(time) }
+        if self.request?.openUntil != nil, self.request?.time.map(times.contains) == true {
+            self.request?.openUntil = 0
+        }
         guard let due = self.due, due <= times.max() ?? .min else { return }
         self.due = self.times.open.first { $0.time >= due }?.time ?? self.unfinishedRun?.time ?? self.next
     }

@@ -60,7 +60,7 @@ final class JobRecorder: Sendable {
 
     /// Returns how long the store has to keep a record.
     func retention(of state: JobState) -> Duration {
-        state.record.retention(at: self.job.time.now(for: state.record), window: self.job.options.window)
+        state.record.retention(at: self.job.time.now(for: state.record))
     }
 
     /// Reconciles the record under the lock of the job, if that is free.

@@ -57,11 +57,6 @@ struct JobState: Sendable {
         }
     }
 
-    /// Does that by the schedule in the record, for an operator.
-    mutating func settle(at now: Double) {
-        if let schedule = self.record.schedule.flatMap(Schedule.parse) { self.settle(schedule, at: now) }
-    }
-
     /// Accounts for the times up to an end for which no run was begun.
     mutating func pass(through end: Int64, of schedule: Schedule, at now: Double) {
         self.record.times.pass(through: end, of: schedule, excusing: self.notes.pauses(at: now))
@@ -83,6 +78,15 @@ extension Engine {
     func jobStore() throws(LockError) -> any JobStore {
         if let store = self.jobs { return store }
         return try self.store.keepingJobs()
+    }
+
+    /// Settles a record for an operator, whose clock must not let times pass that have not come for the processes.
+    func settle(_ state: inout JobState) {
+        guard let schedule = state.record.schedule.flatMap(Schedule.parse) else { return }
+        let time = self.jobTime
+        let storeTime = state.record.trustsStoreClock ? time.store : nil
+        let mayBeAhead = time.store == nil && self.capabilities.scope == .network
+        state.settle(schedule, at: storeTime ?? time.host - Double(mayBeAhead ? JobClock.tolerance : 0))
     }
 
     /// Reads the records of a job.

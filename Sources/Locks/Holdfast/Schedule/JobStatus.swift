@@ -123,7 +123,7 @@ extension LockService {
             guard let announced = state.announcement(at: now) else { return nil }
             state.record = JobRecord(due: announced.first, next: announced.first, schedule: announced.schedule)
         }
-        state.settle(at: now)
+        self.engine.settle(&state)
         var status = JobStatus(
             name: name,
             record: state.record,

@@ -149,6 +149,7 @@ final class Scheduler: Sendable {
             memory.planner.lastOutage = now
         }
         memory.state = state
+        if state.notes.pause == nil { memory.planner.lag = time.agrees ? max(0, (time.store ?? now) - now) : 0 }
 
         let other = time.store ?? max(time.host, Double(state.record.latest ?? 0))
         let isWrong = abs(other - time.host) > Double(JobClock.tolerance)

@@ -78,7 +78,11 @@ struct JobFleet: Sendable {
             try await self.bench.sleep(.seconds(1))
             try await body(host)
             task.cancel()
-            try await task.value
+            do {
+                try await task.value
+            } catch is Broken {
+                // The work has failed while its replica ended.
+            }
         }
     }
 }

@@ -20,6 +20,8 @@ struct JobModelTests {
     private final class Trial: Sendable {
         private static let line = "*/5 * * * *"
         private static let end: Int64 = 9000
+        /// How far the clock of a replica is wrong at most.
+        private static let skew: Int64 = 250
 
         private let fleet: JobFleet
         private let generator: Mutex<SplitMix64>
@@ -75,7 +77,7 @@ struct JobModelTests {
         private func comeAndGo() async throws {
             while self.fleet.now < Self.end {
                 try await self.fleet.bench.sleep(.seconds(self.random(in: 1...900)))
-                let ahead: @Sendable () -> Int64 = { [seconds = self.random(in: -250...250)] in seconds }
+                let ahead: @Sendable () -> Int64 = { [seconds = self.random(in: -Self.skew...Self.skew)] in seconds }
                 let outages = Collector<Bool>()
                 let work: ScheduledJob.Work = { run in
                     try await self.fleet.bench.sleep(.seconds(self.random(in: 0...5) == 0 ? 400 : 3))
@@ -110,7 +112,8 @@ struct JobModelTests {
                         try await control.setPaused(true, by: "ops", reason: "test")
                         try await self.fleet.bench.sleep(.seconds(self.random(in: 1...600)))
                         try await control.setPaused(false, by: "ops", reason: nil)
-                        self.pauses.append(start...self.fleet.now)
+                        // A pause includes a time that had not come yet for a replica with a slow clock.
+                        self.pauses.append((start - Self.skew)...self.fleet.now)
                     case 1: _ = try await control.run(isRetry: true)
                     case 2: _ = try await control.cancel(by: "ops")
                     case 3: if try await control.dismiss(JobFleet.midnight + time) == 1 { self.dismissed.append(time) }

@@ -113,7 +113,50 @@ struct OpenTimeTests {
         }
     }
 
+    @Test(arguments: [("0 3 * * 0-6", 3), ("0 4 * * *", 4)] as [(String, Int64)])
+    func `a new schedule leaves open what the old one has missed, except what it makes up for`(
+        line: String,
+        made: Int64
+    ) throws {
+        try JobFleet.run { fleet in
+            let options = ScheduleOptions(missedWindow: .seconds(3 * day))
+            try await fleet.replica("0 3 * * *", options: options, until: 1900)
+            try await fleet.sleep(until: 2 * day)
+            try await fleet.replica(line, options: options, until: 2 * day + 100)
+            #expect(try await fleet.open == [3 * hour] && fleet.runs.values == [day + made * hour])
+            try await fleet.sleep(until: 20 * day)
+            #expect(try await fleet.open.first == 3 * hour, "a record that owes times outlasts the usual week")
+        }
+    }
+
+    @Test func `an operator whose clock is ahead sees no times that have not come`() throws {
+        try JobFleet.run { fleet in
+            fleet.bench.store.script.withLock {
+                $0.timeOfDay = { [clock = fleet.bench.clock] in clock.sinceEpoch - .seconds(300) }
+            }
+            try await fleet.replica(
+                "* * * * *",
+                ahead: { -300 },
+                during: { _ async throws in #expect(try await fleet.status.record.times.open == []) }
+            )
+        }
+    }
+
     // MARK: - Pauses
+
+    @Test func `many pauses without a time do not bring back one that was paused`() throws {
+        try JobFleet.run { fleet in
+            try await fleet.replica("40 0 * * *", options: .init(missedWindow: .seconds(day))) { _ in
+                for end in [2500] + (1...20).map({ Int64(2500 + 10 * $0) }) {
+                    try await fleet.control.setPaused(true, by: "ops", reason: "test")
+                    try await fleet.sleep(until: end)
+                    try await fleet.control.setPaused(false, by: "ops", reason: nil)
+                }
+                try await fleet.sleep(until: 2800)
+            }
+            #expect(fleet.runs.values == [])
+        }
+    }
 
     @Test(arguments: [-200, 0, 200] as [Int64])
     func `pauses excuse the times inside them by the store's clock, and no others`(error: Int64) throws {
@@ -135,6 +178,26 @@ struct OpenTimeTests {
             )
             #expect(fleet.runs.values == [1800, 3000, 4800])
             #expect(try await fleet.open == [2400])
+        }
+    }
+
+    @Test func `a pause excuses a time that has not come for a replica whose clock is behind`() throws {
+        try JobFleet.run { fleet in
+            fleet.giveStoreAClock()
+            let body: @Sendable (Bench) async throws -> Void = { _ in
+                try await fleet.sleep(until: 2500)
+                try await fleet.control.setPaused(true, by: "ops", reason: "test")
+                try await fleet.sleep(until: 2900)
+                try await fleet.control.setPaused(false, by: "ops", reason: nil)
+                try await fleet.sleep(until: 3000)
+            }
+            try await fleet.replica(
+                "40 0 * * *",
+                options: .init(missedWindow: .seconds(day)),
+                ahead: { -300 },
+                during: body
+            )
+            #expect(try await fleet.open == [] && fleet.runs.values == [])
         }
     }
 
@@ -200,6 +263,20 @@ struct OpenTimeTests {
                 #expect(try await fleet.status.state == "succeeded")
             }
             try await other
+        }
+    }
+
+    @Test func `a withdrawn request does not revive an earlier cancellation`() throws {
+        try JobFleet.run { fleet in
+            let options = ScheduleOptions(retries: 5, retryDelay: .seconds(100))
+            let work: ScheduledJob.Work = { _ in throw JobFleet.Broken() }
+            try await fleet.replica("30 0 * * *", options: options, work: work) { _ in
+                _ = try await fleet.control.cancel(by: "ops")
+                _ = try await fleet.control.run(isRetry: true)
+            }
+            #expect(try await self.run(1800, in: fleet) == .noProcess)
+            try await fleet.replica("30 0 * * *", options: options, until: 2000)
+            #expect(try await fleet.status.state == "succeeded")
         }
     }
 
