@@ -355,11 +355,12 @@ if kinds.contains("vapor") {
 // `make traits` fetches no Vapor. It compiles the libraries for Vapor against stand-ins, so that `make api` guards them.
 if words("HOLDFAST_TESTS").contains("trait"), !kinds.contains("vapor") {
     let uses = use("NIOCore", "NIOHTTP1", "NIOPosix", from: "swift-nio") + logging + metrics
-    for (name, uses) in [("Vapor", uses), ("Fluent", ["Vapor"]), ("SQLKit", [])] {
+    // By its name alone, SwiftPM would take a stand-in for the package of that name, and fetch it.
+    for (name, uses) in [("Vapor", uses), ("Fluent", [.target(name: "Vapor")]), ("SQLKit", [])] {
         package.targets.append(.target(name: name, dependencies: uses, path: "Tests/Support/Vapor/\(name)"))
     }
     for target in package.targets where target.name.hasPrefix("HoldfastVapor") {
-        target.dependencies += use("Vapor", "Fluent", "SQLKit")
+        target.dependencies += ["Vapor", "Fluent", "SQLKit"].map { .target(name: $0) }
         target.swiftSettings?.append(.define("Vapor"))
     }
 }

@@ -35,7 +35,7 @@ public struct Migrator {
 }
 
 public final class MigrateCommand: AsyncCommand {
-    public struct Signature {}
+    public struct Signature: Sendable {}
 
     public var help: String { unimplemented() }
     public func run(using context: CommandContext, signature: Signature) async throws {}

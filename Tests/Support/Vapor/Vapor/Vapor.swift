@@ -80,8 +80,8 @@ public protocol LifecycleHandler: Sendable {
 
 // MARK: Commands
 
-public struct CommandInput { public var arguments: [String] }
-public struct CommandContext {
+public struct CommandInput: Sendable { public var arguments: [String] }
+public struct CommandContext: Sendable {
     public var application: Application
     public var input: CommandInput
 }
