@@ -121,7 +121,10 @@ struct DocumentedRouteTests {
         let commands = [
             "holdfast revoke": ["busy", "busy --force"], "holdfast cache set": ["products 7 1"],
             "holdfast cache rm": ["products 7"], "holdfast cache invalidate": ["products --tag t"],
-            "holdfast jobs": ["--run x", "--retry x", "--pause x", "--resume x", "--forget x"],
+            "holdfast jobs": [
+                "--run x", "--retry x", "--pause x", "--resume x", "--forget x", "--cancel x",
+                "--dismiss x --for 2027-04-30T22:00:00Z",
+            ],
         ]
         // Each route has a client of its own, by which its entries are known.
         var script = Self.start + Self.samples.indices.map { "client c\($0) administrator\n" }.joined()
