@@ -394,7 +394,7 @@ tests:
   # HoldfastHealthCritical.
   - interval: 1m
     input_series:
-      - series: 'holdfast_health{job="holdfast",status="critical"}'
+      - series: 'holdfast_health_failures{job="holdfast",kind="deadLetters",subject="cache shop"}'
         values: '0x5 1x30'
     promql_expr_test:
       - expr: count(ALERTS{alertname="HoldfastHealthCritical",alertstate="firing"})
@@ -408,13 +408,27 @@ tests:
   # HoldfastHealthProblem.
   - interval: 1m
     input_series:
-      - series: 'holdfast_health_problems{job="holdfast",kind="jobFailed"}'
+      - series: 'holdfast_health_failures{job="holdfast",kind="jobFailed",subject="job nightly"}'
         values: '0x5 1x30'
     promql_expr_test:
       - expr: count(ALERTS{alertname="HoldfastHealthProblem",alertstate="firing"})
         eval_time: 2m
         exp_samples: []
       - expr: count(ALERTS{alertname="HoldfastHealthProblem",alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - labels: '{}'
+            value: 1
+  # HoldfastFailuresRepeat: two failures are too few.
+  - interval: 1m
+    input_series:
+      - series: 'holdfast_health_failures{job="holdfast",kind="loadsFail",subject="cache shop"}'
+        values: '2x5 3x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HoldfastFailuresRepeat",alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HoldfastFailuresRepeat",alertstate="firing"})
         eval_time: 9m
         exp_samples:
           - labels: '{}'

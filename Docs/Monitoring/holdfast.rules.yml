@@ -218,19 +218,28 @@ groups:
           description: "They are kept until the program writes them again (retryDeadLetters) or gives them up (discardDeadLetters). Next step: look for the errors in the log of the program"
       - alert: HoldfastHealthCritical
         expr: |-
-          holdfast_health{status="critical"} > 0
-        for: 1m
+          holdfast_health_failures{kind=~"deadLetters|renewalsUnanswered|storeUnsafe|workOutlivedLease"} > 0
+        for: 30s
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }}: The verdict on health is critical."
-          description: "The admin page names each problem and its next step. Next step: holdfast doctor --health"
+          summary: "{{ $labels.instance }}: A critical problem of health lasts ({{ $labels.kind }}, {{ $labels.subject }})."
+          description: "The admin page shows all problems. Next step: holdfast doctor --health"
       - alert: HoldfastHealthProblem
         expr: |-
-          holdfast_health_problems{kind!~"checking|storeDown"} > 0
+          holdfast_health_failures{kind=~"busSilent|deadlock|jobFailed|jobOpenTimes|lockLost|partFailing|processSilent|tierDown|unchecked"} > 0
         for: 30s
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }}: The verdict on health has a problem ({{ $labels.kind }})."
-          description: "The admin page names the lock, job or cache, and the next step. Next step: holdfast doctor --health"
+          summary: "{{ $labels.instance }}: A problem of health lasts ({{ $labels.kind }}, {{ $labels.subject }})."
+          description: "The admin page shows all problems. Next step: holdfast doctor --health"
+      - alert: HoldfastFailuresRepeat
+        expr: |-
+          holdfast_health_failures{kind=~"callsFail|loadsFail|processCrashes|requestsFail"} > 2
+        for: 45s
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }}: Calls keep failing or hanging, or a program keeps crashing ({{ $labels.kind }}, {{ $labels.subject }})."
+          description: "The admin page shows all problems. Next step: holdfast doctor --health"

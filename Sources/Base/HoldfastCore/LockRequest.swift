@@ -74,6 +74,8 @@ public struct LockRequest: Sendable, Hashable, Identifiable {
     ///
     /// The store then does not wait for its replicas. Otherwise all processes would load while a replica is missing.
     package var isExpendable = false
+    /// Whether a cache makes the request, so that its name contains a key and stays out of reports.
+    package var belongsToCache = false
     /// How long the request has waited in its process; it is queued as if it had arrived that much earlier.
     package var waited = Duration.zero
     /// The value for ``Waiter/waitersInProcess``, which changes whenever the request is sent again.

@@ -38,6 +38,7 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// The caches whose loaders read this one.
     let dependents = DependentCaches()
     let counts = CacheCounts()
+    let calls: CallMonitor
     /// Scheduled invalidations.
     let plans = InvalidationPlans<Key>()
     @usableFromInline
@@ -94,8 +95,10 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         self.peers = peers
         let level = configuration.options.consistency
         self.answersFromMemory = level == .memory || level == .confirmed && tierClient == nil
+        let calls = CallMonitor(clock: service.clock)
+        self.calls = calls
         self.source = configuration.writing.map {
-            SourceAccess($0, packing: ValuePacking(configuration), name: name, service: service)
+            SourceAccess($0, packing: ValuePacking(configuration), name: name, service: service, calls: calls)
         }
         self.options = configuration.options
         self.rule = LifetimeRule(configuration.options)

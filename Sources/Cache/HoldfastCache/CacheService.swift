@@ -95,7 +95,7 @@ public final class CacheService: Sendable {
     let clock: CacheClock
     let timers: CacheTimers
     let loaders: LoaderLimit
-    let storageCalls = Mutex(OutcomeCounter())
+    let storageCalls: CallMonitor
     let observer: (any CacheObserver)?
     /// Whether failures go to standard error.
     let logsFailures = Atomic(false)
@@ -142,6 +142,7 @@ public final class CacheService: Sendable {
         self.observer = observer
         self.clock = time
         self.timers = CacheTimers(time)
+        self.storageCalls = CallMonitor(clock: time)
         let host = GuardedService.Host(clock: time, timers: self.timers) { [tasks] in
             tasks.addImmediately(Self.inContext($0))
         }
@@ -550,7 +551,6 @@ extension CacheService {
             guard now >= nextReport else { continue }
             nextReport = now.after(self.configuration.reportInterval)
             self.observer?.report(self.report())
-            if !self.isListening { self.responder?.poll() }
         }
     }
 

@@ -57,9 +57,9 @@ public struct CacheServiceConfiguration: Sendable {
     ///
     /// `true` by default.
     ///
-    /// It writes to the tier only while `holdfast top`, `holdfast profile` or a ``CacheOperator`` asks. The bus announces
-    /// their requests; without one, the service reads one key of the tier every ``reportInterval``, unless the tier is a
-    /// type of your own. Errors are reported as ``CachePart/reports``.
+    /// The service stores a report in the tier every 10 s, so that operators notice a crash, and every 2 s while
+    /// `holdfast top`, `holdfast profile` or a ``CacheOperator`` asks. A tier of your own type gets calls only then, if a
+    /// bus announces the request. Errors are reported as ``CachePart/reports``.
     public var answersOperators = true
 
     /// The former name of ``startupTimeout``.

@@ -1,11 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
+
 /// A cache without the types of its keys and values, as loads and changes of the tier see it; see ``BoxedKey``.
-protocol ErasedCache: DependentCache, OutcomeRecorder {
+protocol ErasedCache: DependentCache {
     var name: String { get }
     var options: CacheOptions { get }
     var service: CacheService { get }
     var counts: CacheCounts { get }
+    /// The open calls and loads, and how the others have ended; hits of the fast path are not among them.
+    var calls: CallMonitor { get }
+    var clock: CacheClock { get }
     /// Statistics by groups of keys; `nil` unless ``CacheConfiguration/group`` is set.
     var groups: GroupTable? { get }
     /// The shared tier; `nil` for a cache of this process only.

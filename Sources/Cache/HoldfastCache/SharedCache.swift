@@ -245,7 +245,7 @@ extension SharedCache {
         if consistency == .memory, let value = self.memory.cachedAtAnyLevel(key) { return value }
         let boxed = self.memory.box(key)
         if consistency == .confirmed { self.memory.observe(key, hash: boxed.hash) }
-        let content = try await self.memory.counting(.read) {
+        let content = try await self.memory.calls.counting(.read, askedToWait: self.options.hardTimeout) {
             try await self.content(of: boxed, consistency: consistency)
         }
         return try? content?.get(as: Value.self)

@@ -28,6 +28,7 @@ package enum MetricDescription {
         "holdfast_lock_oldest_blocker_seconds": "The longest time that a holder has had a lock for which others wait.",
         "holdfast_lock_survey_age_seconds": "Time since the locks of the store were last read.",
         "holdfast_health": "1 for the verdict on health, otherwise 0.",
+        "holdfast_health_failures": "Failures in a row behind one problem of health.",
         "holdfast_health_problems": "Problems behind the verdict on health.",
         "holdfast_store_up": "1 while the store works, otherwise 0.",
         "holdfast_job_runs_total": "Times of a schedule, by what became of them.",

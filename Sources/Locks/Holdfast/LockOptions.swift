@@ -64,6 +64,8 @@ public struct LockOptions: Sendable, Hashable {
     public var awaitsRelease = true
     /// Whether the loss of the lock would only repeat work; see `LockRequest.isExpendable`.
     package var isExpendable = false
+    /// Whether a cache makes the request; see `LockRequest.belongsToCache`.
+    package var belongsToCache = false
     /// Whether the request waits only to take over from a leader or a job, which is no wait for metrics and lists.
     package var isStandby = false
 

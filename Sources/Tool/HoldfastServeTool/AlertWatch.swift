@@ -2,6 +2,7 @@
 
 #if Hummingbird
 import AsyncHTTPClient
+import Holdfast
 import HoldfastAlerts
 import HoldfastConsole
 import HoldfastHummingbird
@@ -26,7 +27,8 @@ struct AlertWatch: Service {
         var configuration = AlertConfiguration()
         configuration.onFailure = Self.log
         self.alerts = AlertService(sinks: sinks + [LogAlertSink(write: Self.log)], configuration: configuration) {
-            MetricSample.samples(in: await exposition.text())
+            let samples = MetricSample.samples(in: await exposition.text())
+            return samples.filter { $0.name != LockNames.healthFailures } + exposition.monitor.problems
         }
         self.monitor = exposition.monitor
         self.tierMonitor = exposition.tierMonitor

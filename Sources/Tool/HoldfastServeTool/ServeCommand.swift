@@ -99,10 +99,16 @@ struct ServeCommand: AsyncParsableCommand {
         let metrics = PrometheusMetrics()
         let locks = try LockService(store: store, observer: MetricsObserver(store: name, factory: metrics))
         let caches = try ServedCacheOptions.open(settings, beside: storage, locks: locks)
+        // On a Redis that evicts, the page and the metrics work, and the routes of locks answer with its refusal.
+        let evicting = caches == nil ? nil : try await storage.openIfEvicting()
+        let watched = try evicting.map { try LockService(store: $0) } ?? locks
+        if evicting != nil {
+            Output.note("\(shown) may evict keys, so its caches are served, and no locks are granted")
+        }
         let current = CurrentAlerts()
         let hasTokens = settings["access"] != nil
         let offers = LockDashboard.Server(store: shown, api: "v1", caches: caches, hasTokens: hasTokens)
-        let dashboard = LockDashboard(locks: locks, interval: interval, alerts: current, server: offers)
+        let dashboard = LockDashboard(locks: watched, interval: interval, alerts: current, server: offers)
         let exposition = Exposition(dashboard: dashboard, store: name, caches: caches, metrics: metrics)
 
         let alerts = try self.alerts.watch(exposition, settings: settings, page: current)
@@ -112,7 +118,7 @@ struct ServeCommand: AsyncParsableCommand {
         }
         let api = LockAPI(locks: locks, dashboard: dashboard, limits: limits, audit: audit)
 
-        let router = Self.router(health: HealthCheck(locks: locks))
+        let router = Self.router(health: HealthCheck(locks: watched))
         let pages = router.group().add(middleware: AccessControl(protection.access, audit: audit))
         pages.group().add(middleware: Permission(.seeNames)).addRoutes(dashboard.routes())
         pages.addRoutes(api.routes(), atPath: "v1")
@@ -123,6 +129,7 @@ struct ServeCommand: AsyncParsableCommand {
         }
 
         let reloading = Reloading(steps: protection.reloads + transport.reloads, audit: audit)
+        let lockServices: [any Service] = evicting == nil ? [locks] : [RefusedLocks(locks: locks), watched]
         let logger = Logger(label: "holdfast")
         let application = Application(
             router: router,
@@ -133,7 +140,7 @@ struct ServeCommand: AsyncParsableCommand {
                 availableConnectionsDelegate: .maximum(Self.maximumConnections, logger: logger)
             ),
             // The last one ends first, so that the audit log records what the others do at their ends.
-            services: (audit.map { [AuditWriting(log: $0)] } ?? []) + [locks, alerts, reloading],
+            services: (audit.map { [AuditWriting(log: $0)] } ?? []) + lockServices + [alerts, reloading],
             onServerRunning: { channel in
                 let port = channel.localAddress?.port ?? address.port
                 let host = address.host.contains(":") ? "[\(address.host)]" : address.host

@@ -80,13 +80,9 @@ package struct Doctor: Sendable {
 
     /// The lines of the verdict, of which only a store that does not work is a `problem`.
     private static func findings(of verdict: HealthVerdict, after others: [Finding]) -> [Finding] {
-        let problems = verdict.shown.filter { $0.kind != .checking }
+        let problems = verdict.shown
         guard !problems.isEmpty || others.contains(where: { $0.severity == .problem }) else {
-            let pending = verdict.problems.first.map {
-                "unknown, with no problem so far. \($0.summary)"
-                    + ($0.subject == .tier ? "; `holdfast top` waits for them" : "")
-            }
-            return [Finding(name: "health", value: pending ?? "all is well")]
+            return [Finding(name: "health", value: verdict.textIfWell)]
         }
         let leftOut = verdict.problems.count - verdict.shown.count
         return problems.map { problem in

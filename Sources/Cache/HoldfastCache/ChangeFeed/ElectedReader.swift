@@ -208,7 +208,7 @@ final class ElectedReader: Sendable {
         var change = TierChange(self.cache, tierClient: self.tierClient)
         change.onFailure = .ignore
         do {
-            _ = try await self.cache.counting(.change) { try await change.invalidate(scopes) }
+            _ = try await self.cache.calls.counting(.change) { try await change.invalidate(scopes) }
         } catch {
             if (error as? CacheError)?.isTierOutage == true || Task.isCancelled { return false }
             change.onFailure = .remove

@@ -6,18 +6,19 @@ import Synchronization
 
 // Loads that end without a result, because they timed out or have no callers.
 extension ErasedCache {
-    /// Abandons a load when it times out.
+    /// Counts a load as open, and abandons it when it times out.
     ///
     /// - Parameters:
     ///   - load: The load.
     ///   - limit: The hard timeout.
     /// - Returns: The timer, to be cancelled when the load ends.
     func scheduleTimeout(_ load: InFlightLoad, after limit: Duration) -> CacheTimers.ID {
-        self.service.timers.schedule(at: load.startedAt.after(limit)) { [weak self] in
+        load.callID.store(self.calls.begin(.load, askedToWait: limit), ordering: .relaxed)
+        return self.service.timers.schedule(at: load.startedAt.after(limit)) { [weak self] in
             guard let self, self.abandon(load, when: { true }) else { return }
             let error = CacheError(.deadline, "a loader of \(self.name) did not end within \(limit.brief)")
             self.noteLingering(load)
-            self.countFailure(of: .load, with: error)
+            self.countEnd(of: load, as: self.calls.outcome(of: error))
             self.end(abandoned: load, with: .overdue(error))
         }
     }
@@ -26,37 +27,21 @@ extension ErasedCache {
     ///
     /// The last caller cancels the load if the options say so.
     func leave(_ load: InFlightLoad, abandonment: CacheOptions.Abandonment) {
-        // Callers whose own timeouts are shorter than that of the load would otherwise hide a source that hangs.
-        if self.isLate(load), Task.isCancelled { self.countFailure(of: .read, with: Self.impatience) }
         guard abandonment == .cancel else { return load.detach() }
         // Joining takes the same lock.
         let isOver = self.abandon(load) { load.callers == 0 && !load.isDetached }
         guard isOver else { return }
-        self.noteCancellation(of: load)
+        // Until its loader is called, a load says nothing about the source.
+        self.countEnd(of: load, as: load.isCallingLoader.load(ordering: .relaxed) ? .left : .neutral)
         self.end(abandoned: load, with: .failure(CancellationError()))
         let late = self.now.after(LoaderLimit.cancellationGrace)
         _ = self.service.timers.schedule(at: late) { [weak self] in self?.noteLingering(load) }
     }
 
-    /// Decides whether a load that was cancelled has failed, or only had impatient callers.
-    func noteCancellation(of load: InFlightLoad) {
-        let hasFailed = self.isSourceSilent(after: load) || self.isLate(load)
-        if hasFailed { self.countFailure(of: .load, with: Self.impatience) }
-        load.isCancelledEarly.store(!hasFailed, ordering: .relaxed)
-    }
-
-    private static var impatience: CacheError { CacheError(.deadline, "the caller has given up") }
-
-    private func isLate(_ load: InFlightLoad) -> Bool { self.now >= load.startedAt.after(SourceSilence.limit) }
-
-    /// Counts the wait for a load that was cancelled, and returns whether the source seems to hang.
-    private func isSourceSilent(after load: InFlightLoad) -> Bool {
-        guard load.isCallingLoader.load(ordering: .relaxed) else { return false }
-        let now = self.now
-        return self.counts.withLock { counts in
-            counts.silence.addWait(from: load.startedAt, to: now)
-            return counts.silence.hasReachedLimit
-        }
+    /// Counts the end of a load, unless it has ended before.
+    func countEnd(of load: InFlightLoad, as outcome: CallOutcome) {
+        let hasFailed = self.calls.end(.load, id: load.callID.load(ordering: .relaxed), as: outcome)
+        if outcome == .left, hasFailed == false { load.isCancelledEarly.store(true, ordering: .relaxed) }
     }
 
     /// Abandons a load, if it is in progress and a condition holds.

@@ -31,8 +31,10 @@ struct BatchRead {
     mutating func contents(of keys: [BoxedKey], tags: (BoxedKey) -> Set<String>) async throws -> [BoxedKey:
         BoxedContent]
     {
-        let cache = self.cache
-        return try await cache.counting(.read) { try await self.read(keys, tags: tags) }
+        let calls = self.cache.calls
+        return try await calls.counting(.read, askedToWait: self.options.hardTimeout) {
+            try await self.read(keys, tags: tags)
+        }
     }
 
     private mutating func read(_ keys: [BoxedKey], tags: (BoxedKey) -> Set<String>) async throws -> [BoxedKey:

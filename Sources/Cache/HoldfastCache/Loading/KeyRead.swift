@@ -74,7 +74,9 @@ struct KeyRead: Sendable {
 
     /// Returns the content of the key, at the level of the options.
     func content() async throws -> BoxedContent {
-        try await self.cache.counting(.read) { try await self.readAtLevel() }
+        try await self.cache.calls.counting(.read, askedToWait: self.options.hardTimeout) {
+            try await self.readAtLevel()
+        }
     }
 
     private func readAtLevel() async throws -> BoxedContent {

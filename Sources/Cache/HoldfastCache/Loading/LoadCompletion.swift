@@ -21,9 +21,19 @@ struct LoadCompletion {
     private var options: CacheOptions { self.result.settings.options }
     private var generation: UInt64 { self.result.generation ?? self.load.generation }
 
+    /// What the load says about the source; a loader can be cancelled with the request that it serves.
+    private var outcome: CallOutcome {
+        switch (self.result.source, self.result.content) {
+        case (.loader, .success): .succeeded
+        case (.loader, .failure(let error)), (.refused, .failure(let error)): self.cache.calls.outcome(of: error)
+        default: .neutral
+        }
+    }
+
     /// Ends the load.
     func run() {
         self.load.resultGeneration.store(self.generation, ordering: .relaxed)
+        self.cache.countEnd(of: self.load, as: self.outcome)
         guard self.result.source != .otherProcess else { return self.leaveToOtherProcess() }
         switch self.result.content {
         case .success(let content): self.succeed(with: content)
@@ -54,8 +64,6 @@ struct LoadCompletion {
             counts.spared.furtherCallers += Int64(callers - 1)
             guard isLoaded else { return }
             counts.loads &+= 1
-            counts.silence.end(at: self.now)
-            if !wasAbandoned { counts.outcomes.loads.succeeded += 1 }
             if self.result.settings.isAdjusted { counts.adjusted &+= 1 }
             counts.loadTimes.record(duration)
         }
@@ -159,17 +167,10 @@ struct LoadCompletion {
 
     private func fail(with error: any Error) {
         let wasAbandoned = self.remember(error)
-        // The loader of a page ends with the request that renders it.
-        if error is CancellationError, self.result.source == .loader, !wasAbandoned {
-            self.cache.noteCancellation(of: self.load)
-        }
         let hasFailed = self.result.source == .loader && !self.load.isCancelledEarly.load(ordering: .relaxed)
         self.cache.counts.withLock { counts in
             counts.ended(self.load, wasAbandoned: wasAbandoned)
             if hasFailed { counts.loadFailures &+= 1 }
-        }
-        if hasFailed || self.result.source == .refused, !wasAbandoned {
-            self.cache.countFailure(of: .load, with: error)
         }
         if hasFailed { self.cache.groups?.count(self.key) { $0.loadFailures &+= 1 } }
         self.load.complete(.failure(error))

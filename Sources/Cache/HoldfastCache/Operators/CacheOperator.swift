@@ -19,8 +19,6 @@ public final class CacheOperator: Sendable {
         var watch: Range<Int64>?
         var census = RollingCensus()
         var roster = ProcessRoster()
-        /// Where the report of this process is.
-        var slot: ReportExchange.Slot?
         /// The last overview.
         var overview: CacheOverview?
     }
@@ -44,6 +42,8 @@ public final class CacheOperator: Sendable {
     private let overviews: SharedQuery<Int, CacheOverview>
     private let statuses: SharedQuery<Int, TierStatus>
     private let watches: SharedQuery<Int, CacheError?>
+    /// Where the report of this process is.
+    private let slot = ReportSlot()
     private let state = Mutex(State())
 
     /// Creates an operator, which shows values that are JSON and not compressed.
@@ -106,7 +106,7 @@ public final class CacheOperator: Sendable {
     package func status() async throws -> TierStatus {
         try await self.statuses.value(for: 0) {
             do { return try await self.readStatus() } catch let error as CacheError {
-                self.state.withLock { $0.roster.interrupt(at: self.clock.now) }
+                self.state.withLock { $0.roster.interrupt() }
                 throw error
             }
         }
@@ -115,8 +115,7 @@ public final class CacheOperator: Sendable {
     /// Tells other operators of the failures of a server's clients, if there are any and the tier is set up.
     package func share(_ report: ProcessReport) async throws {
         guard report.hasLockFailures, try await self.status().exists else { return }
-        let slot = try await self.exchange?.store(report, over: self.state.withLock { $0.slot })
-        self.state.withLock { $0.slot = slot }
+        try await self.exchange?.store(report, in: self.slot, for: ReportExchange.lastReportTTL)
     }
 
     private func readStatus() async throws -> TierStatus {
@@ -145,7 +144,7 @@ public final class CacheOperator: Sendable {
             where status.memory != nil || !error.isTierOutage
         {
             note(error, in: "processes cannot be asked")
-            self.state.withLock { $0.roster.interrupt(at: self.clock.now) }
+            self.state.withLock { $0.roster.interrupt() }
         }
         for shard in self.tier.traits.servers.dropFirst() where status.failure == nil {
             do { try await ReportExchange(shard.tier)?.watch() } catch let error as CacheError {
@@ -159,11 +158,7 @@ public final class CacheOperator: Sendable {
         }
         do {
             let reports = try await self.exchange?.reports() ?? []
-            let now = self.clock.now
-            status.processes = self.state.withLock { $0.roster.add(reports, at: now) }
-            status.lockServers = reports.filter { $0.ended == true && $0.hasLockFailures }
-            status.silent = self.state.withLock { $0.roster.silent(at: now) }
-            status.isCollecting = self.state.withLock { $0.roster.isCollecting(at: now) }
+            self.state.withLock { $0.roster.add(reports, to: &status, at: self.clock.now) }
         } catch let error as CacheError where !error.isTierOutage {
             note(error, in: "reports cannot be read")
             status.isCollecting = true

@@ -94,7 +94,9 @@ extension CacheOperator {
             try await self.clock.sleep(for: Self.answerTime)
             do {
                 _ = try await self.watch()
-                let reports = try await exchange.reports().filter { request.concerns($0.name) && $0.ended != true }
+                let reports = try await exchange.reports().filter {
+                    request.concerns($0.name) && $0.ended != true && $0.age < ReportExchange.discoveryTime
+                }
                 allListen = allListen && reports.allSatisfy(\.listening)
                 for report in reports where answers[report.id] == nil {
                     answers[report.id] = .init(process: report)

@@ -8,9 +8,11 @@ package struct TierStatus: Sendable {
     package var processes: [ProcessReport]
     /// The last reports of the processes that have stopped answering.
     package var silent: [ProcessReport] = []
+    /// The programs that crash again and again.
+    package var crashLoops: [CrashLoop] = []
     /// The reports of servers, and of processes that have just ended, whose locks have had failures lately.
     package var lockServers: [ProcessReport] = []
-    /// Whether processes without a working bus may not have answered yet.
+    /// Whether a process has not answered yet, and may still do so.
     package var isCollecting = false
     /// Why a server takes no writes, or does not answer.
     package var failure: String?
@@ -19,7 +21,7 @@ package struct TierStatus: Sendable {
     /// What the tier refuses to tell this client, as sentences.
     package var refusals: [String] = []
     /// Whether the tier has been set up on its server.
-    var exists = true
+    package var exists = true
 
     /// The memory of all servers; `nil` if they do not tell it.
     package var memory: TierMemory? { TierMemory(sumOf: self.servers) }

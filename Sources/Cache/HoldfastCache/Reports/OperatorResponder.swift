@@ -6,13 +6,13 @@ import Synchronization
 
 /// Answers the requests of operators for a cache service; see ``ReportExchange``.
 ///
-/// It sleeps until the bus announces a request, or the service tells it to look for one.
+/// It reports at a slow pace, and at a fast one while an operator watches. On a tier of the user's own it sleeps until the
+/// bus announces a request, because such a tier gets no calls that nobody has asked for.
 final class OperatorResponder: Sendable {
     /// What the responder remembers while an operator watches.
     private struct Session {
         /// Until when it goes on although the tier fails.
         var end: Int64 = 0
-        var slot: ReportExchange.Slot?
         /// The time of the last report, and the number of reads of each cache then.
         var reportedAt: Int64?
         var reads: [String: Int64] = [:]
@@ -27,6 +27,8 @@ final class OperatorResponder: Sendable {
 
     /// The shortest time between two looks at the tier, however many operators ask.
     private static let shortestPause: Duration = .milliseconds(100)
+    /// The time before the first report, which spares a short program all calls.
+    private static let firstPause: Duration = .seconds(1)
     /// How long an error counts if no later attempt succeeds.
     private static let errorTTL: Duration = .seconds(60)
     /// How often a profile is written while that fails: once a second, for about as long as the operator waits.
@@ -36,6 +38,7 @@ final class OperatorResponder: Sendable {
     private let id: String
     private let clock: CacheClock
     private let wake = Wakeup()
+    private let slot = ReportSlot()
     private let watchedUntil = Atomic(Int64.min)
     private let failure = Mutex<Failure?>(nil)
 
@@ -51,16 +54,11 @@ final class OperatorResponder: Sendable {
     /// Looks for requests, because an operator has announced one.
     func requestWasAnnounced() { self.wake.wake(.signal) }
 
-    /// Looks for requests, because announcements do not arrive.
-    ///
-    /// A tier of the user's gets no calls that nobody has asked for.
-    func poll() { if self.exchange.isKnownToCommands { self.wake.wake(.timer) } }
-
     /// Answers until the task is cancelled.
     func run(for service: CacheService) async {
         await withDiscardingTaskGroup { group in
             var session = Session()
-            var next: Int64?
+            var next = self.unaskedLook(after: Self.firstPause)
             while case let reasons = await service.timers.wait(for: self.wake, until: next.take()),
                 !reasons.contains(.cancelled)
             {
@@ -76,13 +74,18 @@ final class OperatorResponder: Sendable {
                 }
                 if self.clock.now < session.end {
                     next = self.clock.now.after(ReportExchange.reportInterval)
-                } else if session.reportedAt != nil {
+                } else {
+                    if session.reportedAt != nil { for cache in service.caches { cache.endHotKeys() } }
                     session = Session()
-                    for cache in service.caches { cache.endHotKeys() }
+                    next = self.unaskedLook(after: ReportExchange.idleInterval)
                 }
                 try? await self.clock.sleep(for: Self.shortestPause)
             }
         }
+    }
+
+    private func unaskedLook(after pause: Duration) -> Int64? {
+        self.exchange.isKnownToCommands ? self.clock.now.after(pause) : nil
     }
 
     private func respond(
@@ -92,7 +95,8 @@ final class OperatorResponder: Sendable {
     ) async throws {
         guard let requests = try await self.exchange.requests() else {
             session.end = 0
-            return
+            if self.exchange.isKnownToCommands { return try await self.store(service.reportForOperators(id: self.id)) }
+            return try await self.storeFarewell(of: service)
         }
         let now = self.clock.now
         session.end = now.after(ReportExchange.watchTTL)
@@ -114,19 +118,38 @@ final class OperatorResponder: Sendable {
         }
         session.reportedAt = now
         report.caches = caches
-        session.slot = try await self.exchange.store(report, over: session.slot)
+        try await self.store(report)
         self.watchedUntil.store(session.end, ordering: .relaxed)
     }
 
-    /// Tells an operator who watches that the process shuts down, so that its silence is no problem.
+    private func store(_ report: ProcessReport) async throws {
+        var report = report
+        report.uptime = Duration.nanoseconds(self.clock.now).inSeconds
+        try await self.exchange.store(report, in: self.slot, for: ReportExchange.reportTTL)
+    }
+
+    /// Tells operators that the process shuts down, so that its silence is no problem.
     func signOff(_ service: CacheService) async {
-        guard self.clock.now < self.watchedUntil.load(ordering: .relaxed), self.error == nil else { return }
+        self.slot.close()
+        // A tier that is down would delay the shutdown. Without the farewell, operators report the silence.
+        guard service.tier?.isDown != true else { return }
+        try? await self.storeFarewell(of: service)
+    }
+
+    /// Replaces the report, if there is one, by one that only names the incidents of locks.
+    private func storeFarewell(of service: CacheService) async throws {
+        guard self.slot.last.hasReport else { return }
         var last = service.reportForOperators(id: self.id)
         last.caches = []
         last.failing = []
+        last.calls = nil
         last.ended = true
-        // In another slot, because a report may still be on its way. After a failure, the operator reports the silence.
-        _ = try? await self.exchange.store(last, over: nil)
+        let isWatched = self.clock.now < self.watchedUntil.load(ordering: .relaxed)
+        try await self.exchange.store(
+            last,
+            in: self.slot,
+            for: isWatched ? ReportExchange.lastReportTTL : .milliseconds(1)
+        )
     }
 
     private func profile(_ service: CacheService, for request: ReportExchange.ProfileRequest) async {

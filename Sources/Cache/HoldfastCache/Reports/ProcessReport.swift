@@ -20,9 +20,9 @@ package struct ProcessReport: Codable, Sendable {
         var broadcast: Bool?
         /// Whether only the number of its entries is limited.
         package var unbounded: Bool?
-        /// The loads around the latest failures; ``ProcessRoster`` adds them for earlier versions.
+        /// Its open loads, and those around the latest failures.
         package var recent: RecentCalls?
-        /// Its other kinds of calls that have failed lately.
+        /// Its other kinds of calls that are open or have failed lately.
         package var calls: [String: RecentCalls]?
         /// The number of reads among which the hot keys were counted.
         var sampled: UInt32 = 0
@@ -43,7 +43,7 @@ package struct ProcessReport: Codable, Sendable {
     }
 
     private enum CodingKeys: CodingKey {
-        case id, name, listening, failing, caches, omitted, incidents, calls, ended
+        case id, name, listening, failing, caches, omitted, incidents, calls, ended, uptime
     }
 
     /// The most hot keys of a cache.
@@ -65,17 +65,21 @@ package struct ProcessReport: Codable, Sendable {
     package var omitted: UInt32 = 0
     /// The name of a lock for each recent `LockIncident`.
     package var incidents: [String: String]?
-    /// The kinds of calls of its locks that have failed lately.
+    /// The kinds of calls of its locks and persist drivers that are open or have failed lately.
     package var calls: [String: RecentCalls]?
     /// Whether no further report is to be expected: the process shuts down, or reports only while it has failures.
     var ended: Bool?
+    /// The seconds for which its cache service had run; `nil` from earlier versions.
+    var uptime: Double?
     /// The figures of each cache five to ten minutes ago, if the operator has watched for so long.
     package var earlier: [String: CacheFigures] = [:]
     /// How long ago the report was stored, by the clock of the tier.
     package var age = Duration.zero
 
     /// Whether something has gone wrong with its locks lately.
-    package var hasLockFailures: Bool { self.incidents?.isEmpty == false || self.calls?.isEmpty == false }
+    package var hasLockFailures: Bool {
+        self.incidents?.isEmpty == false || self.calls?.values.contains { $0.troubled > 0 } == true
+    }
 
     /// Leaves out the keys, or else a quarter of the caches.
     ///
@@ -209,14 +213,14 @@ extension ProcessReport {
 
 extension Cache {
     func stateForOperators(withKeys: Bool) -> ProcessReport.CacheState {
-        let (statistics, now) = (self.statistics(), self.now)
+        let statistics = self.statistics()
         let figures = CacheFigures(statistics)
         var state = ProcessReport.CacheState(name: self.name, shared: self.tierClient != nil, figures: figures)
         (state.broadcast, state.unbounded) = (self.isBroadcast, statistics.unit == .entries)
-        let outcomes = self.counts.withLock { $0.outcomes }
-        state.recent = outcomes.loads.recent(at: now)
-        state.calls = outcomes.recent(at: now)
-        state.figures[.loadFailures] = outcomes.loads.failed
+        var calls = self.calls.recent
+        state.recent = calls.removeValue(forKey: CallKind.load.name) ?? RecentCalls()
+        state.calls = calls
+        state.figures[.loadFailures] = self.calls.failures(of: .load)
         guard withKeys, self.isShared, let keyName = self.keyName else { return state }
         let sample = self.access.continueHotKeys()
         state.sampled = UInt32(clamping: sample.reads)

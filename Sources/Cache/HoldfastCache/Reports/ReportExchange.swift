@@ -2,9 +2,10 @@
 
 /// The records in a tier through which operators ask processes, and processes answer.
 ///
-/// An operator keeps the record `watch` alive and announces it on the bus. While it exists, each process keeps a
-/// ``ProcessReport`` in one of a fixed number of slots, so that the operator finds all of them without a scan. Requests for
-/// profiles have slots too. Every record has a short TTL: nobody cleans up, and no clocks are compared.
+/// Each process keeps a ``ProcessReport`` in one of a fixed number of slots, so that an operator finds all of them without a
+/// scan. It replaces the report by a farewell when it shuts down, so a report that grows old is that of a process that has
+/// crashed or is cut off. While an operator keeps the record `watch` alive, and announces it on the bus, processes report
+/// more often. Requests for profiles have slots too. Every record has a TTL: nobody cleans up, and no clocks are compared.
 ///
 /// Calls go straight to one server. They pass no circuit breaker, and are in no statistics of a cache.
 struct ReportExchange: Sendable {
@@ -21,12 +22,6 @@ struct ReportExchange: Sendable {
         }
     }
 
-    /// A slot that this process has written.
-    struct Slot: Sendable {
-        let key: String
-        let version: UInt64
-    }
-
     private struct Record<Body: Codable & Sendable>: Codable, Sendable {
         var v = 1
         let body: Body
@@ -36,10 +31,16 @@ struct ReportExchange: Sendable {
     static let namespace = BusMessage.reportNamespace
     /// How long processes report after an operator last asked.
     static let watchTTL: Duration = .seconds(30)
-    /// The time between two reports of a process.
+    /// The time between two reports of a process while an operator watches, and otherwise.
     static let reportInterval: Duration = .seconds(2)
-    /// How long a process without a bus can take to answer, with the default ``CacheServiceConfiguration/reportInterval``.
-    static let discoveryTime: Duration = .seconds(12)
+    static let idleInterval: Duration = .seconds(10)
+    /// How long a process without a bus can take to answer.
+    static let discoveryTime = Self.idleInterval + Self.reportInterval
+    /// The age at which a report that was asked for is that of a silent process: four intervals.
+    static let longestSilence = Self.reportInterval * 4
+    /// How long the last report of a process stays, unless the process is expected to end.
+    static let reportTTL: Duration = .seconds(600)
+    static let lastReportTTL: Duration = .seconds(10)
     /// How long processes can find a request for a profile.
     static let requestTTL: Duration = .seconds(15)
     /// The durations of profiles.
@@ -49,13 +50,14 @@ struct ReportExchange: Sendable {
     /// The maximum size of a profile; Memcached and NATS store 1 MiB by default.
     static let largestProfile = 256 << 10
 
-    private static let reportTTL: Duration = .seconds(10)
     private static let profileTTL: Duration = .seconds(60)
     private static let watchKey = "watch"
     private static let requestKeys = (0..<8).map { "profile/\($0)" }
     private static let reportKeys = (0..<512).map { "process/\($0)" }
     /// The number of slots among which a process looks for a free one.
     private static let probes = 16
+    /// How often a process writes a report whose slot has changed meanwhile.
+    private static let attempts = 4
     /// The most bytes that one read asks for.
     private static let largestReply = 8 << 20
 
@@ -100,7 +102,7 @@ struct ReportExchange: Sendable {
         for entry in try await self.read(Self.reportKeys, ofAtMost: Self.largestReport) {
             guard var report: ProcessReport = Self.decoded(entry) else { continue }
             report.age = entry.age
-            // A process has two slots for a while if the reply to a write was lost.
+            // A process of an earlier version writes its farewell to a second slot.
             guard newest[report.id]?.ended != true else { continue }
             if report.ended == true || report.age <= newest[report.id]?.age ?? report.age { newest[report.id] = report }
         }
@@ -122,20 +124,30 @@ struct ReportExchange: Sendable {
     }
 
     /// Stores a report in the slot of the last one, or in a free slot.
-    func store(_ report: ProcessReport, over last: Slot?) async throws -> Slot {
+    ///
+    /// Each write has a condition, so that one that arrives late cannot replace a farewell.
+    func store(_ report: ProcessReport, in slot: ReportSlot, for ttl: Duration) async throws {
         var report = report
         var payload = try Self.encoded(report)
         while payload.count > Self.largestReport, report.shorten() { payload = try Self.encoded(report) }
-        if let last,
-            let slot = try await self.write(payload, to: last.key, for: Self.reportTTL, if: .version(last.version))
-        {
-            return slot
+        for _ in 0..<Self.attempts {
+            guard let (key, version) = try await self.find(slot, of: report.id) else { break }
+            guard slot.beginWrite(to: key, isFarewell: report.ended == true) else { return }
+            if let written = try await self.write(payload, to: key, for: ttl, if: .version(version)) {
+                return slot.confirm(version: written)
+            }
         }
-        let keys = Array(Self.reportKeys.shuffled().prefix(Self.probes))
-        guard let slot = try await self.claim(keys, with: payload, for: Self.reportTTL) else {
-            throw CacheError(.conflict, "no slot for a report was free; a tier has \(Self.reportKeys.count)")
-        }
-        return slot
+        throw CacheError(.conflict, "no slot for a report was free; a tier has \(Self.reportKeys.count)")
+    }
+
+    /// Returns the key and the version of a process's slot, or of a free one if another process has taken that.
+    private func find(_ slot: ReportSlot, of process: String) async throws -> (key: String, version: UInt64)? {
+        let last = slot.last
+        if let key = last.key, let version = last.version { return (key, version) }
+        let keys = [last.key].compactMap(\.self) + Self.reportKeys.shuffled().prefix(Self.probes)
+        let entries = try await self.read(keys, ofAtMost: Self.largestReport)
+        return zip(keys, entries).first { $1.payload == nil || (Self.decoded($1) as ProcessReport?)?.id == process }
+            .map { ($0, $1.version) }
     }
 
     /// Stores the profile of a process.
@@ -174,21 +186,22 @@ struct ReportExchange: Sendable {
     }
 
     private func write(_ payload: [UInt8], to key: String, for ttl: Duration, if condition: TierWrite.Condition)
-        async throws -> Slot?
+        async throws -> UInt64?
     {
         let write = TierWrite(key: key, payload: payload, timeToLive: ttl, condition: condition)
         guard case .written(let version)? = try await self.tier.write([write.expendable], in: Self.namespace).first
         else {
             return nil
         }
-        return Slot(key: key, version: version)
+        return version
     }
 
-    /// Writes to the first of some slots that is free.
-    private func claim(_ keys: [String], with payload: [UInt8], for ttl: Duration) async throws -> Slot? {
+    /// Writes to the first of some slots that is free, and returns the version.
+    private func claim(_ keys: [String], with payload: [UInt8], for ttl: Duration) async throws -> UInt64? {
         for (key, entry) in zip(keys, try await self.read(keys, ofAtMost: Self.largestReport))
         where entry.payload == nil {
-            if let slot = try await self.write(payload, to: key, for: ttl, if: .version(entry.version)) { return slot }
+            let version = try await self.write(payload, to: key, for: ttl, if: .version(entry.version))
+            if let version { return version }
         }
         return nil
     }

@@ -177,7 +177,7 @@ extension SharedCache {
     private func withRecovery(_ change: () async throws -> Void) async throws {
         try await self.memory.service.awaitBus()
         do {
-            try await self.memory.counting(.change, call: change)
+            try await self.memory.calls.counting(.change, call: change)
         } catch var error as CacheError where [.tierUnavailable, .tierRefused, .conflict].contains(error.code) {
             error.followsEffect = true
             guard RecordedWork.isRunning else { throw error }

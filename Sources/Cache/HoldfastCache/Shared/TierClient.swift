@@ -363,7 +363,11 @@ final class TierClient: Sendable {
     static let lockLabel = "cache fill"
 
     /// The options of those locks.
-    var lockOptions: LockOptions { LockOptions(lease: self.loadLease, label: Self.lockLabel) }
+    var lockOptions: LockOptions {
+        var options = LockOptions(lease: self.loadLease, label: Self.lockLabel)
+        options.belongsToCache = true
+        return options
+    }
 }
 
 extension TierClient: TierRoute {

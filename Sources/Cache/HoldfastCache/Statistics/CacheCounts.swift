@@ -26,9 +26,6 @@ final class CacheCounts: Sendable {
         var writeFailures: UInt64 = 0
         var loadTimes = LatencyHistogram()
         var loaderTimes = LatencyHistogram()
-        /// How calls and loads have ended, apart from hits of the fast path.
-        var outcomes = CacheOutcomes()
-        var silence = SourceSilence()
         /// Abandoned loads whose loaders still run, with the number of their keys.
         var lingering: [LoadID: Int] = [:]
 

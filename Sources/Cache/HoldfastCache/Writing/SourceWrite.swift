@@ -32,7 +32,7 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable> {
                 "this key is not equal to itself (it may contain a NaN), so its changes cannot be ordered"
             )
         }
-        try await self.cache.counting(.write) {
+        try await self.cache.calls.counting(.write) {
             try await source.locks.withLock(for: [self.key]) {
                 guard let behind = source.behind else {
                     return try await self.writeThrough(to: source, lock: lock, apply: apply)
@@ -108,7 +108,13 @@ final class SourceAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let versions: ChangeVersions
     let validation: (@Sendable (Value) throws -> Void)?
 
-    init(_ writing: CacheWriting<Key, Value>, packing: ValuePacking, name: String, service: CacheService) {
+    init(
+        _ writing: CacheWriting<Key, Value>,
+        packing: ValuePacking,
+        name: String,
+        service: CacheService,
+        calls: CallMonitor
+    ) {
         self.writer = writing.writer
         self.versions = ChangeVersions(first: writing.firstVersion)
         self.validation = writing.validation
@@ -122,7 +128,8 @@ final class SourceAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 writing: writing,
                 options: options,
                 journal: access.map { ChangeJournal($0, service: service) },
-                service: service
+                service: service,
+                calls: calls
             )
         }
     }

@@ -113,10 +113,23 @@ public struct WebhookAlertSink: AlertSink {
                 PostedAlert($0, labels: self.labels, externalURL: self.externalURL, at: .now)
             }.json()
         case .chat:
-            // Slack reads <…> as a link or a mention.
-            let text = notification.lines(limit: 5).joined(separator: "\n")
-                .replacing("&", with: "&amp;").replacing("<", with: "&lt;").replacing(">", with: "&gt;")
-            return try ["text": text].json()
+            return try ["text": Self.chatText(of: notification)].json()
         }
     }
+
+    /// Returns the lines of a notification so that no name or error in them becomes a link, a mention or other markup.
+    private static func chatText(of notification: AlertNotification) -> String {
+        // Slack reads <…> as a link or a mention, also in a block of code.
+        let text = notification.lines(limit: 5).joined(separator: "\n")
+            .replacing("&", with: "&amp;").replacing("<", with: "&lt;").replacing(">", with: "&gt;")
+        let hasMarkup = notification.alerts.contains { alert in
+            alert.wording != nil
+                || alert.labels.values.contains { $0.unicodeScalars.contains(where: Self.markup.contains) }
+        }
+        guard hasMarkup else { return text }
+        let code = String.UnicodeScalarView(text.unicodeScalars.map { $0 == "`" ? "'" : $0 })
+        return "```\n\(code)\n```"
+    }
+
+    private static let markup = Set("*_~`[@#|:".unicodeScalars)
 }

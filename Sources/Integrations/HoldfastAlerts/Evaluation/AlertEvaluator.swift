@@ -103,7 +103,7 @@ public struct AlertEvaluator: Sendable {
             let firing = states.filter { $0.value.firingSince != nil }.sorted { $0.key < $1.key }
             for (labels, state) in firing {
                 guard let since = state.firingSince else { continue }
-                alerts.append(self.alert(.firing, of: rule, labels: labels, since: since, value: state.value))
+                alerts.append(self.alert(.firing, of: rule, labels: labels, since: since, state: state))
             }
         }
         return alerts
@@ -117,12 +117,14 @@ public struct AlertEvaluator: Sendable {
         for sample in samples {
             self.series.noteSource(of: sample)
             guard let uses = self.uses[sample.name], sample.value.isFinite else { continue }
-            guard let change = self.series.add(sample) else { continue }
+            // The gauges of problems come and go, and would fill the table.
+            guard let change = sample.wording == nil ? self.series.add(sample) : .init() else { continue }
             for use in uses where use.selector.includes(sample.labels) {
                 let (rule, labels) = (self.rules[use.rule], LabelSet(self.names[use.rule], of: sample))
                 self.states[use.rule][labels, default: AlertState(rule, at: times.now)]
                     .measures[use.condition]
                     .add(sample, change: change, toInput: use.input, times: times)
+                if let wording = sample.wording { self.states[use.rule][labels]?.wording = wording }
             }
         }
     }
@@ -142,9 +144,14 @@ public struct AlertEvaluator: Sendable {
             if state.isExpired(at: time) { expired.append(labels) }
             guard let transition, let since = state.firingSince ?? since else { continue }
             let status: Alert.Status = transition == .began ? .firing : .resolved
-            let value = transition == .forgotten ? nil : state.value
-            var alert = self.alert(status, of: rule, labels: labels, since: since, value: value)
-            alert.isDataMissing = transition == .forgotten
+            let alert = self.alert(
+                status,
+                of: rule,
+                labels: labels,
+                since: since,
+                state: state,
+                isDataMissing: transition == .forgotten
+            )
             changes.append((labels, alert))
         }
         for labels in expired { self.states[index][labels] = nil }
@@ -156,7 +163,8 @@ public struct AlertEvaluator: Sendable {
         of rule: AlertRule,
         labels: LabelSet,
         since start: AlertTime,
-        value: Double?
+        state: AlertState,
+        isDataMissing: Bool = false
     ) -> Alert {
         let now = self.timeline.now
         let elapsed = (now.elapsed - start.elapsed).inSeconds
@@ -164,10 +172,12 @@ public struct AlertEvaluator: Sendable {
             rule: rule,
             status: status,
             labels: self.labels.merging(labels.pairs.map { ($0.name, $0.value) }) { $1 },
-            value: value,
+            value: isDataMissing ? nil : state.value,
             startsAt: start.date,
             // The time of day may have been set back.
-            updatedAt: now.date >= start.date ? now.date : start.date.addingTimeInterval(elapsed).clamped
+            updatedAt: now.date >= start.date ? now.date : start.date.addingTimeInterval(elapsed).clamped,
+            isDataMissing: isDataMissing,
+            wording: state.wording
         )
     }
 }

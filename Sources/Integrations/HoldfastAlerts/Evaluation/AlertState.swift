@@ -34,6 +34,8 @@ struct AlertState: Sendable {
     private let limits: [AlertLimit]
     /// The measures of the rule's conditions.
     var measures: [MeasureState]
+    /// The words that came with the latest sample.
+    var wording: AlertWording?
     private var phase = Phase.idle
     /// The latest value of the main condition, if there were events.
     private(set) var value: Double?

@@ -34,6 +34,8 @@ public struct Alert: Sendable, Hashable {
     public internal(set) var isReminder = false
     /// Whether the alert ended because its metrics are gone.
     public internal(set) var isDataMissing = false
+    /// The words that came with its series.
+    var wording: AlertWording?
 
     /// The name of the alert.
     public var name: String { self.rule.name }

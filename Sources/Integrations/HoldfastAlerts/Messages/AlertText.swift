@@ -40,6 +40,7 @@ extension Alert {
 
     /// What is wrong, in one sentence.
     public var summary: String {
+        if let wording = self.wording { return wording.summary }
         guard self.rule.summary.isEmpty else { return self.filled(self.rule.summary) { $0 } }
         let limit = self.rule.condition.limit
         return "\(self.rule.condition.measure.name) is \(limit.isMaximum ? "above" : "below") its limit."
@@ -51,7 +52,9 @@ extension Alert {
     /// The first command to run, or another first step.
     ///
     /// Values of labels are quoted for a shell.
-    public var nextStep: String { self.filled(self.rule.nextStep, writing: AlertText.shellWord) }
+    public var nextStep: String {
+        self.wording?.nextStep ?? self.filled(self.rule.nextStep, writing: AlertText.shellWord)
+    }
 
     /// The value and the limit, such as `62 % (limit 20 %)`.
     public var measured: String {
@@ -160,9 +163,9 @@ enum AlertText {
         return rounded.formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: !isWhole))
     }
 
-    /// A string of at most 200 characters.
-    static func short(_ text: String) -> String {
-        text.utf8.count <= 200 || text.count <= 200 ? text : "\(text.prefix(199))…"
+    /// A string of at most some characters.
+    static func short(_ text: String, limit: Int = 200) -> String {
+        text.utf8.count <= limit || text.count <= limit ? text : "\(text.prefix(limit - 1))…"
     }
 
     /// A string without line breaks and control characters, which could change what a terminal shows.

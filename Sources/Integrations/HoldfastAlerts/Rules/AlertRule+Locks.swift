@@ -6,36 +6,6 @@ extension AlertRule {
     /// `holdfast monitoring export` writes the same rules for Prometheus.
     public static let builtIn = Self.locks + Self.caches + Self.health
 
-    /// The rules that follow the verdict on health of `holdfast serve`.
-    public static let health = [Self.healthCritical, Self.healthProblem]
-
-    /// The verdict on health is critical.
-    public static let healthCritical = AlertRule(
-        "HoldfastHealthCritical",
-        when: .value(of: MetricSelector("holdfast_health").where("status", is: "critical")),
-        is: .above(0),
-        for: .seconds(60),
-        per: ["job"]
-    ).says(
-        "The verdict on health is critical.",
-        advice: "The admin page names each problem and its next step.",
-        nextStep: "holdfast doctor --health",
-        severity: .critical
-    )
-
-    /// The verdict on health has a problem of some kind, other than that of ``storeDown``.
-    public static let healthProblem = AlertRule(
-        "HoldfastHealthProblem",
-        when: .value(of: MetricSelector("holdfast_health_problems").where("kind", isNot: "checking", "storeDown")),
-        is: .above(0),
-        for: .seconds(30),
-        per: ["kind"]
-    ).says(
-        "The verdict on health has a problem ({kind}).",
-        advice: "The admin page names the lock, job or cache, and the next step.",
-        nextStep: "holdfast doctor --health"
-    )
-
     /// The rules for locks and scheduled jobs.
     public static let locks = [
         Self.lockLost, Self.workOutlivedLease, Self.renewalsUnanswered, Self.deadlocks, Self.lockWaitSlow,

@@ -11,6 +11,8 @@ public struct MetricSample: Sendable, Hashable {
     public let labels: [String: String]
     /// The value.
     public let value: Double
+    /// What an alert on this series says in place of the words of its rule.
+    package var wording: AlertWording?
 
     /// Creates a sample.
     ///

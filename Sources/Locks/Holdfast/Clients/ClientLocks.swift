@@ -62,7 +62,7 @@ package struct ClientLocks: Sendable {
             self.engine.note(.deadlock, with: request.resource)
             throw error
         } catch {
-            self.engine.acquisitions.fail(on: request.resource, with: error, in: self.engine)
+            self.count(request, error: error)
             throw error
         }
         switch reply.content {
@@ -70,7 +70,7 @@ package struct ClientLocks: Sendable {
             let grant = try await self.accept(token, for: request, sentAt: reply.sentAt)
             let waited = request.owner.isStandby ? .zero : started.duration(to: self.engine.now)
             self.engine.observe(.acquired(.init(grant: grant, path: wait.path, waited: waited)))
-            self.engine.acquisitions.succeed(on: request.resource)
+            self.count(request, error: nil)
             return .held(grant)
         case .waiting(let waiting): return .waiting(waiting)
         case .busy(let blockers):
@@ -134,8 +134,12 @@ package struct ClientLocks: Sendable {
 
     /// Counts that a client has waited in vain, unless it only stands by.
     package func countTimeout(of request: LockRequest) {
-        guard !request.owner.isStandby else { return }
-        self.engine.acquisitions.fail(on: request.resource, with: LockError(.timeout, "not free"), in: self.engine)
+        if !request.owner.isStandby { self.count(request, error: LockError(.timeout, "not free")) }
+    }
+
+    /// Counts the end of a request, which cannot hang because it has a wait limit.
+    private func count(_ request: LockRequest, error: (any Error)?) {
+        self.engine.calls.count(.acquisition, on: request.resource, error: error)
     }
 
     /// Renews locks with one round trip.

@@ -12,6 +12,8 @@ struct AcquireCall: Sendable {
     var inherited: InheritedOwner?
     /// Whether ``LockOptions/atMost`` counts from this grant; otherwise the caller starts the limit.
     var startsLimit = true
+    /// Whether a long wait is the purpose of the call, as for a standby or the party of a barrier.
+    var waitsForOthers = false
 }
 
 /// The result of an acquire.

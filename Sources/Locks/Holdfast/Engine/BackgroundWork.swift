@@ -141,7 +141,7 @@ package final class BackgroundWork: Sendable {
 
     /// Notes that the store has answered.
     func noteSuccess() {
-        self.engine.backgroundCalls.succeed(on: self.resource)
+        self.engine.calls.count(.background, on: self.resource, error: nil)
         let hadFailed = self.state.withLock { state in
             state.hasStarted = true
             return state.failure.take() != nil
@@ -152,7 +152,7 @@ package final class BackgroundWork: Sendable {
     }
 
     private func note(_ error: LockError) {
-        self.engine.backgroundCalls.fail(on: self.resource, with: error, in: self.engine)
+        self.engine.calls.count(.background, on: self.resource, error: error)
         let isNews = self.state.withLock { state in
             defer { state.failure = error.code }
             return state.failure != error.code

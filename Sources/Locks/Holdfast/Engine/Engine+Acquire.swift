@@ -9,11 +9,14 @@ extension Engine {
     /// - Returns: The lease, or `nil` when the lock is not free and the caller does not wait.
     func acquire(_ call: AcquireCall) async throws -> Lease? {
         let started = self.now
+        let id = self.beginCounting(call)
+        var outcome = CallOutcome.neutral
+        defer { if let id { self.calls.end(.acquisition, id: id, as: outcome) } }
         do {
             let result = try await self.acquire(call, from: started)
             if self.isObserved { self.report(result, of: call, since: started) }
             guard let core = result.lease else { return nil }
-            if !call.options.isExpendable { self.acquisitions.succeed(on: call.resource) }
+            outcome = .succeeded
             let lease = Lease(
                 core: core,
                 handle: result.handle,
@@ -23,6 +26,7 @@ extension Engine {
             if let limit = call.options.atMost, call.startsLimit { self.limit(lease, to: limit) }
             return lease
         } catch {
+            outcome = self.outcome(of: call, throwing: error)
             self.report(error, of: call, since: started)
             throw error
         }
@@ -136,14 +140,11 @@ extension Engine {
             case _: .failed
             }
         if call.options.isStandby, outcome == .timeout { return }
-        if outcome == .deadlock {
-            self.note(.deadlock, with: call.resource)
-        } else if outcome != .timeout || call.options.waitLimit != .zero {
-            // A request that does not wait expects a busy lock.
-            self.acquisitions.fail(on: call.resource, with: error, in: self)
-        }
-        if let code = (error as? LockError)?.code, code == .storeUnavailable || code == .storeRefused {
-            self.note(.requestFailed, with: call.resource)
+        switch (error as? LockError)?.code {
+        case _ where call.options.belongsToCache: break
+        case .deadlock: self.note(.deadlock, with: call.resource)
+        case .storeUnavailable, .storeRefused: self.note(.requestFailed, with: call.resource)
+        default: break
         }
         self.observe(.notAcquired(self.failure(of: call, outcome: outcome, since: started, error: error)))
     }
@@ -185,6 +186,7 @@ extension Engine {
             acceptsUnasked: self.clockReader.isSystemClock
         )
         request.isExpendable = call.options.isExpendable
+        request.belongsToCache = call.options.belongsToCache
         return request
     }
 

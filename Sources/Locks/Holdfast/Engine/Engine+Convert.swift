@@ -29,6 +29,9 @@ extension Engine {
                     + "acquire it as update"
             )
         }
+        let id = self.calls.begin(.acquisition, on: core.key.resource, askedToWait: limit ?? .zero)
+        var outcome = CallOutcome.succeeded
+        defer { self.calls.end(.acquisition, id: id, as: outcome) }
         do {
             var wait = UpgradeWait(for: core, until: deadline, in: self)
             let token = try await wait.token()
@@ -40,7 +43,7 @@ extension Engine {
             if (error as? LockError)?.code != .storeUnavailable {
                 await self.cleanUpMode(of: core, by: self.sendMode)
             }
-            if limit != .zero { self.acquisitions.fail(on: core.key.resource, with: error, in: self) }
+            outcome = limit == .zero ? .neutral : self.calls.outcome(of: error)
             throw error
         }
         self.observe(.converted(core.grant, waited: started.duration(to: self.now)))

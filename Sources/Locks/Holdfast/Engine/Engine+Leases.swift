@@ -19,9 +19,10 @@ extension Engine {
     @inline(never)
     private func beginRelease(_ core: LeaseCore) -> Bool {
         let isJoining = self.remove(core)
-        guard self.isObserved else { return isJoining }
         let excess = core.validUntil.duration(to: self.now)
-        if excess > .zero { self.warn(.outlived(core.grant, by: excess)) }
+        guard excess > .zero else { return isJoining }
+        self.note(.outlived, with: core)
+        if self.isObserved { self.warn(.outlived(core.grant, by: excess)) }
         return isJoining
     }
 

@@ -26,8 +26,6 @@ extension Engine {
     /// Reports a rare event that needs attention, also without an observer.
     @inline(never)
     func warn(_ event: LockEvent) {
-        if case .lost(let grant, let reason, _) = event, reason != .stopped { self.note(.lost, with: grant.resource) }
-        if case .outlived(let grant, _) = event { self.note(.outlived, with: grant.resource) }
         self.observe(event)
         self.standardErrorLog(for: .all)?.observe(event)
     }

@@ -249,7 +249,7 @@ extension Engine {
             for core in cores { core.renewalFailed(error) }
         }
         for (core, reply) in zip(cores, replies) { self.renewalEnded(core, reply: reply, sentAt: sentAt) }
-        for case (let core, .unknown) in zip(cores, replies) { self.note(.renewalUnanswered, with: core.key.resource) }
+        for case (let core, .unknown) in zip(cores, replies) { self.note(.renewalUnanswered, with: core) }
         self.observe(.renewed(.init(replies, duration: sentAt.duration(to: self.now))))
     }
 

@@ -122,11 +122,8 @@ final class Engine: Sendable {
     let transactions: (any TransactionalStore)?
     /// The store, if it is a server that can check its own setup.
     let diagnosable: (any DiagnosableStore)?
-    /// The outcomes of each ``CallKind``.
-    let acquisitions = LockOutcomes()
-    let backgroundCalls = LockOutcomes()
-    let terms = LockOutcomes()
-    let rateLimits = LockOutcomes()
+    /// The open calls, and how the others have ended.
+    let calls: CallMonitor
     /// The log of the observer, if it has one.
     let logSink: (any LogSink)?
     /// The store, if it has warnings for the log.
@@ -190,6 +187,10 @@ final class Engine: Sendable {
         self.identifiers = IdentifierSource(generator)
         self.identity = .current(instance: self.identifiers.word(), program: configuration.program)
         self.origin = self.clockReader.now
+        self.calls = CallMonitor(
+            now: { [origin, clockReader] in origin.duration(to: clockReader.now).nanoseconds },
+            classify: Self.outcome(of:)
+        )
         self.world = type(of: clock) is AnyClass ? ObjectIdentifier(clock as AnyObject) : nil
         self.renewalExecutor = self.clockReader.isSystemClock ? RenewalExecutor() : nil
         let rules = LocalWaitQueue.Rules(
@@ -369,6 +370,7 @@ final class Engine: Sendable {
     @inline(never)
     func forget(_ core: LeaseCore, because reason: LossReason) {
         self.state.withLock { self.removeLease(core, from: &$0) }.perform()
+        if reason != .stopped { self.note(.lost, with: core) }
         self.warn(.lost(core.grant, reason: reason, held: core.acquiredAt.duration(to: self.now)))
     }
 }

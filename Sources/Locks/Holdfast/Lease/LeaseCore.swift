@@ -59,6 +59,7 @@ final class LeaseCore: Sendable {
     /// The store's request has a different id if it was restarted.
     private let localID: RequestID
     let owner: OwnerID
+    let belongsToCache: Bool
     let lease: Duration
     let acquiredAt: Instant
     let state: Mutex<State>
@@ -73,6 +74,7 @@ final class LeaseCore: Sendable {
         self.key = request.key
         self.localID = localID
         self.owner = request.owner
+        self.belongsToCache = request.belongsToCache
         self.lease = request.lease
         self.acquiredAt = acquiredAt
         let handles = HandleModes(first: request.mode)

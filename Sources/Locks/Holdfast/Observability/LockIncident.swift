@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastSupport
 import Synchronization
 
 /// Something that goes wrong with a lock in one process, and leaves no trace in the store.
@@ -17,9 +16,13 @@ package enum LockIncident: String, Sendable, CaseIterable {
 }
 
 extension Engine {
-    /// Remembers the last incidents of each kind, except with the locks of caches, whose names contain keys.
+    /// Remembers an incident with a held lock, unless that belongs to a cache, which counts its own calls.
+    func note(_ incident: LockIncident, with core: LeaseCore) {
+        if !core.belongsToCache { self.note(incident, with: core.key.resource) }
+    }
+
+    /// Remembers the last incidents of each kind.
     func note(_ incident: LockIncident, with resource: Resource) {
-        guard resource.cachePath == nil else { return }
         let end = self.now.advanced(by: incident.lifetime)
         self.state.withLock { state in
             var ends = state.incidents[incident] ?? [:]

@@ -102,6 +102,11 @@ public enum LockNames {
     /// Dimensions: `kind`.
     public static let healthProblems = "holdfast_health_problems"
 
+    /// A gauge of `holdfast serve`: how many failures in a row stand behind one problem; 1 for a state that lasts.
+    ///
+    /// Dimensions: `kind`, and `subject`, which names a job, cache or process, but no lock.
+    public static let healthFailures = "holdfast_health_failures"
+
     /// Counter: what became of the times of a schedule.
     ///
     /// Dimensions: ``store``, ``schedule``, ``outcome`` (the cases of ``JobEvent/Outcome``).

@@ -128,12 +128,7 @@ public final class LeaderElection: Sendable {
             var failure: (any Error)?
             do { try await self.locks.holding([term.lease]) { try await work(term) } } catch { failure = error }
             guard !Task.isCancelled, term.lease.core.loss == nil else { continue }
-            let engine = self.locks.engine
-            if let failure {
-                engine.terms.fail(on: self.resource, with: failure, in: engine)
-            } else {
-                engine.terms.succeed(on: self.resource)
-            }
+            self.locks.engine.calls.count(.leader, on: self.resource, error: failure)
             try await afterWork(failure)
         }
     }

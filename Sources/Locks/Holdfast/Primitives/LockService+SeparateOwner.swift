@@ -26,6 +26,7 @@ extension LockService {
     func requestForNewOwner(_ call: AcquireCall) async throws -> Lease? {
         let engine = self.engine
         var separate = call
+        separate.waitsForOthers = true
         separate.inherited = InheritedOwner(
             owner: engine.owner(serial: engine.identifiers.serial(), for: call.options),
             holding: Engine.holding(in: OwnerContext.current, inherited: engine.configuration.inherited)

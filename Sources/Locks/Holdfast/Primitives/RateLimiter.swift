@@ -258,20 +258,16 @@ public final class RateLimiter: Sendable {
         let way = self.way(at: now)
         if way == .alone, let decision = self.decideAlone(on: permits, of: name, at: now) { return decision }
         do {
-            let decision: RateLimitDecision
-            if way == .direct {
-                decision = try await self.store.takePermits(permits, of: name, within: self.limit)
-            } else {
+            let decision = try await self.engine.calls.counting(.rateLimit, on: self.resource) {
+                if way == .direct { return try await self.store.takePermits(permits, of: name, within: self.limit) }
                 // As for locks, a store has a moment for an answer even if the wait limit has passed.
                 let patience = deadline.map { max(now.duration(to: $0), Engine.grace) } ?? self.storeTimeout
                 let end = now.advanced(by: min(patience, self.storeTimeout))
-                decision = try await self.ask(for: permits, of: name, until: end)
+                return try await self.ask(for: permits, of: name, until: end)
             }
             self.state.withLock { ($0.nextQuestion, $0.answered) = (nil, now) }
-            self.engine.rateLimits.succeed(on: self.resource)
             return decision
         } catch {
-            self.engine.rateLimits.fail(on: self.resource, with: error, in: self.engine)
             guard (error as? LockError)?.isPassing == true else { throw error }
             let end = self.engine.now
             self.state.withLock { $0.answered = nil }

@@ -126,7 +126,9 @@ END AS defect, concat_ws(' and ',
         CASE WHEN replicas = 0 THEN 'Commits wait for a standby that is not connected, and so do locks.'
         ELSE 'A failover can lose the most recent grants; set synchronous_standby_names, or check fencing tokens.' END),
     ('connections', format('%s of %s', connections, most_connections),
-        connections < 0.8 * most_connections, 'warning', 'Raise max_connections, or use a pooler.'),
+        connections < 0.8 * most_connections,
+        CASE WHEN connections >= most_connections - current_setting('superuser_reserved_connections')::integer
+        THEN 'problem' ELSE 'warning' END, 'Raise max_connections, or use a pooler.'),
     ('oldest open transaction', format('%s transactions ago', oldest),
         oldest < 50000, 'warning', oldest_advice),
     ('autovacuum', current_setting('autovacuum'),

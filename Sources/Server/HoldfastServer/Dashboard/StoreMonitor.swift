@@ -2,6 +2,7 @@
 
 #if Hummingbird
 import Holdfast
+package import HoldfastAlerts
 import HoldfastCore
 import HoldfastSystem
 import HoldfastViews
@@ -23,6 +24,7 @@ package final class StoreMonitor: Sendable {
         var successes = 0
         /// Why the last read failed although checks succeed, and whether the log says so.
         var unreadable: (problem: String?, isLogged: Bool) = (nil, false)
+        var problems = ProblemSeries()
     }
 
     /// The time between two checks.
@@ -33,7 +35,8 @@ package final class StoreMonitor: Sendable {
 
     private let feed: SurveyFeed
     private let gauges: StoreGauges
-    private let jobGauges: JobGauges
+    /// The gauges of jobs and problems.
+    private let changingGauges: GaugeSet
     private let state = Mutex(State())
     private let health: HealthFeed
 
@@ -46,7 +49,7 @@ package final class StoreMonitor: Sendable {
     package init(of dashboard: LockDashboard, store: String, factory: any MetricsFactory) {
         (self.feed, self.health) = (dashboard.feed, dashboard.health)
         self.gauges = StoreGauges(store: store, factory: factory)
-        self.jobGauges = JobGauges(store: store, factory: factory)
+        self.changingGauges = GaugeSet(factory: factory)
     }
 
     /// Checks the store and reads it on request, until the task is cancelled.
@@ -64,8 +67,10 @@ package final class StoreMonitor: Sendable {
     package func record() async {
         let (successes, read) = (self.state.withLock { $0.successes }, self.feed.last.number)
         await self.health.refresh()
-        self.gauges.record(HealthVerdict(self.health.observations))
+        let verdict = HealthVerdict(self.health.observations)
+        self.gauges.record(verdict)
         self.state.withLock { [last = self.feed.last] state in
+            state.problems.update(with: verdict, at: .now)
             // A read that fails just after an outage belongs to it.
             if min(successes, state.successes) > (last.number == read ? 5 : 1) {
                 state.unreadable.problem = last.problem
@@ -75,7 +80,28 @@ package final class StoreMonitor: Sendable {
         // The read of a silent store has not failed yet, and a store that refuses writes can still be read.
         let isOverdue = !isUp && snapshot.age > self.feed.interval + HealthFeed.patience
         self.gauges.record(snapshot, isUp: isUp, isOverdue: isOverdue)
-        self.jobGauges.record(isOverdue ? [] : self.feed.jobs.last.value ?? [])
+        self.recordChangingGauges(jobs: isOverdue ? [] : self.feed.jobs.last.value ?? [])
+    }
+
+    /// The series of the problems at the last ``record()``, with the names and sentences that metrics leave out.
+    package var problems: [MetricSample] { self.state.withLock { $0.problems.samples(namingLocks: true) } }
+
+    private func recordChangingGauges(jobs: [JobStatus]) {
+        var values: [GaugeSet.Series: Double] = [:]
+        for job in jobs {
+            let dimensions = [LockNames.store: self.gauges.store, LockNames.schedule: job.name.name]
+            let figures: [(String, Double?)] = [
+                (LockNames.jobDue, job.record.due.map { Double($0) }),
+                (LockNames.jobLastSuccess, job.record.lastSuccess), (LockNames.jobLateSeconds, job.lateness),
+                (LockNames.jobRunning, job.isInProgress ? 1 : 0),
+            ]
+            for (name, value) in figures { values[.init(name: name, dimensions: dimensions)] = value }
+        }
+        for sample in self.state.withLock({ $0.problems.samples(namingLocks: false) }) {
+            let series = GaugeSet.Series(name: sample.name, dimensions: sample.labels)
+            values[series] = max(values[series] ?? 0, sample.value)
+        }
+        self.changingGauges.replace(with: values)
     }
 
     private func check(log: @escaping @Sendable (String) -> Void) async {

@@ -142,6 +142,7 @@ struct VisibleState: Sendable {
             (tier.failure, tier.busFailure) = (
                 tier.failure.map { _ in Self.hidden }, tier.busFailure.map { _ in Self.hidden }
             )
+            tier.crashLoops.removeAll { self.narrowed($0.last) == nil }
             tier.lockServers = tier.lockServers.compactMap(self.narrowed)
             tier.refusals = tier.refusals.prefix(1).map { _ in Self.hidden }
         }
@@ -169,7 +170,7 @@ struct VisibleState: Sendable {
         process.incidents = process.incidents?.filter { shows($0.value) }
         process.calls = process.calls?.compactMapValues { all in
             let locks = (all.locks ?? [:]).filter { shows($0.key) }
-            var calls = locks.values.max { $0.failed < $1.failed }
+            var calls = locks.values.max { $0.troubled < $1.troubled }
             calls?.locks = locks
             return all.isFailing ? calls : nil
         }

@@ -25,14 +25,14 @@ function problemLine({ status, summary, next_step, subject: { type, name } }) {
 // The server judges. The page only withholds a verdict that is not current.
 function verdict() {
   if (isPaused) return message('', 'Paused', `This is the state of ${timeOfDay(readAt)}.`);
-  const { status, problems, problems_left_out } = !health.isOld && health.data || {};
+  const { status, problems, problems_left_out, not_seen } = !health.isOld && health.data || {};
   if (['warning', 'critical'].includes(status)) return message(status === 'critical' ? 'bad' : 'warn', 'Needs attention',
     [problems.map(problemLine), problems_left_out > 0 && `and ${count(problems_left_out)} more of these kinds`]);
   if (interruption || outageMessage()) return null;
   if (status !== 'well') return message('', health.problem || problems?.some(problem => problem.kind !== 'checking')
     ? 'The health is unknown' : 'Reading…', problems?.map(problemLine) ?? health.problem);
   return state.viewer.sees_all
-    ? message('good', 'All is well', 'The store grants locks, and no lock, job, cache or process on this page has a problem.')
+    ? message('good', 'All is well', ['The store grants locks, and no lock, job, cache or process on this page has a problem.', not_seen && `${not_seen}.`])
     : message('good', 'All is well with the names that you may see', 'Alerts and the trends of locks concern all names, and are left out.');
 }
 

@@ -7,11 +7,10 @@ package import HoldfastSupport
 package struct HealthProblem: Sendable, Hashable {
     /// What is wrong; causes come before their effects.
     package enum Kind: String, Sendable, CaseIterable {
-        case tierFull, storeDown, storeUnsafe, tierDown, busSilent, loadsFail, deadLetters, partFailing, deadlock,
-            holderBlocks
-        case jobOverdue, jobFailed, jobOpenTimes, processSilent, workOutlivedLease, lockLost, renewalsUnanswered,
-            requestsFail
-        case callsFail, loadsSlow, hitRatioFell, memoryFull, memoryLarge
+        case tierFull, storeDown, storeUnsafe, tierDown, busSilent, loadsFail, deadLetters, partFailing
+        case deadlock, holderBlocks, jobOverdue, jobFailed, jobOpenTimes, processCrashes, processSilent
+        case workOutlivedLease, lockLost, renewalsUnanswered, requestsFail, callsFail
+        case loadsSlow, hitRatioFell, memoryFull, memoryLarge
         /// An alert of the user's own fires.
         case alert
         /// A part could not be checked.
@@ -42,7 +41,7 @@ package struct HealthProblem: Sendable, Hashable {
             case .memoryFull: [.cacheMemoryFull]
             case .memoryLarge: [.cacheMemoryLarge]
             case .unchecked: [.surveyStale]
-            case .storeUnsafe, .jobOpenTimes, .callsFail, .processSilent, .alert, .checking: []
+            case .storeUnsafe, .jobOpenTimes, .callsFail, .processCrashes, .processSilent, .alert, .checking: []
             }
         }
 
@@ -60,6 +59,18 @@ package struct HealthProblem: Sendable, Hashable {
         case job(String)
         case cache(String)
         case process(String)
+
+        /// What it is, and its name.
+        package var parts: (type: String, name: String?) {
+            switch self {
+            case .store: ("store", nil)
+            case .tier: ("tier", nil)
+            case .lock(let name): ("lock", name)
+            case .job(let name): ("job", name)
+            case .cache(let name): ("cache", name)
+            case .process(let name): ("process", name)
+            }
+        }
     }
 
     /// What is wrong.
@@ -72,24 +83,20 @@ package struct HealthProblem: Sendable, Hashable {
     package let summary: String
     /// What to do.
     package let nextStep: String
+    /// How many failures in a row stand behind it, for the alerts; 0 if they have stopped, or a retry may mend it.
+    package var failures = 1
 
     init(_ kind: Kind, of subject: Subject, saying summary: String, next nextStep: String) {
-        (self.kind, self.status, self.subject, self.summary, self.nextStep) = (
-            kind, kind.status, subject, summary, nextStep
-        )
+        self.kind = kind
+        self.status = kind.status
+        self.subject = subject
+        self.summary = summary
+        self.nextStep = nextStep
     }
 
     /// The problem for scripts and the page.
     package var json: JSONValue {
-        let (type, name): (String, String?) =
-            switch self.subject {
-            case .store: ("store", nil)
-            case .tier: ("tier", nil)
-            case .lock(let name): ("lock", name)
-            case .job(let name): ("job", name)
-            case .cache(let name): ("cache", name)
-            case .process(let name): ("process", name)
-            }
+        let (type, name) = self.subject.parts
         return .object([
             "kind": .string(self.kind.rawValue), "status": .string("\(self.status)"), "summary": .string(self.summary),
             "next_step": .string(self.nextStep), "subject": .object(["type": .string(type), "name": .optional(name)]),

@@ -14,7 +14,14 @@ extension HealthVerdict {
             let remedy =
                 job.record.run?.retryAt == nil ? "`holdfast jobs --retry` repeats a failed run" : "it is retried"
             let next = "read the log of \(job.record.run?.owner?.process.name ?? "its process"); \(remedy)"
-            self.add(.jobFailed, of: .job(name), saying: "The job '\(name)' \(what): \(error)", next: next)
+            let failures = job.record.run?.retryAt == nil ? 1 : 0
+            self.add(
+                .jobFailed,
+                of: .job(name),
+                saying: "The job '\(name)' \(what): \(error)",
+                next: next,
+                failures: failures
+            )
         }
         if job.hasThrownAfterCommit, let run = job.record.run {
             self.add(

@@ -43,8 +43,17 @@ extension HealthVerdict {
             )
         }
         if tier.isCollecting, tier.refusals.isEmpty, tier.failure == nil {
-            let summary = "Processes without a working bus take up to 12 s to answer"
-            self.add(.checking, of: .tier, saying: summary, next: "wait a few seconds")
+            let summary = "A process has not answered yet; without a working bus that takes up to 12 s"
+            self.add(.checking, of: .tier, saying: summary, next: "`holdfast doctor --health` waits for it")
+        }
+        for loop in tier.crashLoops {
+            self.add(
+                .processCrashes,
+                of: .process(loop.last.program),
+                saying: "\(loop.last.program) has ended \(loop.crashes) times in a row without shutting down",
+                next: "read the log of \(loop.last.name), and ask its supervisor whether memory ran out",
+                failures: loop.crashes
+            )
         }
         for process in tier.silent {
             let next = "check whether it hangs, has crashed, or cannot reach the tier"
@@ -80,7 +89,7 @@ extension HealthVerdict {
             self.add(kind, of: .process(name), saying: "\(name) \(text)", next: next)
         }
         self.judgeCalls(of: process)
-        let requestsFail = process.calls?[CallKind.acquisition.rawValue]?.isFailing == true
+        let requestsFail = process.calls?[CallKind.acquisition.name]?.isFailing == true
         for (key, lock) in (process.incidents ?? [:]).sorted(by: { $0.key < $1.key }) {
             guard let incident = LockIncident(rawValue: String(key.prefix { $0 != " " })),
                 incident != .requestFailed || !requestsFail

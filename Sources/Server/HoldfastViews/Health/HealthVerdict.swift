@@ -18,8 +18,10 @@ package struct HealthVerdict: Sendable {
     /// The age from which a check proves nothing, and that of a list, which a large store makes less often.
     private static let checkValidity: Duration = .seconds(12)
     private static let listValidity: Duration = .seconds(120)
-    /// A holder blocks if a request has waited this long, or if any waits after the second time.
-    private static let longWait: Duration = .seconds(10)
+    /// A lock blocks if its queue has not moved for this time.
+    private static let longStandstill = CallKind.acquisition.limit
+    /// It also does if a request has waited for the first of these times, or waits for a hold of the second one.
+    private static let longWait: Duration = .seconds(600)
     private static let longHold: Duration = .seconds(900)
     /// The most problems of one kind that are shown.
     private static let mostShown = 5
@@ -27,8 +29,16 @@ package struct HealthVerdict: Sendable {
     /// The problems: the worst first, and among equals the causes.
     package private(set) var problems: [HealthProblem] = []
 
+    /// What the verdict cannot see with this store, as a sentence; `nil` if processes report to it.
+    package let blindSpot: String?
+    /// The locks as the store shows them.
+    private let locks: LockOverview?
+
     /// The status of the worst problem.
     package var status: Status { self.problems.map(\.status).max() ?? .well }
+
+    /// What to say if there is no problem.
+    package var textIfWell: String { "all is well" + (self.blindSpot.map { " in the store. \($0)" } ?? "") }
 
     /// The first few problems of each kind.
     package var shown: [HealthProblem] {
@@ -45,11 +55,17 @@ package struct HealthVerdict: Sendable {
         return [
             "status": .string("\(self.status)"), "problems": .array(shown.map(\.json)),
             "problems_left_out": .integer(Int64(self.problems.count - shown.count)),
+            "not_seen": .optional(self.blindSpot),
         ]
     }
 
     /// Judges observations.
     package init(_ seen: Observations) {
+        self.locks = seen.locks?.value
+        self.blindSpot =
+            seen.caches == nil || seen.caches?.value?.exists == false
+            ? "Calls that fail or hang in services, and crashes, are not seen: processes report only through a shared tier"
+            : nil
         if case .failed(let reason)? = seen.store {
             self.add(.storeDown, of: .store, saying: "The store grants no locks: \(reason)", next: "holdfast doctor")
         } else {
@@ -64,7 +80,12 @@ package struct HealthVerdict: Sendable {
         }
         if seen.awaitsInstallation {
             let summary = "No lock was tried, because that would install or migrate the tables"
-            self.add(.checking, of: .store, saying: summary, next: "run the output of `holdfast sql`")
+            self.add(
+                .checking,
+                of: .store,
+                saying: summary,
+                next: "run the output of `holdfast sql`, also if the service uses only caches"
+            )
         }
         if case .failed(let reason)? = seen.caches {
             self.addTierOutage(reason)
@@ -86,9 +107,12 @@ package struct HealthVerdict: Sendable {
         _ kind: HealthProblem.Kind,
         of subject: HealthProblem.Subject,
         saying summary: String,
-        next: String
+        next: String,
+        failures: Int = 1
     ) {
-        self.problems.append(HealthProblem(kind, of: subject, saying: summary, next: next))
+        var problem = HealthProblem(kind, of: subject, saying: summary, next: next)
+        problem.failures = failures
+        self.problems.append(problem)
     }
 
     /// Adds a problem unless all of a part was seen lately.
@@ -125,9 +149,9 @@ package struct HealthVerdict: Sendable {
         var named: Set<Resource> = []
         for blocker in locks.blockers where !blocker.isDeadlocked {
             let (wait, hold) = (blocker.longestWait ?? blocker.holder.heldFor ?? .zero, blocker.holder.heldFor ?? .zero)
-            guard wait > Self.longWait || hold > Self.longHold, named.insert(blocker.resource).inserted else {
-                continue
-            }
+            let standsStill = wait > Self.longStandstill && !self.queueMoves(for: blocker.resource)
+            guard standsStill || wait > Self.longWait || hold > Self.longHold, named.insert(blocker.resource).inserted
+            else { continue }
             let (name, holder) = (blocker.resource.name, blocker.holder.owner?.description ?? blocker.holder.name)
             let waiters = blocker.blocked == 1 ? "1 request has" : "\(blocker.blocked) requests have"
             self.add(
@@ -139,10 +163,16 @@ package struct HealthVerdict: Sendable {
         }
     }
 
+    /// Returns whether the store shows that a lock was granted lately, in whichever process.
+    func queueMoves(for lock: Resource) -> Bool {
+        let holders = self.locks?.statuses[lock]?.holders ?? []
+        return holders.compactMap(\.heldFor).contains { $0 <= Self.longStandstill }
+    }
+
     /// Adds the alerts whose cause was not observed otherwise.
     private mutating func add(_ alerts: [Alert]) {
         let observed = Set(self.problems.map(\.kind))
-        // Those that follow the verdict would keep it from ending.
+        // Skip alerts that derive from the verdict, or they would never clear.
         for alert in alerts where !alert.followsVerdict {
             let kind = HealthProblem.Kind.allCases.first { $0.alerts.contains { $0.name == alert.name } } ?? .alert
             guard !observed.contains(kind) else { continue }

@@ -30,7 +30,8 @@ package enum Observed<Value: Sendable>: Sendable {
                 error.isLastingRefusal || error.code == .unsupported ? .refused(error.message) : .failed(error.message)
         case let error as CacheError:
             self = error.code == .tierRefused ? .refused(error.message) : .failed(error.message)
-        default: self = .pending
+        case is CancellationError: self = .pending
+        default: self = .refused("\(error)")
         }
     }
 

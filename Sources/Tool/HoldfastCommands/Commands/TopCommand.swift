@@ -89,7 +89,8 @@ package struct TopCommand: AsyncParsableCommand {
         do {
             try await inbox.cancelling {
                 guard url.keepsLocks else { return try await loop.run() }
-                try await storage.withService { service, _ in
+                let store = try await storage.openIfEvicting() ?? storage.open()
+                try await withLockService(store: store) { service in
                     var loop = loop
                     loop.locks = {
                         try await service.survey(pattern).reduce(into: []) {

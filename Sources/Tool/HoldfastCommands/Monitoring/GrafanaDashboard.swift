@@ -151,6 +151,32 @@ package enum GrafanaDashboard {
         ),
     ]
 
+    static let jobs = [
+        Panel(
+            title: "Runs of jobs",
+            description: "What became of the times of each schedule, per second.",
+            unit: "ops",
+            lines: [Self.rate(LockNames.jobRunsTotal, by: "schedule, outcome", as: "{{schedule}}, {{outcome}}")]
+        ),
+        Panel(
+            title: "Time since the last success",
+            description: "For each job that has succeeded.",
+            unit: "s",
+            lines: [
+                Line(
+                    query: "time() - max by (schedule) (\(LockNames.jobLastSuccess){\(Self.selector)} > 0)",
+                    legend: "{{schedule}}"
+                )
+            ]
+        ),
+        Panel(
+            title: "Lateness of jobs",
+            description: "For how long a job has been due without a success, as holdfast serve sees it.",
+            unit: "s",
+            lines: [Self.ofStore(LockNames.jobLateSeconds, as: "{{schedule}}")]
+        ),
+    ]
+
     static let caches = [
         Panel(
             title: "Hit rate",
@@ -240,7 +266,9 @@ package enum GrafanaDashboard {
     package static var file: String {
         var panels: [JSONValue] = []
         var top = 0
-        for (title, group) in [("Store", Self.store), ("Locks", Self.locks), ("Caches", Self.caches)] {
+        for (title, group) in [
+            ("Store", Self.store), ("Locks", Self.locks), ("Jobs", Self.jobs), ("Caches", Self.caches),
+        ] {
             let row: JSONObject = [
                 "id": .integer(Int64(panels.count + 1)), "type": .string("row"), "title": .string(title),
                 "collapsed": .bool(false), "panels": .array([]),

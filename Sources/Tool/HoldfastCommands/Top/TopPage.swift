@@ -92,7 +92,9 @@ package struct TopPage: Sendable {
     }
 
     private func lines(of verdict: HealthVerdict, size: TerminalSize) -> [String] {
-        guard verdict.status != .well else { return [self.style.green(self.fitted("health: all is well", to: size))] }
+        guard verdict.status != .well else {
+            return [self.style.green(self.fitted("health: \(verdict.textIfWell)", to: size))]
+        }
         let title = verdict.status > .unknown ? ["health: \(verdict.status); `holdfast doctor` lists all problems"] : []
         return (title + Self.sentences(of: verdict)).map { self.fitted($0, to: size) }
             .map(verdict.status == .critical ? self.style.red : self.style.yellow)

@@ -48,5 +48,7 @@ extension [Pressure] {
 
     /// Whether every request would be slower without Holdfast too.
     var slowsEverything: Bool { self.contains(.rush) || self.contains(where: Pressure.slowdowns.contains) }
+    /// Whether the episode is a hang that lasts until an alert is due.
+    var isLasting: Bool { self == [.holder] || self == [.writer] }
     var hasHang: Bool { self.contains(where: Pressure.hangs.contains) }
 }

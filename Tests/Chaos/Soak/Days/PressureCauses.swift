@@ -17,7 +17,8 @@ struct PressureCauses: Sendable {
     ///
     /// It returns when the pressure ended, which is before the last of its calls does.
     func apply(_ pressures: [Pressure], using random: inout SeededGenerator) async throws -> Double {
-        let seconds = pressures.contains(.rush) ? Rush.secondsWithTrials : Judge.timeOfHang + Judge.timeToNotice
+        let usual = pressures.contains(.rush) ? Rush.secondsWithTrials : Judge.timeOfHang + Judge.timeToNotice
+        let seconds = pressures.isLasting ? Judge.timeOfLastingHang : usual
         return try await withThrowingTaskGroup(of: Double.self) { group in
             for pressure in pressures {
                 group.addTask { [seed = random.next()] in try await self.apply(pressure, for: seconds, seed: seed) }

@@ -25,7 +25,7 @@ struct PressureDay {
         var random = SeededGenerator(seed: seed)
         try await self.morning()
         for pressures in plan {
-            if pressures == [.holder] || pressures == [.writer] { try await self.awaitWellVerdict() }
+            if pressures.isLasting { try await self.awaitWellVerdict() }
             note("pressure: \(pressures.name)")
             var end = 0.0
             let period = try await self.servers.measure { end = try await self.causes.apply(pressures, using: &random) }

@@ -115,7 +115,10 @@ final class ServiceRun {
             hasSessionsInDatabase: self.servers.hasLocksInDatabase
         )
         let day = PressureDay(servers: self.servers, fleet: self.fleet, causes: causes)
-        try await self.withTraffic(day.mix) { try await day.run(plan, seed: self.random.next()) }
+        try await self.withTraffic(day.mix) {
+            try await self.cause(.deployment)
+            try await day.run(plan, seed: self.random.next())
+        }
     }
 
     /// Upgrades the replicas, rolls one back and upgrades it again; then come incidents.

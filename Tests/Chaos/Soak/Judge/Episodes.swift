@@ -6,8 +6,10 @@ import ShopAPI
 extension Judge {
     /// The seconds after which a call hangs.
     static let timeOfHang = 5.0
-    /// The seconds until `holdfast serve` has sent the alert for a problem that lasts.
+    /// The seconds after a single failure in which `holdfast serve` would have sent an alert for it.
     static let timeToAlert = 60.0
+    /// The seconds of a hang that must send an alert before it ends.
+    static let timeOfLastingHang = 90.0
     /// The share of a rate that the service must keep.
     private static let leastShareOfRate = 0.7
     /// The jobs that show a stalled replica, for which others would stand in at the shared ones.
@@ -99,12 +101,16 @@ extension Judge {
         }
     }
 
-    /// The verdict is not well while callers hang, and the calm morning sends no alert.
+    /// The verdict is not well while callers hang, and a hang that lasts sends an alert.
     func seen() -> [Finding] {
-        let endOfMorning = self.history.episodes.first?.time.lowerBound ?? .infinity
-        let alerts = self.history.alerts.filter { $0.time < endOfMorning }
+        let unreported = self.history.episodes.filter { episode in
+            episode.pressures.isLasting && episode.end - episode.time.lowerBound >= Self.timeOfLastingHang
+                && !self.history.alerts.contains { episode.time.contains($0.time) }
+        }
         return self.history.episodes.compactMap(self.unseenHang)
-            + alerts.map { Finding("a calm day sends an alert", [Event($0.summary, at: $0.time)]) }
+            + unreported.map {
+                Finding("a hang that lasts sends no alert", [Event("it begins", at: $0.time.lowerBound)])
+            }
     }
 
     private func unseenHang(in episode: History.Episode) -> Finding? {

@@ -50,7 +50,7 @@ extension Judge {
         return keys * bytesOfEntry
     }
 
-    /// The verdict is not well while calls fail, and is well otherwise.
+    /// The verdict is not well while calls fail, and is well otherwise; no alert comes before the first trouble.
     func honest() -> [Finding] {
         let windows = self.failingWindows()
         let calm = windows.compactMap { window -> Finding? in
@@ -66,7 +66,15 @@ extension Judge {
             ]
             return Finding("the verdict is well while calls fail", events)
         }
-        return calm + self.falseAlarms(despite: windows.map(\.time))
+        return calm + self.falseAlarms(despite: windows.map(\.time)) + self.needlessAlerts()
+    }
+
+    private func needlessAlerts() -> [Finding] {
+        let troubles = self.history.incidents.filter(\.isFault).map(\.time) + self.history.episodes.map(\.time)
+        let endOfCalm = troubles.map(\.lowerBound).min() ?? .infinity
+        return self.history.alerts.filter { $0.time < endOfCalm }.map {
+            Finding("a calm day sends an alert", [Event($0.summary, at: $0.time)])
+        }
     }
 
     /// Returns the periods of 5 s in which more than a twentieth of the calls failed.

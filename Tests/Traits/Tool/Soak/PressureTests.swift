@@ -157,7 +157,15 @@ struct PressureTests {
         self.history.alerts = [("calls hang", 110)]
         #expect(self.broken == [])
         self.history.alerts = [("calls fail", 50)]
-        #expect(self.broken == ["seen"])
+        #expect(self.broken == ["honest"])
+    }
+
+    @Test mutating func `a hang that lasts must send an alert`() {
+        let period = History.Period(time: 100...190, statements: 0, pages: 0)
+        self.history.episodes = [History.Episode(pressures: [.writer], period: period, end: 190)]
+        #expect(self.broken.contains("seen"))
+        self.history.alerts = [("calls hang", 170)]
+        #expect(!self.broken.contains("seen"))
     }
 
     private mutating func apply(_ pressures: [Pressure], statements: Int = 40, pages: Int = 200) {

@@ -90,15 +90,21 @@ struct RuleCase: Sendable, CustomTestStringConvertible {
         } bad: {
             $0.set("holdfast_job_late_seconds", ["store": "redis", "schedule": "nightly"], to: 4000)
         },
-        RuleCase(.healthCritical, within: .seconds(75)) {
-            $0.set("holdfast_health", ["status": "critical"], to: 0)
+        RuleCase(.healthCritical, within: .seconds(45)) {
+            $0.set("holdfast_health_failures", ["kind": "deadLetters", "subject": "cache shop"], to: 0)
         } bad: {
-            $0.set("holdfast_health", ["status": "critical"], to: 1)
+            $0.set("holdfast_health_failures", ["kind": "deadLetters", "subject": "cache shop"], to: 1)
         },
-        RuleCase(.healthProblem, within: .seconds(75)) {
-            $0.set("holdfast_health_problems", ["kind": "jobFailed"], to: 0)
+        RuleCase(.healthProblem, within: .seconds(45)) {
+            $0.set("holdfast_health_failures", ["kind": "holderBlocks", "subject": "lock"], to: 1)
+            $0.set("holdfast_health_failures", ["kind": "jobFailed", "subject": "job nightly"], to: 0)
         } bad: {
-            $0.set("holdfast_health_problems", ["kind": "jobFailed"], to: 1)
+            $0.set("holdfast_health_failures", ["kind": "jobFailed", "subject": "job nightly"], to: 1)
+        },
+        RuleCase(.failuresRepeat, within: .seconds(60)) {
+            $0.set("holdfast_health_failures", ["kind": "loadsFail", "subject": "cache shop"], to: 1)
+        } bad: {
+            $0.set("holdfast_health_failures", ["kind": "loadsFail", "subject": "cache shop"], to: 3)
         },
         RuleCase(.storeDown, within: .seconds(45)) {
             $0.set("holdfast_store_up", Self.redis, to: 1)

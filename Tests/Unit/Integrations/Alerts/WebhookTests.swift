@@ -169,6 +169,15 @@ struct WebhookTests {
         #expect(try requests.json() as? [String: String] == ["text": text])
     }
 
+    @Test func `a name cannot become a link or a mention in a chat`() async throws {
+        let requests = Requests()
+        let alert = try #require(MessageTests.outage(labels: ["job": "``` @all [a](b)"]).begin)
+        try await requests.sink(to: "https://hooks.slack.com/triggers/T0/1/x").deliver(AlertNotification([alert]))
+        #expect(
+            try requests.json() as? [String: String] == ["text": "```\n\(alert.text.replacing("`", with: "'"))\n```"]
+        )
+    }
+
     @Test("Alertmanager gets a list, in which a firing alert ends after the next repeats")
     func alertmanager() async throws {
         let requests = Requests()

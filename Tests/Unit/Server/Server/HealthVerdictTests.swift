@@ -121,10 +121,34 @@ struct HealthVerdictTests {
         #expect(try changes.map { try Self.verdict($0).status } == changes.map { _ in .unknown })
     }
 
+    @Test func `a verdict without processes says what it cannot see`() throws {
+        let verdict = try Self.verdict { $0.caches = nil }
+        #expect(verdict.status == .well && verdict.textIfWell.contains("not seen"))
+        #expect(try Self.verdict { _ in }.blindSpot == nil)
+    }
+
+    @Test func `an error of any type is shown`() throws {
+        let verdict = try Self.verdict { $0.jobs = Observed(PermanentWriteFailure("odd")) }
+        #expect(verdict.problems.map(\.kind) == [.unchecked])
+    }
+
+    @Test(arguments: [(3, []), (40, [HealthProblem.Kind.requestsFail])])
+    func `overdue requests are excused while the store shows that their queue moves`(
+        held: Int,
+        kinds: [HealthProblem.Kind]
+    ) throws {
+        let overdue = #""succeeded":0,"failed":0,"open":5,"overdue":5,"oldest":40"#
+        let verdict = try Self.verdict {
+            try $0.process(#""calls":{"acquisition":{\#(overdue),"locks":{"stock":{\#(overdue)}}}},"#)
+            $0.lock(held: held, waited: 1)
+        }
+        #expect(verdict.problems.map(\.kind) == kinds)
+    }
+
     @Test func `ordinary waits, runs and rare errors are well`() throws {
         let changes: [Change] = [
             { $0.tier { $0.servers = [TierMemory(used: 100, maximum: 100, evicts: true)] } },
-            { _ in }, { $0.lock(held: 60, waited: 2) }, { $0.job(nil, now: 600) },
+            { _ in }, { $0.lock(held: 60, waited: 2) }, { $0.lock(held: 3, waited: 90) }, { $0.job(nil, now: 600) },
             { try $0.process(cache: #""recent":{"succeeded":99,"failed":1},"#, figures: #""load_failures":500"#) },
         ]
         #expect(try changes.map { try Self.verdict($0).status } == changes.map { _ in .well })
@@ -182,17 +206,19 @@ struct HealthVerdictTests {
         #expect(verdict.problems.map(\.kind) == [.storeDown, .tierFull, .alert] && verdict.status == .critical)
     }
 
-    @Test func `a process remembers a lost lock for a minute, unless its name has a key of a cache`() throws {
+    @Test func `a process remembers a lost lock for a minute, unless a cache has taken it`() throws {
         try simulate { clock in
             let locks = try LockService(store: MemoryStore(clock: clock), clock: clock)
             let service = Task.simulated { try await locks.run() }
-            for name: Resource in ["stock", "cache/users/ada"] {
-                try? await locks.withLock(name, options: LockOptions(lease: .seconds(5))) { _ in
+            for name: Resource in ["cache/rebuild/products", "cache/users/ada"] {
+                var options = LockOptions(lease: .seconds(5))
+                options.belongsToCache = name == "cache/users/ada"
+                try? await locks.withLock(name, options: options) { _ in
                     _ = try await locks.forceRelease(name)
                     try await clock.sleep(for: .seconds(10))
                 }
             }
-            #expect(locks.incidents["lost"] == "stock")
+            #expect(locks.incidents == ["lost": "cache/rebuild/products"])
             try await clock.sleep(for: .seconds(61))
             #expect(locks.incidents.isEmpty)
             service.cancel()

@@ -79,6 +79,8 @@ final class InFlightLoad: Sendable {
     let requirement: Requirement
     /// Whether the loader was called, so that the load no longer waits for the tier or another process.
     let isCallingLoader = Atomic(false)
+    /// The id of the load in the cache's ``CallMonitor``.
+    let callID = Atomic<UInt64>(0)
     /// Whether its callers have left too early for that to say anything about the source.
     let isCancelledEarly = Atomic(false)
     /// The version of the key at the last read of the tier; 0 if there is none.

@@ -75,6 +75,7 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let journal: ChangeJournal<Key, Value>?
     let versions: ChangeVersions
     let service: CacheService
+    private let calls: CallMonitor
     let state: Mutex<State>
     /// Wakes the task that calls the writer.
     let wake = Wakeup()
@@ -90,8 +91,10 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         writing: CacheWriting<Key, Value>,
         options: WriteBehindOptions,
         journal: ChangeJournal<Key, Value>?,
-        service: CacheService
+        service: CacheService,
+        calls: CallMonitor
     ) {
+        self.calls = calls
         self.name = name
         self.writer = writing.writer
         self.options = options
@@ -447,6 +450,9 @@ extension WriteBehind {
         let end = Wakeup()
         let limit = self.options.attemptTimeout
         let deadline = self.service.clock.now.after(limit)
+        // An attempt that ends is repeated or parked, and `writerError` reports that.
+        let id = self.calls.begin(.writeBehind, askedToWait: limit)
+        defer { self.calls.end(.writeBehind, id: id, as: .neutral) }
         let (result, isLate) = await withTaskGroup(of: Result<Void, any Error>.self) { group in
             group.addTask {
                 defer { end.wake(.finished) }

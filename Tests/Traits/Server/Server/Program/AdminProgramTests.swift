@@ -107,6 +107,25 @@ struct AdminProgramTests {
         )
     }
 
+    @Test("On a Redis that evicts, top and the server show the caches, and no lock is granted")
+    func eviction() async throws {
+        try await TestDirectory().serverScript(
+            Self.functions + #"""
+                redis-server --port 0 --unixsocket "$D/r.sock" --save '' --maxmemory-policy allkeys-lru >/dev/null & R=$!
+                export HOLDFAST_STORE="redis+unix://$D/r.sock?timeout=20s"
+                says() { answers 200 $U/$1; grep -q "$2" body; }
+                await test -S r.sock
+                echo '{"key":"1","value":"a"}' | holdfast cache warm pages - || exit 2
+                holdfast top --list caches --count 1 | grep pages || exit 3
+                serve
+                await says health '"status":"well"'
+                await says v1/caches pages
+                answers 503 $U/v1/locks/acquire -d '{"name":"a"}'
+                grep -q noeviction body || exit 4
+                """#
+        )
+    }
+
     @Test("A year is no lifetime of a token, and a client for locks gets a verdict without caches")
     func refusals() async throws {
         try await TestDirectory().serverScript(

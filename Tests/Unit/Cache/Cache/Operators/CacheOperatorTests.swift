@@ -21,8 +21,10 @@ private final class OpenTier: CountingTier {
     let lastPage: Int
     let name = "open"
 
-    init(_ clock: ManualClock, pages: Int = 1) {
-        (self.inner, self.clock, self.lastPage) = (MemoryCacheTier(clock: clock), clock, pages)
+    init(_ clock: ManualClock, pages: Int = 1, sharing inner: MemoryCacheTier? = nil) {
+        self.inner = inner ?? MemoryCacheTier(clock: clock)
+        self.clock = clock
+        self.lastPage = pages
     }
 
     func run() async throws {}
@@ -289,6 +291,7 @@ struct CacheOperatorTests {
                 clock: clock
             )
             let caches = CacheOperator(tier: tier, clock: clock)
+            try await clock.sleep(for: .seconds(5))
             #expect(try await caches.overview().status.isCollecting)
             #expect(try await caches.profile(for: .seconds(1), process: nil).answers.compactMap(\.profile).count == 1)
             #expect(try await caches.profile(for: .seconds(1), process: "no such").answers.isEmpty)
@@ -376,20 +379,43 @@ struct CacheOperatorTests {
         }
     }
 
-    @Test func `failing loads of an earlier version are found in its counters`() throws {
+    @Test func `an operator that has just started knows who is missing, and who has said farewell`() throws {
         try simulate { clock in
-            let tier = MemoryCacheTier(clock: clock)
-            let caches = CacheOperator(tier: tier, clock: clock)
-            for (failures, recent) in [(50, nil), (50, nil), (57, UInt32?.some(7))] {
-                let report = """
-                    {"v":1,"body":{"id":"a","name":"old","listening":true,"failing":[],"omitted":0,"caches":[{"name":"c",
-                    "shared":true,"sampled":0,"hot":[],"letters":[],"figures":{"loads":900,"load_failures":\(failures)}}]}}
-                    """
-                let write = TierWrite(key: "process/0", payload: Array(report.utf8), timeToLive: .seconds(10))
-                _ = try await tier.write([write], in: "holdfast:reports")
-                #expect(try await caches.status().processes.map { $0.caches[0].recent?.failed } == [recent])
-                try await clock.sleep(for: .seconds(2))
+            let (tier, bus) = (OpenTier(clock), MemoryCacheBus(clock: clock))
+            let leaving = try await Shop(tier, bus: bus, clock: clock)
+            let cutOff = try await Shop(tier, bus: bus, clock: clock)
+            try await clock.sleep(for: .seconds(30))
+            await leaving.stop()
+            tier.refusesReports.store(true, ordering: .relaxed)
+            try await clock.sleep(for: .seconds(120))
+            #expect(try await tier.keys(in: "holdfast:reports", prefix: "", after: nil).keys.count == 1)
+            let caches = CacheOperator(tier: tier.inner, bus: bus, clock: clock)
+            #expect(try await caches.status().isCollecting)
+            try await clock.sleep(for: .seconds(13))
+            #expect(try await caches.status().silent.count == 1)
+            await cutOff.stop()
+        }
+    }
+
+    @Test(arguments: [(replicas: 1, crashes: 2, loop: nil), (3, 1, nil), (1, 3, 3), (3, 4, Int?.some(4))])
+    func `three crashes in a row are a loop, until a process lasts`(test: (replicas: Int, crashes: Int, loop: Int?))
+        throws
+    {
+        try simulate { clock in
+            let (server, bus) = (OpenTier(clock), MemoryCacheBus(clock: clock))
+            var shops: [Shop] = []
+            for round in 0...test.crashes {
+                let tier = OpenTier(clock, sharing: server.inner)
+                for _ in 0..<test.replicas { shops.append(try await Shop(tier, bus: bus, clock: clock)) }
+                try await clock.sleep(for: .seconds(10))
+                tier.refusesReports.store(round < test.crashes, ordering: .relaxed)
             }
+            let caches = CacheOperator(tier: server, bus: bus, clock: clock)
+            let stage = Stage(clock: clock, tier: server.inner, bus: bus, shops: shops, caches: caches)
+            let status = try await stage.watch(for: 14).status
+            #expect(status.crashLoops.first?.crashes == test.loop && status.silent.isEmpty)
+            #expect(try await stage.watch(for: 40).status.crashLoops.isEmpty)
+            for shop in shops { await shop.stop() }
         }
     }
 

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+
+/// The calls of one kind: which are open, and how the others have ended.
+///
+/// This is the one rule for calls that hang. A call counts as failed if it stays open, or its caller leaves it, after
+/// longer than its kind may take. An open call may also take the wait that its caller has asked for, and the time in
+/// which the calls before it keep ending.
+///
+/// A pure value. Times are nanoseconds.
+struct CallTable: Sendable {
+    /// A call that has not ended.
+    struct Call: Sendable {
+        let start: Int64
+        /// The wait that the caller has asked for.
+        var wait: Int64 = 0
+        var lock: Resource?
+    }
+
+    private static let maximumLocks = 24
+    /// A success after this time shows that a queue moves. Calls that begin within it can overtake each other.
+    private static let shortestWait: Int64 = 1_000_000_000
+
+    private let limit: Int64
+    private var all: OutcomeCounter
+    /// The locks for which calls have failed or were left lately.
+    private var locks: [Resource: OutcomeCounter] = [:]
+    private var open: [UInt64: Call] = [:]
+    /// The last call for each lock that has succeeded after a wait, and when older ones are forgotten next.
+    private var progress: [Resource?: ClosedRange<Int64>] = [:]
+    private var nextCleanUp: Int64 = 0
+
+    /// The number of all failures.
+    var failed: Int64 { self.all.failed }
+
+    init(of kind: CallKind) {
+        self.limit = kind.limit.nanoseconds
+        self.all = kind == .load ? .ofLoads : OutcomeCounter()
+    }
+
+    mutating func begin(_ call: Call, as id: UInt64) { self.open[id] = call }
+
+    /// Ends an open call.
+    ///
+    /// - Returns: Whether it counts as failed; `nil` if it has ended before.
+    mutating func end(_ id: UInt64, as outcome: CallOutcome, at now: Int64) -> Bool? {
+        self.open.removeValue(forKey: id).map { self.count($0, as: outcome, at: now) }
+    }
+
+    /// Counts the end of a call, and returns whether it counts as failed.
+    mutating func count(_ call: Call, as outcome: CallOutcome, at now: Int64) -> Bool {
+        switch outcome {
+        case .neutral: return false
+        case .succeeded:
+            self.all.succeeded += 1
+            if !self.locks.isEmpty, let lock = call.lock { self.locks[lock]?.succeeded += 1 }
+            if now - call.start >= Self.shortestWait { self.noteProgress(of: call, at: now) }
+            return false
+        case .left:
+            var waited = self.all.leave(callBegunAt: call.start, at: now)
+            self.changeCounter(of: call.lock, at: now) {
+                waited = max(waited, $0.leave(callBegunAt: call.start, at: now))
+            }
+            return waited >= self.limit && self.count(call, as: .failed(CallOutcome.errorOfDeparture), at: now)
+        case .failed(let error, let isOutage):
+            self.all.fail(with: error, isOutage: isOutage, at: now)
+            self.changeCounter(of: call.lock, at: now) { $0.fail(with: error, isOutage: isOutage, at: now) }
+            return true
+        }
+    }
+
+    /// Returns the open calls and the recent failures.
+    mutating func report(at now: Int64) -> RecentCalls {
+        self.locks = self.locks.filter { !$0.value.isCalm(at: now) }
+        var calls = self.all.recent(at: now)
+        var locks = self.locks.mapValues { $0.recent(at: now) }
+        for call in self.open.values {
+            let age = UInt32(clamping: (now - call.start) / 1_000_000_000)
+            let isOverdue = self.isOverdue(call, at: now)
+            calls.addOpenCall(age: age, isOverdue: isOverdue)
+            guard isOverdue, let lock = call.lock else { continue }
+            locks[lock, default: RecentCalls()].addOpenCall(age: age, isOverdue: true)
+        }
+        let worst = locks.filter { $0.value.troubled > 0 }
+            .sorted { ($1.value.troubled, $0.key) < ($0.value.troubled, $1.key) }
+            .prefix(Self.maximumLocks)
+        if !worst.isEmpty { calls.locks = Dictionary(worst.map { ($0.key.name, $0.value) }) { first, _ in first } }
+        return calls
+    }
+
+    private func isOverdue(_ call: Call, at now: Int64) -> Bool {
+        guard now - call.start - self.limit >= call.wait else { return false }
+        guard let last = self.progress[call.lock], last.lowerBound <= call.start + Self.shortestWait else {
+            return true
+        }
+        return now >= last.upperBound + self.limit
+    }
+
+    private mutating func noteProgress(of call: Call, at now: Int64) {
+        if now >= self.nextCleanUp {
+            self.progress = self.progress.filter { [limit] in now < $0.value.upperBound + limit }
+            self.nextCleanUp = now + self.limit
+        }
+        self.progress[call.lock] = call.start...now
+    }
+
+    /// Changes the counter of a lock, which takes the place of another one if there are too many.
+    private mutating func changeCounter(of lock: Resource?, at now: Int64, by change: (inout OutcomeCounter) -> Void) {
+        guard let lock else { return }
+        if self.locks[lock] == nil, self.locks.count >= Self.maximumLocks {
+            let rare = self.locks.filter { $0.value.recent(at: now).failed < 3 }
+            if let replaced = rare.randomElement() ?? self.locks.randomElement() { self.locks[replaced.key] = nil }
+        }
+        change(&self.locks[lock, default: OutcomeCounter()])
+    }
+}
+
+extension RecentCalls {
+    fileprivate mutating func addOpenCall(age: UInt32, isOverdue: Bool) {
+        self.open = (self.open ?? 0) + 1
+        self.oldest = max(self.oldest ?? 0, age)
+        if isOverdue { self.overdue = (self.overdue ?? 0) + 1 }
+    }
+}

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+package import HoldfastAlerts
+
+/// Turns verdicts into the series that the alerts on health evaluate: one for each kind of problem and its subject.
+///
+/// The series of a problem that has ended stays at 0 for a while, because an alert does not end on missing data.
+/// A pure value.
+package struct ProblemSeries: Sendable {
+    private struct Key: Hashable {
+        let kind: HealthProblem.Kind
+        let subject: HealthProblem.Subject
+    }
+
+    /// Twice the time after which an alert ends.
+    private static let memory: Duration = .seconds(600)
+    /// The most series of one kind.
+    private static let capacity = 100
+
+    private var last: [Key: (problem: HealthProblem, seenAt: ContinuousClock.Instant)] = [:]
+
+    /// Creates a value without series.
+    package init() {}
+
+    /// Takes the problems of the present verdict.
+    package mutating func update(with verdict: HealthVerdict, at now: ContinuousClock.Instant) {
+        self.last = self.last.filter { now < $0.value.seenAt + Self.memory }
+        var counts: [HealthProblem.Kind: Int] = [:]
+        for key in self.last.keys {
+            self.last[key]?.problem.failures = 0
+            counts[key.kind, default: 0] += 1
+        }
+        for problem in verdict.problems where problem.kind != .checking {
+            let key = Key(kind: problem.kind, subject: problem.subject)
+            if let known = self.last[key] {
+                // Of several problems with one subject, the one with the most failures speaks.
+                if known.seenAt != now || problem.failures > known.problem.failures { self.last[key] = (problem, now) }
+            } else if counts[key.kind, default: 0] < Self.capacity {
+                counts[key.kind, default: 0] += 1
+                self.last[key] = (problem, now)
+            }
+        }
+    }
+
+    /// Returns the series, each with the sentence and the next step of its problem.
+    ///
+    /// - Parameter namingLocks: Whether a subject names its lock. Whoever scrapes metrics may not see those names.
+    /// - Returns: The series; without the names, several can have the same labels.
+    package func samples(namingLocks: Bool) -> [MetricSample] {
+        self.last.values.map(\.problem).map { problem in
+            let (type, name) = problem.subject.parts
+            let subject = name.flatMap { namingLocks || type != "lock" ? "\(type) \($0)" : nil } ?? type
+            let labels = ["kind": problem.kind.rawValue, "subject": subject]
+            var sample = MetricSample(LockNames.healthFailures, labels: labels, value: Double(problem.failures))
+            sample.wording = AlertWording(summary: "\(problem.summary).", nextStep: problem.nextStep)
+            return sample
+        }
+    }
+}

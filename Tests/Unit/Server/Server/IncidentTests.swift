@@ -1,0 +1,222 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import HoldfastAlerts
+import HoldfastCache
+import HoldfastCore
+import HoldfastTestSupport
+import HoldfastTesting
+import HoldfastViews
+import Synchronization
+import Testing
+
+@testable import Holdfast
+
+/// A writer that takes some time, and can ignore its cancellation.
+private struct SlowWriter: CacheWriter {
+    let clock: ManualClock
+    let duration: Duration
+    var isDeaf = false
+
+    func write(_ changes: [CacheChange<Int, Int>]) async throws {
+        guard self.isDeaf else { return try await self.clock.sleep(for: self.duration) }
+        try await Task.simulated { try await self.clock.sleep(for: self.duration) }.value
+    }
+}
+
+/// A service, its clients, and an operator who looks as often as `holdfast serve` evaluates its alerts.
+private final class Scene: Sendable {
+    /// What the operator has seen.
+    struct Record: Sendable {
+        var kinds: Set<HealthProblem.Kind> = []
+        var alerts: [Alert] = []
+    }
+
+    let clock: ManualClock
+    let locks: LockService
+    let caches: CacheService
+    private let tasks = Mutex<[Task<Void, any Error>]>([])
+
+    private init(_ clock: ManualClock) throws {
+        self.clock = clock
+        self.locks = try LockService(store: MemoryStore(clock: clock), clock: clock)
+        self.caches = try CacheService(locks: self.locks, clock: clock)
+    }
+
+    static func play(_ body: @escaping @Sendable (Scene) async throws -> Void) throws {
+        try simulate { clock in
+            let scene = try Scene(clock)
+            scene.start { try await scene.locks.run() }
+            scene.start { try await scene.caches.run() }
+            try await body(scene)
+            for task in scene.tasks.withLock({ $0 }).reversed() {
+                task.cancel()
+                _ = await task.result
+            }
+        }
+    }
+
+    @discardableResult
+    func start(_ work: @escaping @Sendable () async throws -> Void) -> Task<Void, any Error> {
+        let task = Task.simulated { try await work() }
+        self.tasks.withLock { $0.append(task) }
+        return task
+    }
+
+    /// Begins a call each second, whose caller may leave after a time.
+    func clients(
+        count: Int = 120,
+        leavingAfter timeout: Duration? = nil,
+        call: @escaping @Sendable (Int) async throws -> Void
+    ) {
+        for number in 0..<count {
+            let client = self.start {
+                try await self.clock.sleep(for: .seconds(number))
+                try await call(number)
+            }
+            guard let timeout else { continue }
+            self.start {
+                try await self.clock.sleep(for: .seconds(number) + timeout)
+                client.cancel()
+            }
+        }
+    }
+
+    func hold(_ lock: Resource, for duration: Duration = .seconds(1000), options: LockOptions = LockOptions())
+        async throws
+    {
+        try await self.locks.withLock(lock, options: options) { _ in try await self.clock.sleep(for: duration) }
+    }
+
+    func cache(_ writing: CacheWriting<Int, Int>? = nil) throws -> Cache<Int, Int> {
+        try self.caches.cache("orders", of: Int.self, keyedBy: Int.self) { $0.writing = writing }
+    }
+
+    /// Watches for two minutes.
+    func watch() async throws -> Record {
+        var record = Record()
+        var series = ProblemSeries()
+        var evaluator = AlertEvaluator(rules: AlertRule.health, interval: .seconds(15))
+        for second in 1...120 {
+            try await self.clock.sleep(for: .seconds(1))
+            var seen = Observations()
+            seen.caches = .seen(TierStatus(processes: [self.caches.reportForOperators()]))
+            let verdict = HealthVerdict(seen)
+            record.kinds.formUnion(verdict.problems.map(\.kind))
+            guard second.isMultiple(of: 15) else { continue }
+            series.update(with: verdict, at: self.clock.now)
+            record.alerts += evaluator.evaluate(series.samples(namingLocks: true), at: self.clock.now, date: .now)
+        }
+        return record
+    }
+}
+
+@Suite("From calls to alerts")
+struct IncidentTests {
+    @Test(arguments: [nil, Duration.seconds(2)])
+    func `requests behind a holder that hangs send one alert, beside a lock that works`(timeout: Duration?) throws {
+        try Scene.play { scene in
+            scene.start { try await scene.hold("cache/rebuild/products") }
+            scene.clients(leavingAfter: timeout) { _ in try await scene.hold("cache/rebuild/products") }
+            scene.clients { _ in for _ in 0..<50 { try await scene.hold("other", for: .zero) } }
+            let alerts = try await scene.watch().alerts
+            #expect(alerts.map(\.labels["subject"]) == ["lock cache/rebuild/products"])
+            #expect(
+                alerts.allSatisfy { $0.summary.hasPrefix("Requests for locks") && $0.nextStep.contains("holdfast why") }
+            )
+        }
+    }
+
+    @Test(arguments: [nil, Duration.milliseconds(300), .seconds(5)])
+    func `writes that hang send an alert, however long their callers wait`(timeout: Duration?) throws {
+        try Scene.play { scene in
+            let cache = try scene.cache(.through(SlowWriter(clock: scene.clock, duration: .seconds(1000))))
+            scene.clients(leavingAfter: timeout) { try await cache.writeToSource(0, for: $0) }
+            #expect(try await scene.watch().alerts.map(\.labels["subject"]) == ["cache orders"])
+        }
+    }
+
+    @Test func `a queued write that ignores its timeout sends an alert`() throws {
+        try Scene.play { scene in
+            let cache = try scene.cache(.behind(SlowWriter(clock: scene.clock, duration: .seconds(1000), isDeaf: true)))
+            scene.clients { try await cache.writeToSource(0, for: $0) }
+            #expect(try await scene.watch().alerts.map { $0.summary.hasPrefix("Queued writes") } == [true])
+        }
+    }
+
+    @Test func `a loader that hangs for one key sends an alert`() throws {
+        try Scene.play { scene in
+            let cache = try scene.cache()
+            scene.clients { _ in
+                _ = try await cache.value(for: 1) {
+                    try await scene.clock.sleep(for: .seconds(1000))
+                    return 1
+                }
+            }
+            #expect(try await scene.watch().alerts.map(\.labels["kind"]) == ["loadsFail"])
+        }
+    }
+
+    @Test(arguments: [1, 10])
+    func `a burst of failures shows in the verdict, and sends no alert`(count: Int) throws {
+        try Scene.play { scene in
+            let cache = try scene.cache()
+            for key in 0..<count { _ = try? await cache.value(for: key) { throw PermanentWriteFailure("down") } }
+            let record = try await scene.watch()
+            #expect(record.kinds == [.loadsFail] && record.alerts.isEmpty)
+        }
+    }
+
+    @Test func `one request that waits for long sends no alert`() throws {
+        try Scene.play { scene in
+            scene.clients(count: 2) { _ in try await scene.hold("migration") }
+            let record = try await scene.watch()
+            #expect(record.kinds == [.requestsFail] && record.alerts.isEmpty)
+        }
+    }
+
+    @Test func `waits that callers have asked for, and queues that move, are well`() throws {
+        try Scene.play { scene in
+            let cache = try scene.cache(.through(SlowWriter(clock: scene.clock, duration: .seconds(2))))
+            scene.clients { _ in try await cache.writeToSource(0, for: 1) }
+            scene.clients { _ in try await scene.hold("queue", for: .seconds(4)) }
+            scene.clients(count: 5) { _ in
+                try await scene.hold("patient", options: LockOptions(waitLimit: .seconds(600)))
+            }
+            scene.clients(count: 5) { _ in
+                try await LeaderElection("leader", on: scene.locks).campaign { _ in
+                    try await scene.clock.sleep(for: .seconds(1000))
+                }
+            }
+            scene.clients(count: 1) { _ in
+                _ = try await cache.value(for: 2) {
+                    try await scene.clock.sleep(for: .seconds(25))
+                    return 1
+                }
+            }
+            #expect(try await scene.watch().kinds.isEmpty)
+        }
+    }
+
+    @Test func `each failing job has its own alert, which ends with its problem`() throws {
+        var series = ProblemSeries()
+        var evaluator = AlertEvaluator(interval: .seconds(15))
+        var now = ContinuousClock.now
+        func alerts(failing jobs: [Resource], retryAt: Double? = nil) -> [String] {
+            var run = JobRecord.Run(time: 0, outcome: .failed)
+            run.error = "no\ntable"
+            run.retryAt = retryAt
+            var seen = Observations()
+            seen.jobs = .seen(jobs.map { JobStatus(name: $0, record: JobRecord(run: run), isRunning: false, now: 5) })
+            return (0..<24).flatMap { _ in
+                now += .seconds(15)
+                series.update(with: HealthVerdict(seen), at: now)
+                return evaluator.evaluate(series.samples(namingLocks: true), at: now, date: .now)
+            }.map { "\($0.status): \($0.summary)" }
+        }
+        #expect(alerts(failing: ["a"], retryAt: 600).isEmpty)
+        #expect(alerts(failing: ["a"]) == ["firing: The job 'a' has failed: no table."])
+        #expect(alerts(failing: ["a", "b"]) == ["firing: The job 'b' has failed: no table."])
+        #expect(alerts(failing: ["b"]) == ["resolved: The job 'a' has failed: no table."])
+    }
+}
