@@ -95,15 +95,14 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         self.peers = peers
         let level = configuration.options.consistency
         self.answersFromMemory = level == .memory || level == .confirmed && tierClient == nil
-        let calls = CallMonitor(clock: service.clock)
-        self.calls = calls
         self.source = configuration.writing.map {
-            SourceAccess($0, packing: ValuePacking(configuration), name: name, service: service, calls: calls)
+            SourceAccess($0, packing: ValuePacking(configuration), name: name, service: service)
         }
         self.options = configuration.options
         self.rule = LifetimeRule(configuration.options)
         self.isTagged = !configuration.options.tags.isEmpty
         self.service = service
+        self.calls = CallMonitor(clock: service.clock)
         let sizer = EntrySizer(configuration)
         self.sizer = sizer
         if configuration.capacity.isBytes {

@@ -32,18 +32,19 @@ struct ProcessRoster: Sendable {
         self.askedSince = askedSince
         self.lookedAt = now
         let asked = Duration.nanoseconds(now - askedSince)
-        let oldestAnswer = min(asked + ReportExchange.reportInterval, ReportExchange.longestSilence)
         let expected = reports.filter { $0.ended != true }
-        let running = expected.filter { $0.age < oldestAnswer }
-        let missing = expected.filter { $0.age >= oldestAnswer }
+        let isCollecting =
+            asked < ReportExchange.discoveryTime && expected.contains { $0.age > asked + ReportExchange.reportInterval }
+        let longestSilence = isCollecting ? ReportExchange.discoveryTime : ReportExchange.longestSilence
+        let running = expected.filter { $0.age < longestSilence }
         for report in running { self.add(report, at: now) }
         let ids = Set(expected.map(\.id))
         self.members = self.members.filter { ids.contains($0.key) }
         status.processes = running.compactMap { self.members[$0.id]?.report }
         status.lockServers = reports.filter { $0.ended == true && $0.hasLockFailures }
-        status.isCollecting = !missing.isEmpty && asked < ReportExchange.discoveryTime
-        guard !status.isCollecting else { return }
-        let restarts = Restarts(of: missing, beside: running)
+        status.isCollecting = isCollecting
+        guard !isCollecting else { return }
+        let restarts = Restarts(of: expected.filter { $0.age >= longestSilence }, beside: running)
         status.silent = restarts.unreplaced
         status.crashLoops = restarts.loops
     }

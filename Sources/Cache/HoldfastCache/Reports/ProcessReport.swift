@@ -219,7 +219,7 @@ extension Cache {
         (state.broadcast, state.unbounded) = (self.isBroadcast, statistics.unit == .entries)
         var calls = self.calls.recent
         state.recent = calls.removeValue(forKey: CallKind.load.name) ?? RecentCalls()
-        state.calls = calls
+        state.calls = calls.merging(self.source?.behind?.attempts.recent ?? [:]) { $1 }
         state.figures[.loadFailures] = self.calls.failures(of: .load)
         guard withKeys, self.isShared, let keyName = self.keyName else { return state }
         let sample = self.access.continueHotKeys()

@@ -108,13 +108,7 @@ final class SourceAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let versions: ChangeVersions
     let validation: (@Sendable (Value) throws -> Void)?
 
-    init(
-        _ writing: CacheWriting<Key, Value>,
-        packing: ValuePacking,
-        name: String,
-        service: CacheService,
-        calls: CallMonitor
-    ) {
+    init(_ writing: CacheWriting<Key, Value>, packing: ValuePacking, name: String, service: CacheService) {
         self.writer = writing.writer
         self.versions = ChangeVersions(first: writing.firstVersion)
         self.validation = writing.validation
@@ -128,8 +122,7 @@ final class SourceAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 writing: writing,
                 options: options,
                 journal: access.map { ChangeJournal($0, service: service) },
-                service: service,
-                calls: calls
+                service: service
             )
         }
     }

@@ -103,7 +103,7 @@ public struct AlertEvaluator: Sendable {
             let firing = states.filter { $0.value.firingSince != nil }.sorted { $0.key < $1.key }
             for (labels, state) in firing {
                 guard let since = state.firingSince else { continue }
-                alerts.append(self.alert(.firing, of: rule, labels: labels, since: since, state: state))
+                alerts.append(self.alert(.began, of: rule, labels: labels, since: since, state: state))
             }
         }
         return alerts
@@ -143,34 +143,25 @@ public struct AlertEvaluator: Sendable {
             self.states[index].formIndex(after: &position)
             if state.isExpired(at: time) { expired.append(labels) }
             guard let transition, let since = state.firingSince ?? since else { continue }
-            let status: Alert.Status = transition == .began ? .firing : .resolved
-            let alert = self.alert(
-                status,
-                of: rule,
-                labels: labels,
-                since: since,
-                state: state,
-                isDataMissing: transition == .forgotten
-            )
-            changes.append((labels, alert))
+            changes.append((labels, self.alert(transition, of: rule, labels: labels, since: since, state: state)))
         }
         for labels in expired { self.states[index][labels] = nil }
         return changes
     }
 
     private func alert(
-        _ status: Alert.Status,
+        _ transition: AlertState.Transition,
         of rule: AlertRule,
         labels: LabelSet,
         since start: AlertTime,
-        state: AlertState,
-        isDataMissing: Bool = false
+        state: AlertState
     ) -> Alert {
         let now = self.timeline.now
+        let isDataMissing = transition == .forgotten
         let elapsed = (now.elapsed - start.elapsed).inSeconds
         return Alert(
             rule: rule,
-            status: status,
+            status: transition == .began ? .firing : .resolved,
             labels: self.labels.merging(labels.pairs.map { ($0.name, $0.value) }) { $1 },
             value: isDataMissing ? nil : state.value,
             startsAt: start.date,

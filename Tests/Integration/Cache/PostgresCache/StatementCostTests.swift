@@ -36,7 +36,7 @@ struct StatementCostTests {
         let server = try await SharedServers.postgres.value
         let pool = try await PostgresPool(url: PostgresRoute.direct.url(schema: self.schema) + "&timeout=60s")
         let tier = MemoryCacheTier()
-        try await withCacheService(tier: tier, bus: PostgresCacheBus(pool)) { service in
+        try await withCacheService(configuration: .quiet, tier: tier, bus: PostgresCacheBus(pool)) { service in
             let caches: [SharedCache<String, String>] = try (0..<10).map { try service.sharedCache("c\($0)") }
             try await eventually { service.isListening }
             let blocker = try await server.session()

@@ -64,7 +64,7 @@ struct PostgresSweepTests {
                 _ = try await TierEditor(TierInspector(tier, namespace: "n"), bus: nil).write(drafts)
                 continue
             }
-            try await withCacheService(tier: tier) { service in
+            try await withCacheService(configuration: .quiet, tier: tier) { service in
                 let cache = try service.sharedCache("n", of: String.self, keyedBy: Int.self)
                 _ = try await cache.values(for: run * 10..<run * 10 + 10) { keys in
                     Dictionary(uniqueKeysWithValues: keys.map { ($0, value) })

@@ -38,7 +38,7 @@ struct BatchTests {
     @Test func `the invalidations that the server has refused take few scripts afterwards`() async throws {
         let server = try await RedisServer()
         let tier = try CacheEntry.tier(server.url + "?timeout=60s")
-        try await withCacheService(tier: tier) { service in
+        try await withCacheService(configuration: .quiet, tier: tier) { service in
             let cache = try service.sharedCache("n", of: String.self, keyedBy: String.self)
             let before = try await tier.invalidate(.all, in: "n", keepFor: .seconds(600))
             try server.execute("ACL", "SETUSER", "default", "-evalsha")
@@ -55,7 +55,7 @@ struct BatchTests {
     @Test func `a tag that is too long in its normal form holds up no other one`() async throws {
         let tier = try await CacheBench.shared().tier
         let before = try await tier.invalidate(.all, in: "n", keepFor: .seconds(600))
-        let service = try CacheService(tier: tier)
+        let service = try CacheService(configuration: .quiet, tier: tier)
         let cache = try service.sharedCache("n", of: String.self, keyedBy: String.self)
         let long = String(repeating: "\u{958}", count: 40)
         for tag in self.tags + [long] { _ = try cache.beginInvalidation(of: tag) }

@@ -23,7 +23,7 @@ struct KeyLossTests {
     @Test
     func `an update is repeated after a removal whose tombstone was lost`() async throws {
         let bench = try await CacheBench.shared()
-        try await withCacheService(tier: bench.tier) { caches in
+        try await withCacheService(configuration: .quiet, tier: bench.tier) { caches in
             let cache = try caches.sharedCache("n", of: String.self, keyedBy: String.self)
             try await cache.set("old", for: "k")
             let new = try await cache.update("k") { old in

@@ -32,7 +32,7 @@ struct ReplicaTests {
         _ body: @escaping @Sendable (SharedCache<String, String>, CacheService, RedisCacheTier) async throws -> Void
     ) async throws {
         let tier = try CacheEntry.tier(url)
-        let service = try CacheService(tier: tier)
+        let service = try CacheService(configuration: .quiet, tier: tier)
         let cache = try service.sharedCache("n", of: String.self, keyedBy: String.self)
         try await withCacheService(service) { _ in try await body(cache, service, tier) }
     }

@@ -24,7 +24,8 @@ struct RoundTripTests {
         func url(_ database: Int) -> String { "redis://127.0.0.1:\(port)/\(database)?timeout=60s" }
         let tier = try RedisCacheTier(RedisCacheConnection(url: url(0)), keepsLoadLocks: kind == .inTier)
         try await withLockService(store: RedisLockStore(url: url(kind == .otherDatabase ? 1 : 0))) { locks in
-            try await withCacheService(tier: tier, locks: kind == .inTier ? nil : locks) { service in
+            try await withCacheService(configuration: .quiet, tier: tier, locks: kind == .inTier ? nil : locks) {
+                service in
                 let cache = try service.sharedCache("c", of: String.self, keyedBy: String.self) {
                     ($0.options.hardTimeout, $0.loadLease) = (.seconds(600), .seconds(600))
                 }
@@ -131,7 +132,7 @@ struct RoundTripTests {
         let server = try await RedisServer()
         let stopped = try await withLockService(store: MemoryStore()) { $0 }
         let tier = try CacheEntry.tier("redis://127.0.0.1:\(server.port)?timeout=60s")
-        try await withCacheService(tier: tier, locks: stopped) { service in
+        try await withCacheService(configuration: .quiet, tier: tier, locks: stopped) { service in
             let cache = try service.sharedCache("c", of: String.self, keyedBy: String.self)
             _ = try await cache.value(for: "k") {
                 // Another process removes the key, and the server evicts the tombstone.

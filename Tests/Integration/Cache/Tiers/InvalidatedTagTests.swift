@@ -73,7 +73,7 @@ struct InvalidatedTagTests {
         try await self.with(server) { tier in
             let before = try await self.invalidate(0..<300, in: tier)
             #expect(try await self.countMarks(in: tier) >= 300)
-            try await withCacheService(tier: tier) { service in
+            try await withCacheService(configuration: .quiet, tier: tier) { service in
                 let cache = try service.sharedCache("n", of: Int.self, keyedBy: Int.self) {
                     $0.options.timeToLive = .milliseconds(100)
                 }
@@ -87,7 +87,7 @@ struct InvalidatedTagTests {
 
     @Test func `on PostgreSQL, changes of other rows keep an entry, which one call reads with its tags`() async throws {
         try await self.with(.postgres) { tier in
-            try await withCacheService(tier: tier) { service in
+            try await withCacheService(configuration: .quiet, tier: tier) { service in
                 let cache = try service.sharedCache("n", of: Int.self, keyedBy: Int.self)
                 for row in 0...1 { _ = try await cache.value(for: row, tags: ["row/\(row)"]) { row } }
                 _ = try await tier.invalidate(.prefix("other/"), in: "n", keepFor: CacheLimits.markLife)
@@ -158,7 +158,7 @@ struct InvalidatedTagTests {
         server: Server
     ) async throws {
         try await self.with(server) { tier in
-            try await withCacheService(tier: tier) { service in
+            try await withCacheService(configuration: .quiet, tier: tier) { service in
                 let cache = try service.sharedCache("n", of: String.self, keyedBy: Int.self)
                 for row in 0..<7 {
                     _ = try await cache.value(for: row, tags: ["row/\(row)"]) { String(repeating: "x", count: 5000) }

@@ -68,7 +68,7 @@ struct NetworkProfileTests {
     }
 
     private static func load(tier: any CacheTier, bus: (any CacheBus)?, then check: Check) async throws {
-        let service = try CacheService(tier: tier, bus: bus)
+        let service = try CacheService(configuration: .quiet, tier: tier, bus: bus)
         let cache = try service.sharedCache(SharedServers.uniqueName(), of: String.self, keyedBy: Int.self) {
             $0.options.hardTimeout = .seconds(600)
         }

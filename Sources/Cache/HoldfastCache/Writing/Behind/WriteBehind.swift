@@ -75,7 +75,8 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let journal: ChangeJournal<Key, Value>?
     let versions: ChangeVersions
     let service: CacheService
-    private let calls: CallMonitor
+    /// The calls of the writer that have not ended.
+    let attempts: CallMonitor
     let state: Mutex<State>
     /// Wakes the task that calls the writer.
     let wake = Wakeup()
@@ -91,16 +92,15 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         writing: CacheWriting<Key, Value>,
         options: WriteBehindOptions,
         journal: ChangeJournal<Key, Value>?,
-        service: CacheService,
-        calls: CallMonitor
+        service: CacheService
     ) {
-        self.calls = calls
         self.name = name
         self.writer = writing.writer
         self.options = options
         self.journal = journal
         self.versions = ChangeVersions(first: options.firstVersion)
         self.service = service
+        self.attempts = CallMonitor(clock: service.clock)
         self.state = Mutex(State(queue: Queue(options), generator: SplitMix64(seed: service.random())))
     }
 
@@ -450,9 +450,9 @@ extension WriteBehind {
         let end = Wakeup()
         let limit = self.options.attemptTimeout
         let deadline = self.service.clock.now.after(limit)
-        // An attempt that ends is repeated or parked, and `writerError` reports that.
-        let id = self.calls.begin(.writeBehind, askedToWait: limit)
-        defer { self.calls.end(.writeBehind, id: id, as: .neutral) }
+        // A failed attempt is repeated or parked, which `writerError` reports.
+        let id = self.attempts.begin(.writeBehind, askedToWait: limit)
+        defer { self.attempts.end(.writeBehind, id: id, as: .neutral) }
         let (result, isLate) = await withTaskGroup(of: Result<Void, any Error>.self) { group in
             group.addTask {
                 defer { end.wake(.finished) }

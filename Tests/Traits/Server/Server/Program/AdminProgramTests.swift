@@ -120,7 +120,7 @@ struct AdminProgramTests {
                 serve
                 await says health '"status":"well"'
                 await says v1/caches pages
-                answers 503 $U/v1/locks/acquire -d '{"name":"a"}'
+                answers 502 $U/v1/locks/acquire -d '{"name":"a"}'
                 grep -q noeviction body || exit 4
                 """#
         )
