@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tries each manifest of the docs as a new user would: by a file:// URL, against a clone of the last commit that has no tags.
 
-The program of each manifest is the first sample of README.md. It is built and run.
+The program of each manifest is the sample of a lock in README.md. It is built and run.
 """
 
 import argparse
@@ -19,6 +19,7 @@ from collections.abc import Iterator
 from check import ROOT, SAMPLE
 
 PLACEHOLDER = "HOLDFAST_GIT_URL"
+OUTPUT = "I hold the lock"
 BLOCK = re.compile(r"^ *```[^\n]*\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
 # A user has none of the variables with which `make` narrows the package.
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("HOLDFAST_")}
@@ -51,7 +52,7 @@ def make_clone(folder: pathlib.Path) -> str:
 
 
 def write_package(manifest: str, folder: pathlib.Path) -> None:
-    program = SAMPLE.findall((ROOT / "README.md").read_text(encoding="utf-8"))[0]
+    [program] = [sample for sample in SAMPLE.findall((ROOT / "README.md").read_text(encoding="utf-8")) if OUTPUT in sample]
     sources = folder / "Sources" / "App"
     sources.mkdir(parents=True)
     (sources / "main.swift").write_text(program.replace("file:/tmp/", f"file:{folder}/"), encoding="utf-8")
@@ -67,8 +68,8 @@ def try_manifest(manifest: str, resolves_only: bool) -> None:
         write_package(manifest.replace(PLACEHOLDER, make_clone(folder)), package)
         # Unlike `resolve`, this also refuses a product that does not exist.
         run("swift", "package", "show-dependencies", folder=package)
-        if not resolves_only and "I hold the lock" not in run("swift", "run", folder=package):
-            sys.exit("manifests: the first sample of README.md did not print that it holds the lock")
+        if not resolves_only and OUTPUT not in run("swift", "run", folder=package):
+            sys.exit("manifests: the sample of README.md did not print that it holds the lock")
 
 
 def main() -> None:

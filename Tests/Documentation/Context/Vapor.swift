@@ -30,5 +30,6 @@ func findProduct(_ id: UUID, on database: any Database) async throws -> ProductD
 func pay(for product: ProductDTO, by account: String, on database: any Database) async throws -> Receipt {
     placeholder()
 }
+func pay(_ request: Request, on database: any Database) async throws -> Receipt { placeholder() }
 func writeInvoices(until time: Date, on database: any Database) async throws {}
 func refund(_ payment: UUID, on database: any Database) async throws {}
