@@ -22,6 +22,10 @@ import Synchronization
 ///
 /// Use one service for each store in a process. Requests of the same service for the same resource are queued in the
 /// process before anything is sent, and all leases of a service are renewed together.
+///
+/// Tasks of one process get a lock in their order of arrival, and the store's work for each does not grow with their
+/// number. Another process can overtake them, and operators do not see them, in their first 100 ms and after 32 or more
+/// holds of under 10 ms in a row. ZooKeeper keeps the queue positions of 32 waiters of a process, and Redlock none.
 public final class LockService: Sendable {
     let engine: Engine
     /// The observer, if it wants the events of scheduled jobs.

@@ -11,7 +11,7 @@ struct Message: Sendable {
 let holdfast: HoldfastService = placeholder()
 let messages: AsyncThrowingStream<Message, any Error> = placeholder()
 
-func book(_ message: Message, fencedBy token: FencingToken) async throws {}
-func indexForever(fencedBy token: FencingToken) async throws {}
-func report(for time: Date, fencedBy token: FencingToken) async throws {}
+func book(_ message: Message) async throws {}
+func indexForever() async throws {}
+func report(for time: Date) async throws {}
 func serve() async throws {}

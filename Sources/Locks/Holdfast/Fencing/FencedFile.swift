@@ -24,6 +24,8 @@ public import Foundation
 /// Do not use network file systems, where `flock` and `rename` have weaker guarantees. File operations run on a queue
 /// of their own and never block Swift's concurrency pool. A write waits at most ten seconds for a write of another
 /// process, which may be stopped. Cancelling the task ends this wait, but does not interrupt a write that has started.
+///
+/// A value has up to 1 GiB, and the directory of the file must exist.
 public final class FencedFile: FencedStore {
     /// The steps of a write in order.
     ///

@@ -35,6 +35,21 @@ extension LockService {
     /// A job that returns while it holds its lock is completed, even if its task was cancelled. After its first answer,
     /// no error of the store ends the schedule. A ``JobObserver`` receives the outcome of each run.
     ///
+    /// **Open times.** The record lists 32 times that have failed or were missed, and counts further ones until all are
+    /// dismissed. If the job has retries or a window, a record with open times expires only a year after the next time.
+    ///
+    /// **Overdue.** A run without `atMost` is overdue after an hour, or a minute after its next time if that is
+    /// earlier.
+    ///
+    /// **A changed schedule.** While processes with both schedules are up, the times of both run, each once. The new
+    /// schedule makes up for an earlier time only if the old one has missed a run. A time that is missed while both are
+    /// up may not be listed.
+    ///
+    /// **Clocks.** The clock that is ahead decides when a run begins, and a pause also excuses a time that had not come
+    /// for any host. A host that is off by more than ten minutes logs a warning. On PostgreSQL and Redis it then goes
+    /// by the store's clock, once any host has agreed with that. On a store without a clock, `holdfast jobs --run`
+    /// fails from a host that is further behind, and a pause goes by the operator's clock.
+    ///
     /// - Parameters:
     ///   - name: The name of the job, the same on all hosts.
     ///   - schedule: The times, the same on all hosts.

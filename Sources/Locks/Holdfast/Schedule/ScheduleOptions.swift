@@ -34,7 +34,8 @@ public struct ScheduleOptions: Sendable, Hashable {
     /// How long after its time a run may still begin, from 1 s to 366 days; `nil` for what ``missed`` says.
     ///
     /// Of several missed times, only the last one runs. A job that the store has never known owes no time from before its
-    /// start, unless ``missed`` is ``MissedRuns/runLast``.
+    /// start, except one of the last minute, unless ``missed`` is ``MissedRuns/runLast``. An outage of the store adds five
+    /// minutes to the window.
     public var missedWindow: Duration?
 
     /// The longest pause to which that before a retry grows.
