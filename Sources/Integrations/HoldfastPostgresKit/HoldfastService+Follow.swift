@@ -15,6 +15,10 @@ extension HoldfastService {
     /// the start. A table that is still missing is watched as soon as a migration has created it.
     /// With the URL `memory:`, the function does nothing, so that tests can run the same setup.
     ///
+    /// The service reports its part `feed` as failing if the feed cannot read, cannot watch a table for 5 s, or is over
+    /// 10 s behind. After a start, a shared cache uses older entries with table tags only once the feed has caught up.
+    /// Its first reads wait for that, at most for the tier's timeout, and then load instead.
+    ///
     /// - Parameters:
     ///   - tables: The tables in the service's database, written as in SQL.
     ///   - caches: The caches, each a `Cache` or a `SharedCache`.

@@ -12,7 +12,7 @@ public enum CacheLimits {
     public static let maximumTag = 128
     /// The maximum number of tags of an entry.
     ///
-    /// Each read checks all of them.
+    /// Each read of an entry checks all of its tags.
     public static let maximumTags = 32
     /// The maximum number of keys in one call of a tier.
     ///
@@ -30,13 +30,18 @@ public enum CacheLimits {
     ///
     /// More count as an invalidation of the prefix that they share, which can be empty.
     public static let maximumPendingKeys = 10_000
-    /// The same for tags and prefixes; more count as an invalidation of everything.
+    /// The same for tags and prefixes, and for changes while a ``FallbackTier`` uses its secondary.
+    ///
+    /// More count as an invalidation of everything, or for the change feed of PostgreSQL of their table.
     public static let maximumPendingScopes = 10_000
     /// The maximum length of a message on a bus, in bytes.
+    ///
+    /// Instead of a longer message, the other processes are told to check their entries against the tier.
     public static let maximumMessage = 32 * 1024
     /// The maximum number of prefixes whose invalidations are remembered one by one.
     ///
-    /// A further one is shortened until it replaces another, at worst to the empty prefix of everything.
+    /// A further one is shortened until it replaces another, at worst to the empty prefix of everything. In a
+    /// `PythonCacheTier` it invalidates everything. A prefix is remembered for up to 31 days.
     public static let maximumPrefixes = 64
     /// The default limit for a value in a shared tier, in bytes.
     ///
@@ -54,13 +59,13 @@ public enum CacheLimits {
     package static let maximumAttempts = 100
     /// The number of attempts when a tier switches to another store meanwhile.
     ///
-    /// It switches once a second at most.
+    /// A tier switches once a second at most.
     static let maximumSwitchAttempts = 3
     /// The number of attempts to change one entry in memory that others change at the same time, about 10 ms in all.
     static let maximumSwaps = 10_000
     /// The highest first version of changes of a source.
     ///
-    /// Leaves room to count up; fencing tokens are lower.
+    /// The limit leaves room to count versions up, and is above all fencing tokens.
     package static let highestVersion: UInt64 = 1 << 62
     /// The pauses between attempts to change one entry of a tier.
     package static let pausesBetweenAttempts = RetrySchedule(base: .milliseconds(1), cap: .milliseconds(20))

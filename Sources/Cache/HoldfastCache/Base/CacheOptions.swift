@@ -105,6 +105,10 @@ public struct CacheOptions: Sendable, Hashable {
     ///
     /// After this time the next read asks the tier, and calls the loader only if the tier has no value. Ignored without
     /// a shared tier.
+    ///
+    /// A cache with a bus does not need it. To notice a lost message, each process compares its memory with the tier
+    /// every 50 s. On Redis and PostgreSQL that reads about 100 bytes for each entry. Entries of other tiers, and of a
+    /// `FallbackTier`, are fetched again at their first use in each minute.
     public var memoryTimeToLive: Duration?
     /// The largest fraction by which a time to live is shortened at random, 0 to 0.5, so that entries that were stored
     /// together do not expire together.
@@ -144,12 +148,40 @@ public struct CacheOptions: Sendable, Hashable {
     /// Which callers share one load.
     ///
     /// Ignored without a shared tier and locks.
+    ///
+    /// If the load of another process leaves no value in the tier, the processes that wait for it go on like this:
+    ///
+    /// - If it was cancelled or timed out, or its key was changed, one of them takes over.
+    /// - If one of its tags was invalidated meanwhile, callers from before its start take its value. For the others,
+    ///   one process takes over.
+    /// - If it had inherited tags and was invalidated, or its key changes faster than it loads, each calls its own
+    ///   loader.
+    /// - If it threw, each returns a stale value if the tier has one, or else calls its own loader at once.
+    /// - If its value was too large, or it called `skipCaching()`, each calls its own loader at once.
+    ///
+    /// The keys that a batch has waited for are loaded in one batch again. A loader gets `context.stale` only if the
+    /// tier still has that value, or is down.
     public var coordination = Coordination.distributed
     /// What a load does when the lock service does not respond.
     public var lockOutage = LockOutage.proceedLocally
     /// Tags by which entries can be invalidated together.
     ///
     /// Tags that are equal as Swift strings, such as `é` as one scalar and as two, are one tag, also in a shared tier.
+    ///
+    /// A read that begins after the invalidation of a tag waits for the load in flight, and then shares the next one.
+    /// However often a tag is invalidated, a read takes about two loads at most, and each process runs one load of the
+    /// key at a time. Batches, nested reads and reads at the level `source` can take about twice as many. If over
+    /// 150,000 other tags are invalidated during one load, its value may not be stored if the loader sets or inherits
+    /// tags afterwards.
+    ///
+    /// A shared tier remembers an invalidated tag for as long as an entry of the cache can live in any process: the
+    /// longest TTL and stale time that is configured or was lately used, and at least an hour without a configured TTL.
+    /// Entries that `holdfast cache` writes without a TTL do not prolong that. A running service then deletes the tag.
+    /// If a tag has to go earlier, all older entries with tags are loaded again, and in a directory also those without
+    /// tags.
+    ///
+    /// A remembered tag takes about 250 bytes on Redis and 180 on PostgreSQL. PostgreSQL counts each as 128 bytes
+    /// towards `cache_size=`, of which tags get at most half. `PythonCacheTier` keeps each tag for 31 days.
     public var tags: Set<String> = []
 
     /// The former name of ``softTimeout``.

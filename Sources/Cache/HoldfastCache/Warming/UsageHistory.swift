@@ -41,6 +41,8 @@ extension SharedCache {
     /// A minute before each quarter of an hour, it warms the keys that ``recordUsage()`` counted in that quarter on at
     /// least two of the last three days. Keys without a daily pattern therefore cost no loads.
     ///
+    /// The prediction treats all days alike. It can take two days to adapt after a weekend or a change to summer time.
+    ///
     /// - Parameters:
     ///   - limit: The largest number of keys for each quarter of an hour; the most used ones come first.
     ///   - keysPerSecond: The highest rate, to spare the source; `nil` for no limit.

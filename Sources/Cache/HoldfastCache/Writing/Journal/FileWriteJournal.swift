@@ -18,6 +18,9 @@ import Synchronization
 ///
 /// Other users must not be able to write to the directory. The journal holds at most 4 GiB of changes, with keys of
 /// 1,024 bytes and values of 8 MiB. Values are encrypted as in the tier and never compressed. The cache can be renamed.
+///
+/// While an open journal fails, writes throw `storage`. The failure is reported as `journalFailed`, and the journal is
+/// tried again every second.
 public final class FileWriteJournal: WriteJournal {
     /// The failures that a record survives.
     public enum Durability: Sendable, Hashable {
