@@ -47,6 +47,9 @@
 /// this process, it runs uncached and reports a `RejectedValue`. It replaces any other entry, such as one of a function
 /// that was renamed.
 ///
+/// In braces, a UUID is in upper case, as in `"\(id)"`, also if it is optional or a raw value. An actor runs other
+/// calls while the function waits for its load, as at every `await`.
+///
 /// - Parameters:
 ///   - key: The key, with parameters in braces, or `nil` to use the only parameter as the key.
 ///   - cache: A ``Cache`` or a ``SharedCache``: a key path of the type that declares the function, or a static or

@@ -12,4 +12,4 @@ func changeStock(_ request: Request, _ context: some RequestContext) async throw
 func pay(_ request: Request, _ context: some RequestContext) async throws -> HTTPResponse.Status { .ok }
 func accountID(of request: Request) throws -> String { "" }
 func render(_ request: Request, _ context: some RequestContext) async throws -> String { placeholder() }
-func report(for time: Date, fencedBy token: FencingToken) async throws {}
+func report(for time: Date) async throws {}

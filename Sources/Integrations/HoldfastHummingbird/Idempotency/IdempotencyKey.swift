@@ -30,6 +30,13 @@ import NIOCore
 /// The names of locks and records contain a hash of the client's ID and its key. Records with the plain names of earlier
 /// versions are read too; see ``IdempotencyOptions/usesPlainNames``.
 ///
+/// The handler may have had its effect, so no error of Holdfast that it throws has `Retry-After`. In an outage, a
+/// cache's `set`, removal or invalidation does not throw in the handler, and a driver's `set` or `remove` waits for up
+/// to 10 s.
+///
+/// A body above `maxUploadSize` is compared only by its `Content-Length`. Without that header, the request gets status
+/// 413.
+///
 /// Source: draft-ietf-httpapi-idempotency-key-header.
 public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
     /// A function that returns the ID of the client that sent a request.

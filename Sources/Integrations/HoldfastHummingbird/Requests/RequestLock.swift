@@ -20,6 +20,8 @@ public import Hummingbird
 /// lock, and the client gets status 503. `Lease.ofRequest` provides the lease and its fencing token.
 ///
 /// The lock is released when the handler returns its response. The body of a streamed response is written after that.
+///
+/// A slow upload holds the lock while the handler reads its body.
 public struct RequestLock<Context: RequestContext>: RouterMiddleware {
     /// A function that returns the resource to lock for a request, or `nil` if the request needs no lock.
     public typealias Name = @Sendable (Request, Context) throws -> Resource?

@@ -44,6 +44,10 @@ public import Hummingbird
 ///
 /// Values are JSON of at most 8 MiB, and keys have at most 1,024 bytes. A value without an expiration time is kept for
 /// ten years. Reading a value as another type returns `nil`. A `FallbackTier` is refused.
+///
+/// On Redlock, programs of 0.4 keep each value on one shard. When they have changed nothing for ten minutes, a process
+/// that uses the driver copies those values to all servers. Until then most calls throw `tierUnavailable` while a
+/// server is down. They also do for a driver that has never reached the server whose address sorts first.
 public struct HoldfastPersistDriver: PersistDriver {
     /// The maximum time to live of a value, and the default for values without an expiration time: ten years.
     public static let longestLife: Duration = ValueStore.longestLife
