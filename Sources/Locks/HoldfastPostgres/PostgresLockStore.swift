@@ -46,6 +46,26 @@ import Synchronization
 ///
 /// While the server hangs, `withLock` keeps its wait limit. Cancellation, `once` and the end of a program wait for
 /// their statements, which can take several times the `timeout`.
+///
+/// Run by a superuser, the SQL gives its objects to the owner of Holdfast's other objects or of the schema.
+///
+/// ### Rights
+///
+/// Only `check` and the trigger function `cache_changed_v1` are `SECURITY DEFINER`. They take plain values, and use no
+/// name that a caller can influence. Changed rows are read with the rights of their writer. Holdfast's statements ignore
+/// the role's `search_path`, except to find the tables of `watching:`.
+///
+/// ### Connections
+///
+/// - Of several hosts, the store uses the first that accepts its login and writes. Each has 2 s to connect, and a
+///   single host has `timeout` + 1 s. While one is down, the refusal of another counts as an outage.
+/// - If a cancelled statement's connection stays silent, one further login ends its backend. If that login hangs too,
+///   the next follows after a minute. A program waits up to 2 s for its cancellations when it exits.
+/// - A login that the server leaves unanswered cannot be cancelled, and neither can the commit of a killed process.
+/// - If another transaction locks a row of Holdfast, other calls wait for 0.2 s once. Calls about that row wait alone,
+///   and fail within about twice the `timeout`. The record of finished work is tried until it is written.
+/// - Processes that wait for the load of a cache entry sleep until they are notified. Behind a pooler they poll, at
+///   first every 10 ms and at last every 250 ms.
 public final class PostgresLockStore: LockStore {
     /// The abilities of the store: every mode, for all machines that reach the database.
     public let capabilities = StoreCapabilities(

@@ -41,6 +41,13 @@ import Foundation
 ///
 /// SQLite before 3.51.3 can corrupt a database when one process resets the write-ahead log while another begins to copy
 /// it. With such a library the store uses `SQLITE_CHECKPOINT_FULL`, during which no process writes.
+///
+/// The store refuses a symbolic link, a second hard link, and a file or directory that everybody may write to; sticky
+/// directories such as `/tmp` are accepted. Root can use every user's file, but cannot create the first one in another
+/// user's directory.
+///
+/// Keep space free on a file system with blocks below 4 KiB, such as a very small ext4. When it is full, SQLite can
+/// crash the process with `SIGBUS`.
 public final class SQLiteLockStore: LockStore, DetachableStore {
     /// The abilities of the store: every mode, for all processes of one machine.
     public let capabilities = StoreCapabilities(

@@ -38,6 +38,11 @@ import Synchronization
 /// processes' nodes are based on the wall clock of the servers and are only informative.
 ///
 /// All stores of a process with the same ensemble, user and session timeout share one session by default.
+///
+/// The paths of one program's locks may have 2,000,000 bytes, with 80 more for each node. That is about 15,000 names
+/// like `devices/UUID`, or 8,500 inside another lock. With more, a crash of the program could keep the servers from
+/// restarting, so further requests fail with `limitReached`. So do requests beyond 8,192 unanswered calls, a quarter of
+/// which are reserved for releases and renewals.
 public final class ZooKeeperLockStore: LockStore {
     typealias Instant = ContinuousClock.Instant
 

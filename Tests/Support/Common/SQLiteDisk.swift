@@ -15,7 +15,7 @@ package final class SQLiteDisk: Sendable {
     package init() async throws {
         self.directory = try TemporaryDirectory.make(prefix: "holdfast-disk-")
         self.file = "\(self.directory)/disk/locks.db"
-        // Blocks as on a usual disk; Docs/Stores/SQLite.md says what smaller ones do.
+        // Blocks as on a usual disk; the doc comment of SQLiteLockStore says what smaller ones do.
         try await self.run(
             "truncate -s 64m image; mkfs.ext4 -q -b 4096 image; mkdir disk; mount -o loop image disk; chmod 700 disk"
         )

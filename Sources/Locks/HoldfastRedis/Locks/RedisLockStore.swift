@@ -34,6 +34,9 @@ import Synchronization
 ///
 /// **Keys of other programs.** A request fails if its key contains other data. A forced release deletes a foreign key
 /// only if its value looks like a lock: a random token, or a single word with an expiry.
+///
+/// **Managed services.** If a server reports its eviction policy neither by `CONFIG` nor in `INFO`, locks work with a
+/// warning, which `onCaution` receives. A plain server takes up to 32 locks in one command, and a proxy one.
 public final class RedisLockStore: LockStore {
     /// The address and options of the server.
     public let configuration: RedisConfiguration
