@@ -174,14 +174,16 @@ area("Locks") {
     module("HoldfastZooKeeper", uses: ["CZooKeeper"] + logging, isUnsafe: true)
 }
 area("Cache") {
+    let keyValueClient: Uses = ["HoldfastConnection", "HoldfastKeyValue", "HoldfastRequestClient"]
     module("HoldfastCache", uses: locks + deque + heap + telemetry)
     module("HoldfastRedisCache", uses: cache + ["HoldfastRedisClient"] + nio, embeds: "Scripts")
     module("HoldfastFileCache", uses: cache + ["HoldfastSQLiteClient"])
     module("HoldfastMemcached", uses: cache + ["HoldfastMemcachedClient", "HoldfastKeyValue"] + nio)
-    module("HoldfastKeyValue", uses: cache + ["HoldfastConnection"] + nio)
+    module("HoldfastKeyValue", uses: cache)
+    module("HoldfastRequestClient", uses: cache + ["HoldfastConnection"] + nio)
     module("HoldfastPostgresCache", uses: cache + ["HoldfastPostgresClient", "HoldfastKeyValue"], embeds: "SQL")
-    module("HoldfastNATS", uses: cache + ["HoldfastConnection", "HoldfastKeyValue"] + deque + nio + signatures)
-    module("HoldfastHazelcast", uses: cache + ["HoldfastConnection", "HoldfastKeyValue"] + nio)
+    module("HoldfastNATS", uses: cache + keyValueClient + deque + nio + signatures)
+    module("HoldfastHazelcast", uses: cache + keyValueClient + nio)
 }
 area("Values") {
     let formats: Uses = ["HoldfastPickle", "HoldfastMessagePack"]

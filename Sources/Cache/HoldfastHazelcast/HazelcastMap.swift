@@ -4,6 +4,7 @@ import HoldfastCache
 import HoldfastConnection
 import HoldfastCore
 import HoldfastKeyValue
+import HoldfastRequestClient
 
 /// A map of Hazelcast with strings as keys and byte arrays as values.
 ///

@@ -4,6 +4,7 @@ import HoldfastCache
 import HoldfastConnection
 import HoldfastCore
 import HoldfastKeyValue
+import HoldfastRequestClient
 import Synchronization
 
 #if canImport(FoundationEssentials)

@@ -3,7 +3,7 @@
 public import HoldfastCache
 import HoldfastConnection
 public import HoldfastCore
-import HoldfastKeyValue
+import HoldfastRequestClient
 import NIOCore
 import Synchronization
 

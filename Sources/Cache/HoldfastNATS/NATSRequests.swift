@@ -3,7 +3,7 @@
 import HoldfastCache
 import HoldfastConnection
 import HoldfastCore
-import HoldfastKeyValue
+import HoldfastRequestClient
 import NIOCore
 
 /// Requests and replies on a session that subscribes to an inbox; the subject of a reply ends in the number of its request.

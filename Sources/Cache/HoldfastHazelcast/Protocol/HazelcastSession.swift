@@ -2,7 +2,7 @@
 
 import HoldfastCache
 import HoldfastConnection
-import HoldfastKeyValue
+import HoldfastRequestClient
 import NIOCore
 
 /// The protocol of one connection to a member: `CP2`, an authentication, and then requests and replies in any order.

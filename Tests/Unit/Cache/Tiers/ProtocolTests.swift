@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
-import HoldfastKeyValue
+import HoldfastRequestClient
 import HoldfastTesting
 import NIOCore
 import Testing

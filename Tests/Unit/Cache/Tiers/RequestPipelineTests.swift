@@ -4,7 +4,7 @@ import HoldfastCache
 import NIOCore
 import Testing
 
-@testable import HoldfastKeyValue
+@testable import HoldfastRequestClient
 
 @Suite struct RequestPipelineTests {
     /// A protocol of words: the server says `ok` for the login, `bye`, or the number of a request.
