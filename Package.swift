@@ -135,7 +135,7 @@ let stores: Uses = ["HoldfastSQLiteLocks", "HoldfastRedis", "HoldfastPostgres", 
 let cacheServers: Uses = ["HoldfastMemcached", "HoldfastNATS", "HoldfastHazelcast"]
 let tiers: Uses = ["HoldfastRedisCache", "HoldfastPostgresCache", "HoldfastFileCache"] + cacheServers
 let values: Uses = ["HoldfastCodec", "HoldfastCompression", "HoldfastEncryption"]
-let operations: Uses = ["HoldfastAccess", "HoldfastAlerts", "HoldfastAudit", "HoldfastViews"]
+let operations: Uses = ["HoldfastAccess", "HoldfastAlerts", "HoldfastAudit", "HoldfastOperators", "HoldfastViews"]
 let compressors = ["LZ4", "Snappy", "Zstd"].flatMap { use("C\($0)", if: $0) }
 
 area("C") {
@@ -176,6 +176,7 @@ area("Locks") {
 area("Cache") {
     let keyValueClient: Uses = ["HoldfastConnection", "HoldfastKeyValue", "HoldfastRequestClient"]
     module("HoldfastCache", uses: locks + deque + heap + telemetry)
+    module("HoldfastOperators", uses: cache)
     module("HoldfastRedisCache", uses: cache + ["HoldfastRedisClient"] + nio, embeds: "Scripts")
     module("HoldfastFileCache", uses: cache + ["HoldfastSQLiteClient"])
     module("HoldfastMemcached", uses: cache + ["HoldfastMemcachedClient", "HoldfastKeyValue"] + nio)
@@ -217,7 +218,7 @@ area("Integrations") {
 area("Server") {
     module("HoldfastAccess", uses: crypto)
     module("HoldfastAudit", uses: crypto)
-    module("HoldfastViews", uses: cache + ["HoldfastAlerts"])
+    module("HoldfastViews", uses: cache + ["HoldfastAlerts", "HoldfastOperators"])
     module("HoldfastServer", uses: cache + operations + ["HoldfastHTTP"] + hummingbird, embeds: "Page")
 }
 area("Tool") {
@@ -257,7 +258,7 @@ let web = hummingbird + httpClient + use("HummingbirdTesting", from: "hummingbir
 
 package.targets.append(.target(name: "CHoldfastTestDefaults", path: "Tests/Support/Defaults", publicHeadersPath: "."))
 support("HoldfastTestSupport", in: "Common")
-support("CacheTestSupport", in: "Cache", uses: ["HoldfastKeyValue"])
+support("CacheTestSupport", in: "Cache", uses: ["HoldfastKeyValue", "HoldfastOperators"])
 support("RedisTestSupport", in: "Redis", uses: ["HoldfastTestSupport"] + redis)
 support("TierTestSupport", in: "Tiers", uses: ["HoldfastTestSupport"] + tiers, exclude: ["hazelcast_member.py"])
 support("PostgresTestSupport", in: "Postgres", uses: ["HoldfastTestSupport", "HoldfastPostgres"], exclude: ["SQL"])

@@ -33,7 +33,7 @@ BY_PATH = {
     "faults versions": r"^Sources/.*(\.lua$|RedisError)",
     "faults oldest,newest": r"^Sources/.*\.sql$",
     "chaos": r"^Sources/(Locks|Clients)/|^Tests/Chaos/(?!Soak/)",
-    "soak": r"Holdfast(Cache|RedisCache|PostgresCache|KeyValue|Hummingbird|Web)/|HoldfastViews/Health/|^Tests/Chaos/Soak/",
+    "soak": r"Holdfast(Cache|RedisCache|PostgresCache|KeyValue|Operators|Hummingbird|Web)/|HoldfastViews/Health/|^Tests/Chaos/Soak/",
 }
 # The same for the text of a changed Swift file in Sources.
 BY_TEXT = {

@@ -265,7 +265,7 @@ public final class CacheService: Sendable {
         return cache
     }
 
-    static func check(_ name: String) throws(CacheError) {
+    package static func check(_ name: String) throws(CacheError) {
         guard (1...CacheLimits.maximumNamespace).contains(name.utf8.count) else {
             throw CacheError(
                 .invalidArgument,

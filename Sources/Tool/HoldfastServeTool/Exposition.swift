@@ -3,6 +3,7 @@
 #if Hummingbird
 import HoldfastCache
 import HoldfastHummingbird
+import HoldfastOperators
 import HoldfastPrometheus
 import HoldfastServer
 import Hummingbird
@@ -15,7 +16,7 @@ struct Exposition: Sendable {
     let tierMonitor: TierMonitor?
     private let metrics: PrometheusMetrics
 
-    init(dashboard: LockDashboard, store: String, caches: CacheOperator?, metrics: PrometheusMetrics) {
+    init(dashboard: LockDashboard, store: String, caches: TierOperator?, metrics: PrometheusMetrics) {
         self.tierMonitor = caches.map { TierMonitor(of: $0, factory: metrics) }
         self.monitor = StoreMonitor(of: dashboard, store: store, factory: metrics)
         self.metrics = metrics

@@ -122,7 +122,7 @@ struct ServeCommand: AsyncParsableCommand {
         let pages = router.group().add(middleware: AccessControl(protection.access, audit: audit))
         pages.group().add(middleware: Permission(.seeNames)).addRoutes(dashboard.routes())
         pages.addRoutes(api.routes(), atPath: "v1")
-        pages.addRoutes(CacheAPI(caches, limits: limits, audit: audit).routes(), atPath: "v1")
+        pages.addRoutes(CacheAPI(sharing: caches, limits: limits, audit: audit).routes(), atPath: "v1")
         pages.addRoutes(TokenAPI(protection.access, limits: limits, audit: audit).routes(), atPath: "v1")
         pages.group().add(middleware: Permission(.scrape)).get("metrics") { request, _ in
             await exposition.response(to: request)

@@ -6,6 +6,7 @@ import Holdfast
 import HoldfastCache
 import HoldfastCommands
 import HoldfastConsole
+import HoldfastOperators
 import HoldfastSupport
 
 /// Where the shared caches are that the server shows.
@@ -39,7 +40,7 @@ struct ServedCacheOptions: ParsableArguments {
     /// - Returns: The caches, or `nil` if there are none. Nothing is sent yet.
     /// - Throws: ``CommandFailure`` if a setting cannot be used or has no effect.
     static func open(_ settings: ServeSettings, beside storage: StoreOptions, locks: LockService) throws
-        -> CacheOperator?
+        -> TierOperator?
     {
         let (url, bus) = (settings["caches.store"], settings["caches.bus"])
         let origins = ["caches.store", "caches.bus"].filter { settings[$0] != nil }.map(settings.origin)

@@ -3,6 +3,7 @@
 package import Holdfast
 package import HoldfastCache
 package import HoldfastCore
+package import HoldfastOperators
 import HoldfastPostgres
 import HoldfastPostgresCache
 import HoldfastSupport
@@ -31,7 +32,7 @@ package struct Doctor: Sendable {
     /// - Throws: `CancellationError`.
     package func checkLocks(
         in store: any LockStore,
-        caches: CacheOperator?,
+        caches: TierOperator?,
         after others: [Finding] = [],
         adding notes: [Finding] = []
     ) async throws
@@ -67,7 +68,7 @@ package struct Doctor: Sendable {
     }
 
     /// Gives the verdict on locks, jobs and caches.
-    package func judge(locks: LockService?, caches: CacheOperator?, after others: [Finding]) async -> Examination {
+    package func judge(locks: LockService?, caches: TierOperator?, after others: [Finding]) async -> Examination {
         let end = ContinuousClock.now + .seconds(self.waitsForProcesses ? 15 : 0)
         while true {
             let verdict = HealthVerdict(await .gather(locks: locks, caches: caches))

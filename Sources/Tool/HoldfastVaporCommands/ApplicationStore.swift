@@ -5,6 +5,7 @@ import ArgumentParser
 import Holdfast
 import HoldfastCache
 import HoldfastCore
+import HoldfastOperators
 import HoldfastPostgres
 import HoldfastPostgresCache
 import HoldfastPostgresClient
@@ -46,15 +47,15 @@ struct ApplicationStore: StoreSource {
         return service.locks.store
     }
 
-    private func cacheOperator() -> CacheOperator? {
+    private func cacheOperator() -> TierOperator? {
         guard let caches = self.service?.caches, let tier = caches.sharedTier else { return nil }
         guard var url = (tier as? PostgresCacheTier)?.pool.url else {
-            return CacheOperator(tier: tier, bus: caches.sharedBus)
+            return TierOperator(tier: tier, bus: caches.sharedBus)
         }
         // An operator who only looks creates no tables.
         url.settings.installs = false
         let pool = PostgresPool(url)
-        return CacheOperator(tier: PostgresCacheTier(pool), bus: PostgresCacheBus(pool))
+        return TierOperator(tier: PostgresCacheTier(pool), bus: PostgresCacheBus(pool))
     }
 }
 #endif

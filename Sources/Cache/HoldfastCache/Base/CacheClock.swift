@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCore
+package import HoldfastCore
 import HoldfastSystem
 
 /// The clock of a cache: nanoseconds since it was created.
@@ -8,7 +8,7 @@ import HoldfastSystem
 /// It includes the time that the machine sleeps.
 ///
 /// Small, because it is copied and read for each value that is stored.
-struct CacheClock: Sendable {
+package struct CacheClock: Sendable {
     private final class Injected: Sendable {
         let clock: any LeaseClock
         let origin: ContinuousClock.Instant
@@ -23,16 +23,16 @@ struct CacheClock: Sendable {
     /// Creates a clock that starts at zero.
     ///
     /// - Parameter clock: The clock to read.
-    init(_ clock: any LeaseClock) {
+    package init(_ clock: any LeaseClock) {
         self.injected = clock is ContinuousClock ? nil : Injected(clock)
         self.bootOrigin = BootTime.now
     }
 
     /// The clock to sleep on.
-    var sleeper: any LeaseClock { self.injected?.clock ?? ContinuousClock() }
+    package var sleeper: any LeaseClock { self.injected?.clock ?? ContinuousClock() }
 
     /// The current time, 0 or more.
-    var now: Int64 {
+    package var now: Int64 {
         // Reads the clock of `ContinuousClock` without its division.
         guard let injected = self.injected else { return BootTime.now - self.bootOrigin }
         return injected.origin.duration(to: injected.clock.now).nanoseconds
@@ -46,7 +46,7 @@ struct CacheClock: Sendable {
     }
 
     /// Waits for a duration.
-    func sleep(for duration: Duration) async throws { try await self.sleeper.sleep(for: duration) }
+    package func sleep(for duration: Duration) async throws { try await self.sleeper.sleep(for: duration) }
 
     /// Runs a tier or a bus, and runs it again after each error, until it returns or the task is cancelled.
     func keepRunning(_ run: () async throws -> Void, onError: (any Error) -> Void) async {
@@ -59,7 +59,7 @@ struct CacheClock: Sendable {
     }
 
     /// Converts a time to an instant of the clock to sleep on.
-    func instant(of time: Int64) -> ContinuousClock.Instant {
+    package func instant(of time: Int64) -> ContinuousClock.Instant {
         if let injected = self.injected { return injected.origin.advanced(by: .nanoseconds(time)) }
         return ContinuousClock.now.advanced(by: .nanoseconds(time - self.now))
     }
@@ -67,7 +67,7 @@ struct CacheClock: Sendable {
 
 extension Int64 {
     /// Adds a duration; the result is at most `Int64.max`.
-    func after(_ duration: Duration) -> Int64 { self.after(nanoseconds: duration.nanoseconds) }
+    package func after(_ duration: Duration) -> Int64 { self.after(nanoseconds: duration.nanoseconds) }
 
     /// Adds nanoseconds; the result is at most `Int64.max`.
     func after(nanoseconds: Int64) -> Int64 {

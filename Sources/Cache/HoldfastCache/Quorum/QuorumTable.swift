@@ -23,7 +23,7 @@ package final class QuorumTable: DurableTable {
     private struct Overtaken: Error {}
 
     /// The beginning of the namespaces of cells, which no cache can have.
-    static let namespacePrefix = "holdfast:values/"
+    package static let namespacePrefix = "holdfast:values/"
     /// How long a cell stays at least, so that it refuses the late write of a lower ballot.
     private static let shortestRetention: Duration = .seconds(60)
     /// The age from which a row that a minority lacks is no longer on its way there.

@@ -2,7 +2,7 @@
 
 package import Holdfast
 import HoldfastCore
-import HoldfastSupport
+package import HoldfastSupport
 import Synchronization
 
 /// What a process tells operators about its caches.
@@ -13,11 +13,11 @@ package struct ProcessReport: Codable, Sendable {
     package struct CacheState: Codable, Sendable {
         /// The name of the cache.
         package let name: String
-        let shared: Bool
+        package let shared: Bool
         /// Its numbers since the start of the process.
         package var figures: CacheFigures
         /// Whether it follows changes on the bus; `nil` from earlier versions.
-        var broadcast: Bool?
+        package var broadcast: Bool?
         /// Whether only the number of its entries is limited.
         package var unbounded: Bool?
         /// Its open loads, and those around the latest failures.
@@ -25,21 +25,21 @@ package struct ProcessReport: Codable, Sendable {
         /// Its other kinds of calls that are open or have failed lately.
         package var calls: [String: RecentCalls]?
         /// The number of reads among which the hot keys were counted.
-        var sampled: UInt32 = 0
-        var hot: [HotKey] = []
+        package var sampled: UInt32 = 0
+        package var hot: [HotKey] = []
         /// The most recent dead letters.
-        var letters: [Letter] = []
+        package var letters: [Letter] = []
     }
 
-    struct HotKey: Codable, Sendable {
-        let key: String
-        let reads: UInt32
+    package struct HotKey: Codable, Sendable {
+        package let key: String
+        package let reads: UInt32
     }
 
-    struct Letter: Codable, Sendable {
-        let key: String
+    package struct Letter: Codable, Sendable {
+        package let key: String
         /// The type of the error; its message may contain a value.
-        let error: String?
+        package let error: String?
     }
 
     private enum CodingKeys: CodingKey {
@@ -47,16 +47,16 @@ package struct ProcessReport: Codable, Sendable {
     }
 
     /// The most hot keys of a cache.
-    static let maximumHotKeys = 10
+    package static let maximumHotKeys = 10
     /// The most dead letters of a cache that are named.
-    static let maximumLetters = 20
+    package static let maximumLetters = 20
 
     /// A random string for each start of a cache service.
     package let id: String
     /// The process, as `program[pid]@host`.
     package let name: String
     /// Whether the process receives messages of a bus.
-    let listening: Bool
+    package let listening: Bool
     /// The parts of the service that do not work.
     package var failing: [String]
     /// Its caches.
@@ -68,9 +68,9 @@ package struct ProcessReport: Codable, Sendable {
     /// The kinds of calls of its locks and persist drivers that are open or have failed lately.
     package var calls: [String: RecentCalls]?
     /// Whether no further report is to be expected: the process shuts down, or reports only while it has failures.
-    var ended: Bool?
+    package var ended: Bool?
     /// The seconds for which its cache service had run; `nil` from earlier versions.
-    var uptime: Double?
+    package var uptime: Double?
     /// The figures of each cache five to ten minutes ago, if the operator has watched for so long.
     package var earlier: [String: CacheFigures] = [:]
     /// How long ago the report was stored, by the clock of the tier.
@@ -97,7 +97,7 @@ package struct ProcessReport: Codable, Sendable {
     }
 
     /// The members that identify the process.
-    var identity: JSONObject { ["id": .string(self.id), "name": .string(self.name)] }
+    package var identity: JSONObject { ["id": .string(self.id), "name": .string(self.name)] }
 }
 
 /// The numbers of a cache in one process, or their sums over several.
@@ -138,7 +138,7 @@ package struct CacheFigures: Codable, Sendable {
         (self[.pendingWrites], self[.deadLetters]) = (Int64(statistics.pendingWrites), Int64(statistics.deadLetters))
     }
 
-    init(adding all: [CacheFigures]) {
+    package init(adding all: [CacheFigures]) {
         for figures in all { for name in Name.allCases { self[name] += figures[name] } }
     }
 
@@ -167,7 +167,7 @@ package struct CacheFigures: Codable, Sendable {
         )
     }
 
-    var members: JSONObject {
+    package var members: JSONObject {
         var members: JSONObject = [:]
         for name in Name.allCases { members[name.rawValue] = .integer(self[name]) }
         members["hit_ratio"] = self.hitRatio.map { .decimal($0, places: 4) } ?? .null

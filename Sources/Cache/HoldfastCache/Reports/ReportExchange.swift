@@ -8,16 +8,22 @@
 /// more often. Requests for profiles have slots too. Every record has a TTL: nobody cleans up, and no clocks are compared.
 ///
 /// Calls go straight to one server. They pass no circuit breaker, and are in no statistics of a cache.
-struct ReportExchange: Sendable {
+package struct ReportExchange: Sendable {
     /// A request for a profile.
-    struct ProfileRequest: Codable, Sendable {
+    package struct ProfileRequest: Codable, Sendable {
         let id: String
-        let milliseconds: Int64
+        package let milliseconds: Int64
         /// A part of the names of the processes that are asked; `nil` for all.
         let process: String?
 
+        package init(id: String, milliseconds: Int64, process: String?) {
+            self.id = id
+            self.milliseconds = milliseconds
+            self.process = process
+        }
+
         /// Whether a process is asked.
-        func concerns(_ name: String) -> Bool {
+        package func concerns(_ name: String) -> Bool {
             self.process.map { name.utf8.firstRange(of: $0.utf8) != nil } ?? true
         }
     }
@@ -28,23 +34,23 @@ struct ReportExchange: Sendable {
     }
 
     /// The namespace of the records, which no cache can have.
-    static let namespace = BusMessage.reportNamespace
+    package static let namespace = BusMessage.reportNamespace
     /// How long processes report after an operator last asked.
-    static let watchTTL: Duration = .seconds(30)
+    package static let watchTTL: Duration = .seconds(30)
     /// The time between two reports of a process while an operator watches, and otherwise.
-    static let reportInterval: Duration = .seconds(2)
+    package static let reportInterval: Duration = .seconds(2)
     static let idleInterval: Duration = .seconds(10)
     /// How long a process without a bus can take to answer.
-    static let discoveryTime = Self.idleInterval + Self.reportInterval
+    package static let discoveryTime = Self.idleInterval + Self.reportInterval
     /// The age at which a report that was asked for is that of a silent process: four intervals.
-    static let longestSilence = Self.reportInterval * 4
+    package static let longestSilence = Self.reportInterval * 4
     /// How long the last report of a process stays, unless the process is expected to end.
     static let reportTTL: Duration = .seconds(600)
-    static let lastReportTTL: Duration = .seconds(10)
+    package static let lastReportTTL: Duration = .seconds(10)
     /// How long processes can find a request for a profile.
-    static let requestTTL: Duration = .seconds(15)
+    package static let requestTTL: Duration = .seconds(15)
     /// The durations of profiles.
-    static let profileDurations = Duration.milliseconds(100)...Duration.seconds(60)
+    package static let profileDurations = Duration.milliseconds(100)...Duration.seconds(60)
     /// The maximum size of a report.
     static let largestReport = 64 << 10
     /// The maximum size of a profile; Memcached and NATS store 1 MiB by default.
@@ -67,7 +73,7 @@ struct ReportExchange: Sendable {
     let isKnownToCommands: Bool
 
     /// Creates the exchange on the first server of a tier; `nil` if the tier must get no records.
-    init?(_ tier: any CacheTier) {
+    package init?(_ tier: any CacheTier) {
         guard let first = tier.traits.servers.first, !first.hasForeignKeys else { return nil }
         (self.tier, self.keyspace, self.isKnownToCommands) = (first.tier, tier.keyspace, first.counter != nil)
     }
@@ -77,19 +83,19 @@ struct ReportExchange: Sendable {
     /// The message that tells processes to look for requests.
     ///
     /// Its sender and number never change. Versions that do not know it therefore drop it as a repetition, and notice no gap.
-    var announcement: [UInt8] {
+    package var announcement: [UInt8] {
         var message = BusMessage(origin: 0, sequence: 1, namespace: Self.namespace, changes: [])
         message.keyspace = self.keyspace
         return message.encoded
     }
 
     /// Asks processes to report for ``watchTTL``.
-    func watch() async throws {
+    package func watch() async throws {
         _ = try await self.write(Self.encoded(true), to: Self.watchKey, for: Self.watchTTL, if: .always)
     }
 
     /// Stores a request for a profile.
-    func add(_ request: ProfileRequest) async throws {
+    package func add(_ request: ProfileRequest) async throws {
         guard try await self.claim(Self.requestKeys, with: Self.encoded(request), for: Self.requestTTL) != nil else {
             let message = "\(Self.requestKeys.count) profiles were asked for in the last seconds, which is the limit"
             throw CacheError(.conflict, message)
@@ -97,7 +103,7 @@ struct ReportExchange: Sendable {
     }
 
     /// Reads the newest report of each process, sorted by name.
-    func reports() async throws -> [ProcessReport] {
+    package func reports() async throws -> [ProcessReport] {
         var newest: [String: ProcessReport] = [:]
         for entry in try await self.read(Self.reportKeys, ofAtMost: Self.largestReport) {
             guard var report: ProcessReport = Self.decoded(entry) else { continue }
@@ -110,7 +116,7 @@ struct ReportExchange: Sendable {
     }
 
     /// Reads the profiles that processes have stored for a request, in order; `nil` where there is none.
-    func profiles(of processes: [String], for request: ProfileRequest) async throws -> [[UInt8]?] {
+    package func profiles(of processes: [String], for request: ProfileRequest) async throws -> [[UInt8]?] {
         let keys = processes.map { Self.key(of: request, process: $0) }
         return try await self.read(keys, ofAtMost: Self.largestProfile).map(\.payload)
     }
@@ -126,7 +132,7 @@ struct ReportExchange: Sendable {
     /// Stores a report in the slot of the last one, or in a free slot.
     ///
     /// Each write has a condition, so that one that arrives late cannot replace a farewell.
-    func store(_ report: ProcessReport, in slot: ReportSlot, for ttl: Duration) async throws {
+    package func store(_ report: ProcessReport, in slot: ReportSlot, for ttl: Duration) async throws {
         var report = report
         var payload = try Self.encoded(report)
         while payload.count > Self.largestReport, report.shorten() { payload = try Self.encoded(report) }

@@ -3,7 +3,7 @@
 import Synchronization
 
 /// Where a process keeps its report in the tier.
-final class ReportSlot: Sendable {
+package final class ReportSlot: Sendable {
     struct State {
         /// The key of the last write, which is known before its reply.
         var key: String?
@@ -15,6 +15,9 @@ final class ReportSlot: Sendable {
     }
 
     private let state = Mutex(State())
+
+    /// Creates a slot that has no key yet.
+    package init() {}
 
     var last: State { self.state.withLock { $0 } }
 

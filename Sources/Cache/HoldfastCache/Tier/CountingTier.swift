@@ -52,6 +52,12 @@ package struct InvalidEntries: Sendable {
     /// A key whose entry stays.
     package var spared: String?
 
+    /// Describes all entries of a cache below a generation.
+    package init(namespace: String, generation: UInt64) {
+        self.namespace = namespace
+        self.generation = generation
+    }
+
     /// Returns whether an entry is one of them, from the first bytes of its envelope.
     package func contains(_ key: String?, envelope: some Sequence<UInt8>) -> Bool {
         guard key == nil || key != self.spared, let own = Envelope.generation(of: Array(envelope.prefix(16))) else {

@@ -42,7 +42,7 @@ package struct TierSizes: Sendable {
     }
 
     /// Adds the sizes on another server.
-    mutating func add(_ other: TierSizes) {
+    package mutating func add(_ other: TierSizes) {
         for group in other.groups { self.add(group: group.name, entries: group.entries, bytes: group.bytes) }
         for entry in other.largest { self.rank(entry.key, bytes: entry.bytes) }
         if !other.isComplete, self.coverage.kind != .partial { self.coverage = other.coverage }

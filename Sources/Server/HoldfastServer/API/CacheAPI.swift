@@ -5,6 +5,7 @@ import HoldfastAccess
 public import HoldfastAudit
 public import HoldfastCache
 import HoldfastCore
+package import HoldfastOperators
 import HoldfastSupport
 public import Hummingbird
 
@@ -19,7 +20,7 @@ public import Hummingbird
 /// Each caller gets the caches that its rules name. Without ``AccessControl``, the routes show no values and change
 /// nothing.
 public final class CacheAPI: Sendable {
-    private let caches: CacheOperator?
+    private let caches: TierOperator?
     private let limits: RequestLimits?
     private let audit: AuditLog?
     /// Keeps the calls for a silent tier from taking the connections that locks need.
@@ -31,7 +32,12 @@ public final class CacheAPI: Sendable {
     ///   - caches: The caches of a tier; with `nil`, each route answers that the server has none.
     ///   - limits: How many requests a client may send, and all clients for one key.
     ///   - audit: Records changes, and who has seen which value.
-    public init(_ caches: CacheOperator?, limits: RequestLimits? = nil, audit: AuditLog? = nil) {
+    public convenience init(_ caches: CacheOperator?, limits: RequestLimits? = nil, audit: AuditLog? = nil) {
+        self.init(sharing: caches.map(TierOperator.init), limits: limits, audit: audit)
+    }
+
+    /// Creates the routes with an operator that the page and the metrics use too.
+    package init(sharing caches: TierOperator?, limits: RequestLimits?, audit: AuditLog?) {
         self.caches = caches
         self.limits = limits
         self.audit = audit
@@ -58,7 +64,7 @@ public final class CacheAPI: Sendable {
 /// One request to a route for caches.
 private struct CacheCall {
     let call: APICall
-    let caches: CacheOperator
+    let caches: TierOperator
     let limits: RequestLimits?
     let audit: AuditLog?
 

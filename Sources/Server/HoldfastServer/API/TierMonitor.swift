@@ -2,6 +2,7 @@
 
 #if Hummingbird
 package import HoldfastCache
+package import HoldfastOperators
 package import Metrics
 
 /// Keeps the gauges of a tier's memory, and frees that of invalidated caches.
@@ -11,11 +12,11 @@ package struct TierMonitor: Sendable {
     /// The time between two reads.
     private static let interval: Duration = .seconds(5)
 
-    private let caches: CacheOperator
+    private let caches: TierOperator
     private let factory: any MetricsFactory
 
     /// Creates a monitor.
-    package init(of caches: CacheOperator, factory: any MetricsFactory) {
+    package init(of caches: TierOperator, factory: any MetricsFactory) {
         self.caches = caches
         self.factory = factory
     }

@@ -5,6 +5,7 @@ import Holdfast
 import HoldfastAlerts
 import HoldfastCache
 import HoldfastCore
+import HoldfastOperators
 import HoldfastViews
 import Synchronization
 
@@ -33,7 +34,7 @@ final class HealthFeed: Sendable {
     private let isRunning = Atomic(false)
 
     /// Creates the feed of a service with its own caches, or of a server that looks at those of all processes.
-    init(of feed: SurveyFeed, alerts: CurrentAlerts?, own: CacheService?, shared: CacheOperator?) {
+    init(of feed: SurveyFeed, alerts: CurrentAlerts?, own: CacheService?, shared: TierOperator?) {
         self.feed = feed
         self.alerts = alerts
         self.reportsItself = own == nil

@@ -7,6 +7,7 @@ public import HoldfastAlerts
 public import HoldfastCache
 import HoldfastCore
 import HoldfastHTTP
+package import HoldfastOperators
 import HoldfastSupport
 import HoldfastSystem
 import HoldfastViews
@@ -58,7 +59,7 @@ public final class LockDashboard: Sendable {
     package struct Server: Sendable {
         let store: String
         let api: String?
-        let caches: CacheOperator?
+        let caches: TierOperator?
         let hasTokens: Bool
 
         /// Describes a server.
@@ -68,7 +69,7 @@ public final class LockDashboard: Sendable {
         ///   - api: The path of the API below that of the page.
         ///   - caches: The shared caches that the API has.
         ///   - hasTokens: Whether the API has the clients of an access file.
-        package init(store: String, api: String?, caches: CacheOperator?, hasTokens: Bool) {
+        package init(store: String, api: String?, caches: TierOperator?, hasTokens: Bool) {
             (self.store, self.api, self.caches, self.hasTokens) = (store, api, caches, hasTokens)
         }
     }

@@ -6,6 +6,7 @@ import HoldfastAccess
 import HoldfastAlerts
 import HoldfastCache
 import HoldfastCore
+import HoldfastOperators
 import HoldfastSupport
 import HoldfastViews
 

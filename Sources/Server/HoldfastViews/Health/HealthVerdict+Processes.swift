@@ -2,6 +2,7 @@
 
 import Holdfast
 import HoldfastCache
+import HoldfastOperators
 import HoldfastSupport
 
 /// The part of the verdict that comes from the tier, and from what processes report through it.

@@ -4,6 +4,7 @@ package import Holdfast
 package import HoldfastAlerts
 package import HoldfastCache
 package import HoldfastCore
+package import HoldfastOperators
 package import HoldfastSupport
 
 /// The result of a look at one part.
@@ -70,7 +71,7 @@ package struct Observations: Sendable {
     }
 
     /// Looks at all parts once, for a command, which must not install or migrate anything.
-    package static func gather(locks: LockService?, caches: CacheOperator?, setup: WatchedPart<[Finding]>? = nil) async
+    package static func gather(locks: LockService?, caches: TierOperator?, setup: WatchedPart<[Finding]>? = nil) async
         -> Observations
     {
         async let status = Self.status(of: caches)
@@ -88,7 +89,7 @@ package struct Observations: Sendable {
         return all
     }
 
-    private static func status(of caches: CacheOperator?) async -> Observed<TierStatus>? {
+    private static func status(of caches: TierOperator?) async -> Observed<TierStatus>? {
         guard let caches else { return nil }
         return await .result { try await caches.status() }
     }

@@ -5,6 +5,7 @@ import Holdfast
 import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
+import HoldfastOperators
 import HoldfastSupport
 import HoldfastSystem
 import HoldfastViews
@@ -112,9 +113,9 @@ package struct TopCommand: AsyncParsableCommand {
 
 /// The caches of a store, from their first use on.
 private actor OpenedCaches {
-    private var opened: CacheOperator?
+    private var opened: TierOperator?
 
-    func caches(of storage: StoreOptions, bus: String?) throws -> CacheOperator {
+    func caches(of storage: StoreOptions, bus: String?) throws -> TierOperator {
         self.opened = try self.opened ?? storage.cacheOperator(bus: bus)
         guard let opened = self.opened else {
             throw CommandFailure(ExitStatus.configuration, message: "the store keeps no caches")

@@ -5,6 +5,7 @@ package import Holdfast
 package import HoldfastCache
 import HoldfastConsole
 import HoldfastKit
+package import HoldfastOperators
 import HoldfastSupport
 
 /// The options that select the cache.
@@ -41,7 +42,7 @@ package struct CacheTarget: ParsableArguments {
         inspector: TierInspector, editor: TierEditor, parts: CacheParts
     ) {
         let cache = try self.open()
-        let caches = CacheOperator(tier: cache.parts.tier, bus: try BusOptions.open(self.bus.url) ?? cache.parts.bus)
+        let caches = TierOperator(tier: cache.parts.tier, bus: try BusOptions.open(self.bus.url) ?? cache.parts.bus)
         do { try await caches.open(self.namespace, key: key, searchingFor: .seconds(3600)) } catch let error
             as CacheError
             where error.code == .tierRefused || error.code == .tierUnavailable
@@ -93,7 +94,7 @@ extension StoreOptions {
     ///   - locks: The lock service that shows who loads a key.
     /// - Returns: The operator; `nil` if the store keeps no caches. Nothing is sent yet.
     /// - Throws: ``CommandFailure`` if the store or the bus cannot be used.
-    package func cacheOperator(bus: String?, locks: LockService? = nil) throws -> CacheOperator? {
+    package func cacheOperator(bus: String?, locks: LockService? = nil) throws -> TierOperator? {
         let url = try self.url()
         guard url.keepsCaches else { return nil }
         // A directory that also keeps the locks is created with them.
@@ -102,6 +103,6 @@ extension StoreOptions {
             timeout: CacheParts.operatorTimeout,
             mayCreate: locks != nil && url.keepsLocks
         )
-        return CacheOperator(tier: parts.tier, bus: try BusOptions.open(bus) ?? parts.bus, locks: locks, formats: .all)
+        return TierOperator(tier: parts.tier, bus: try BusOptions.open(bus) ?? parts.bus, locks: locks, formats: .all)
     }
 }

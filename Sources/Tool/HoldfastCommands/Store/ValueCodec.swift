@@ -3,6 +3,7 @@
 import ArgumentParser
 package import HoldfastCache
 import HoldfastCodec
+import HoldfastOperators
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastOperators
 import HoldfastSupport
 
 /// The caches of a tier as rows and sentences for a terminal.

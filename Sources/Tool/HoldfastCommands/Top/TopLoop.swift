@@ -3,6 +3,7 @@
 import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
+import HoldfastOperators
 import HoldfastSupport
 import HoldfastSystem
 import HoldfastViews

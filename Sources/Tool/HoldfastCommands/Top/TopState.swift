@@ -4,6 +4,7 @@ package import Holdfast
 package import HoldfastCache
 package import HoldfastConsole
 package import HoldfastCore
+import HoldfastOperators
 package import HoldfastViews
 
 /// What `holdfast top` shows, and how keys and reads of the store change it.

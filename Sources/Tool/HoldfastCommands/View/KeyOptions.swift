@@ -5,6 +5,7 @@ package import HoldfastCache
 import HoldfastCodec
 import HoldfastCompression
 import HoldfastConsole
+package import HoldfastOperators
 package import HoldfastSupport
 
 #if canImport(FoundationEssentials)

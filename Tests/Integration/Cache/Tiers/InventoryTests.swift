@@ -3,6 +3,7 @@
 import CommandTestSupport
 import HoldfastCache
 import HoldfastCommands
+import HoldfastOperators
 import HoldfastSupport
 import HoldfastTestSupport
 import HoldfastTesting
@@ -45,7 +46,7 @@ struct InventoryTests {
         while !census.isComplete { try await census.countPage() }
         #expect(census.counts.values.map(\.entries) == [Int64(count + 3)])
         // With a clock that stands, no limit of time applies.
-        let caches = CacheOperator(tier: cache.tier, clock: ManualClock())
+        let caches = TierOperator(tier: cache.tier, clock: ManualClock())
         let sizes = try await caches.sizes(of: self.name)
         #expect(sizes.groups.map { "\($0.name) \($0.entries)" }.sorted() == ["eu \(count)", "video 3"])
         #expect(sizes.isComplete && sizes.largest.first?.key == "video:2")

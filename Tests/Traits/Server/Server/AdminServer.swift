@@ -5,6 +5,7 @@ import Foundation
 import HoldfastAccess
 import HoldfastAudit
 import HoldfastHummingbird
+import HoldfastOperators
 import HoldfastTesting
 import Hummingbird
 import HummingbirdTesting
@@ -110,11 +111,11 @@ struct AdminServer: Sendable {
                 let users = try await Self.filled("users", in: caches)
                 defer { withExtendedLifetime(users) {} }
                 let limits = RequestLimits(byKey: keyLimit, on: locks)
-                let shared = CacheOperator(tier: tier, bus: bus, locks: locks)
+                let shared = TierOperator(tier: tier, bus: bus, locks: locks)
                 let router = Router(context: ServerRequestContext.self)
                 router.add(middleware: AccessControl(access, audit: audit))
                 router.addRoutes(LockAPI(locks: locks, limits: limits, audit: audit).routes(), atPath: "v1")
-                router.addRoutes(CacheAPI(shared, limits: limits, audit: audit).routes(), atPath: "v1")
+                router.addRoutes(CacheAPI(sharing: shared, limits: limits, audit: audit).routes(), atPath: "v1")
                 router.addRoutes(TokenAPI(access, limits: limits, audit: audit).routes(), atPath: "v1")
                 try await Application(router: router).test(.router) { try await test($0, tier, bus, products) }
             }

@@ -6,6 +6,7 @@ import HoldfastAccess
 import HoldfastCache
 import HoldfastCache
 import HoldfastCore
+import HoldfastOperators
 import HoldfastSupport
 import HoldfastViews
 import Hummingbird

@@ -8,6 +8,7 @@ import HoldfastCompression
 import HoldfastConsole
 import HoldfastCore
 import HoldfastEncryption
+import HoldfastOperators
 import HoldfastRedisCache
 import HoldfastSupport
 import HoldfastTestSupport

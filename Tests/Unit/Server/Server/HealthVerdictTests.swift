@@ -4,6 +4,7 @@ import Foundation
 import HoldfastAlerts
 import HoldfastCache
 import HoldfastCore
+import HoldfastOperators
 import HoldfastSupport
 import HoldfastTestSupport
 import HoldfastTesting

@@ -5,6 +5,7 @@ import Holdfast
 import HoldfastBench
 import HoldfastCache
 import HoldfastConsole
+import HoldfastOperators
 import HoldfastSupport
 import HoldfastSystem
 

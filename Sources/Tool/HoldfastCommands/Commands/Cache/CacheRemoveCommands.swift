@@ -4,6 +4,7 @@ package import ArgumentParser
 import HoldfastAudit
 import HoldfastCache
 import HoldfastConsole
+import HoldfastOperators
 import HoldfastSupport
 import HoldfastSystem
 

@@ -3,6 +3,7 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
+import HoldfastOperators
 import HoldfastSupport
 import HoldfastTestSupport
 import HoldfastTesting
@@ -132,7 +133,7 @@ struct CacheOperatorTests {
         let tier: MemoryCacheTier
         let bus: MemoryCacheBus
         let shops: [Shop]
-        let caches: CacheOperator
+        let caches: TierOperator
 
         /// Asks every two seconds for a time, as a page does.
         @discardableResult
@@ -149,7 +150,7 @@ struct CacheOperatorTests {
         try simulate { clock in
             let (tier, bus) = (MemoryCacheTier(clock: clock), MemoryCacheBus(clock: clock))
             let shops = [try await Shop(tier, bus: bus, clock: clock), try await Shop(tier, bus: bus, clock: clock)]
-            let caches = CacheOperator(tier: tier, bus: bus, clock: clock)
+            let caches = TierOperator(tier: tier, bus: bus, clock: clock)
             try await body(Stage(clock: clock, tier: tier, bus: bus, shops: shops, caches: caches))
             for shop in shops { await shop.stop() }
         }
@@ -290,7 +291,7 @@ struct CacheOperatorTests {
                 bus: nil,
                 clock: clock
             )
-            let caches = CacheOperator(tier: tier, clock: clock)
+            let caches = TierOperator(tier: tier, clock: clock)
             try await clock.sleep(for: .seconds(5))
             #expect(try await caches.overview().status.isCollecting)
             #expect(try await caches.profile(for: .seconds(1), process: nil).answers.compactMap(\.profile).count == 1)
@@ -316,7 +317,7 @@ struct CacheOperatorTests {
             let shards = [ShardedTier.Shard("b", tier: second), ShardedTier.Shard("a", tier: first)]
             let shop = try await Shop(try ShardedTier(shards, clock: clock), bus: bus, clock: clock)
             second.fault = .fail
-            let caches = CacheOperator(tier: try ShardedTier(shards.reversed(), clock: clock), bus: bus, clock: clock)
+            let caches = TierOperator(tier: try ShardedTier(shards.reversed(), clock: clock), bus: bus, clock: clock)
             #expect(try await caches.overview().processes.count == 1 && first.counts.invalidations == 0)
             #expect(try await caches.status().failure?.hasPrefix("a shard takes no writes") == true)
             await shop.stop()
@@ -326,7 +327,7 @@ struct CacheOperatorTests {
     @Test func `a million keys are counted in steps that viewers share`() throws {
         try simulate { clock in
             let tier = OpenTier(clock, pages: 1000)
-            let caches = CacheOperator(tier: tier, clock: clock)
+            let caches = TierOperator(tier: tier, clock: clock)
             let viewers = (0..<20).map { _ in Task.simulated { try await caches.overview() } }
             // Another viewer takes over from one that leaves.
             try await clock.settle()
@@ -364,7 +365,7 @@ struct CacheOperatorTests {
             let shops = [
                 try await Shop(tier, bus: bus, clock: clock), try await Shop(tier.inner, bus: bus, clock: clock),
             ]
-            let caches = CacheOperator(tier: tier.inner, bus: bus, clock: clock)
+            let caches = TierOperator(tier: tier.inner, bus: bus, clock: clock)
             let stage = Stage(clock: clock, tier: tier.inner, bus: bus, shops: shops, caches: caches)
             #expect(try await stage.watch(for: 14).processes.count == 2)
             await shops[1].stop()
@@ -389,7 +390,7 @@ struct CacheOperatorTests {
             tier.refusesReports.store(true, ordering: .relaxed)
             try await clock.sleep(for: .seconds(120))
             #expect(try await tier.keys(in: "holdfast:reports", prefix: "", after: nil).keys.count == 1)
-            let caches = CacheOperator(tier: tier.inner, bus: bus, clock: clock)
+            let caches = TierOperator(tier: tier.inner, bus: bus, clock: clock)
             #expect(try await caches.status().isCollecting)
             try await clock.sleep(for: .seconds(13))
             #expect(try await caches.status().silent.count == 1)
@@ -410,7 +411,7 @@ struct CacheOperatorTests {
                 try await clock.sleep(for: .seconds(10))
                 tier.refusesReports.store(round < test.crashes, ordering: .relaxed)
             }
-            let caches = CacheOperator(tier: server, bus: bus, clock: clock)
+            let caches = TierOperator(tier: server, bus: bus, clock: clock)
             let stage = Stage(clock: clock, tier: server.inner, bus: bus, shops: shops, caches: caches)
             let status = try await stage.watch(for: 14).status
             #expect(status.crashLoops.first?.crashes == test.loop && status.silent.isEmpty)
@@ -422,7 +423,7 @@ struct CacheOperatorTests {
     @Test func `a million entries are freed in steps, which show their progress and outlast an outage`() throws {
         try simulate { clock in
             let tier = OpenTier(clock, pages: 1000)
-            let caches = CacheOperator(tier: tier, clock: clock)
+            let caches = TierOperator(tier: tier, clock: clock)
             _ = try await caches.invalidate(.all, in: "big")
             #expect(caches.purge(of: "big")?.freed == 100_000)
             tier.inner.fault = .fail
@@ -437,7 +438,7 @@ struct CacheOperatorTests {
         try simulate { clock in
             let tier = OpenTier(clock)
             tier.emptyPages.store(1000, ordering: .relaxed)
-            let caches = CacheOperator(tier: tier, clock: clock)
+            let caches = TierOperator(tier: tier, clock: clock)
             _ = try await caches.invalidate(.all, in: "big")
             #expect(tier.emptyPages.load(ordering: .relaxed) == 900)
             while await caches.continuePurges() {}

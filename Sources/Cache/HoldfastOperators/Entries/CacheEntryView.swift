@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HoldfastCache
 import HoldfastCore
 package import HoldfastSupport
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Holdfast
+package import HoldfastCache
 import HoldfastCore
 package import HoldfastSupport
 import Synchronization
@@ -8,7 +9,7 @@ import Synchronization
 /// Reading and changing the entries of one cache.
 ///
 /// All functions throw ``CacheError``, and change nothing if its code is `unknownCache` or `invalidArgument`.
-extension CacheOperator {
+extension TierOperator {
     /// The most entries in a page.
     private static let largestPage = 1000
     /// The bytes of entries after which a page ends.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HoldfastCache
 package import HoldfastSupport
 
 /// Frees the entries of a cache after an invalidation of all, a page of keys at a time.

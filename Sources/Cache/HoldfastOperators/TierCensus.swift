@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HoldfastCache
+
 /// A count of the keys in all servers of a tier, page by page.
 package struct TierCensus: Sendable {
     /// The numbers so far by namespace, as UTF-8 bytes; without the namespaces of locks and reports.

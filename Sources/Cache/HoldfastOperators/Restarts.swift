@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HoldfastCache
+
 /// Which processes have taken the places of those that ended without a farewell.
 ///
 /// A process replaces a silent one of its program if it started after the last report of that one. Replicas that end

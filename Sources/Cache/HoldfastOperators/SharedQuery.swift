@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Holdfast
+import HoldfastCache
 import Synchronization
 
 /// A `SharedRead` for each key.

@@ -218,6 +218,9 @@ package struct TierEditor: Sendable {
         /// Whether there was an entry just before the removal.
         package var wasThere = false
 
+        /// Creates the result for a key that had no entry.
+        package init(key: String) { self.key = key }
+
         /// The result for scripts.
         package var json: JSONValue {
             .object([

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HoldfastCache
+
 /// What an operator sees of a tier and of its processes, without counting entries.
 package struct TierStatus: Sendable {
     /// The memory of each server that tells it.

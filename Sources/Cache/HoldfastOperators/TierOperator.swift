@@ -1,19 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import Holdfast
-public import HoldfastCore
+package import Holdfast
+package import HoldfastCache
+package import HoldfastCore
 import Synchronization
 
-/// Shows and changes the caches in a tier for operators, without knowing the types of their values.
+/// Does the work of a `CacheOperator`, for the page, `holdfast top` and `holdfast cache`.
 ///
-/// ```swift
-/// let caches = CacheOperator(tier: try RedisCacheTier(redis), bus: RedisCacheBus(redis))
-/// ```
-///
-/// Give it to the routes of a server. It asks the processes that share the tier for their statistics
-/// (``CacheServiceConfiguration/answersOperators``), and tells them of its changes. It has no task of its own: each call
-/// does a bounded amount of work, callers share what they ask at the same time, and nothing is sent while nobody calls.
-public final class CacheOperator: Sendable {
+/// It has no task of its own: each call does a bounded amount of work, and callers share what they ask at the same time.
+package final class TierOperator: Sendable {
     private struct State {
         /// Since and until when processes are asked to report.
         var watch: Range<Int64>?
@@ -46,30 +41,17 @@ public final class CacheOperator: Sendable {
     private let slot = ReportSlot()
     private let state = Mutex(State())
 
-    /// Creates an operator, which shows values that are JSON and not compressed.
-    ///
-    /// Nothing is sent. It runs neither the tier nor the bus; a ``CacheService`` with the same ones does.
-    ///
-    /// - Parameters:
-    ///   - tier: The tier of the services.
-    ///   - bus: Their bus. Without it, they notice changes when an entry expires, and requests only if they have no bus either.
-    ///   - locks: Their lock service, which shows who loads a key.
-    ///   - clock: The clock of intervals; replace it in tests.
-    public convenience init(
+    /// Creates the operator that a user has described.
+    package convenience init(_ caches: CacheOperator) {
+        self.init(tier: caches.tier, bus: caches.bus, locks: caches.locks, clock: caches.clock)
+    }
+
+    /// Creates an operator, which runs neither the tier nor the bus.
+    package init(
         tier: any CacheTier,
         bus: (any CacheBus)? = nil,
         locks: LockService? = nil,
-        clock: any LeaseClock = ContinuousClock()
-    ) {
-        self.init(tier: tier, bus: bus, locks: locks, formats: ValueFormats(), clock: clock)
-    }
-
-    /// Creates an operator that shows values in more formats.
-    package init(
-        tier: any CacheTier,
-        bus: (any CacheBus)?,
-        locks: LockService?,
-        formats: ValueFormats,
+        formats: ValueFormats = ValueFormats(),
         clock: any LeaseClock = ContinuousClock()
     ) {
         let clock = CacheClock(clock)

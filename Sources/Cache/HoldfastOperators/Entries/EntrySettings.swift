@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HoldfastCache
 import HoldfastSupport
 
 /// What an operator knows of the settings of the services of a cache, to find out whether they reject an entry.

@@ -120,7 +120,7 @@ package struct TierInspector: Sendable {
     }
 
     /// Reads a few entries of one page of keys, including unreadable ones.
-    func samplePage(besides key: String? = nil, after cursor: String?) async throws -> (
+    package func samplePage(besides key: String? = nil, after cursor: String?) async throws -> (
         entries: [Inspection], next: String?
     ) {
         let page = try await self.tier.keys(in: self.namespace, prefix: "", after: cursor)

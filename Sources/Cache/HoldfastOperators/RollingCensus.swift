@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCache
 import HoldfastSupport
 
 /// Counts the entries of a tier again and again, a little with each call, and keeps the last complete count.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCache
 import HoldfastSupport
 
 /// Finds out what fills a cache on one server, within limits.

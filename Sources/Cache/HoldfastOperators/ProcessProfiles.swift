@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HoldfastCache
 import HoldfastCore
 package import HoldfastSupport
 
@@ -47,7 +48,7 @@ package struct ProcessProfiles: Sendable {
     package var json: JSONValue { .object(self.members) }
 }
 
-extension CacheOperator {
+extension TierOperator {
     /// Asks processes for their profiles, and waits for them.
     ///
     /// - Parameters:

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCache
 package import HoldfastSupport
 
 /// The value of an entry as text, or the reason why it is not shown.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Holdfast
+import HoldfastCache
 import HoldfastCore
 
 /// Sorts the reports in a tier into running and silent processes, and follows how their figures change.

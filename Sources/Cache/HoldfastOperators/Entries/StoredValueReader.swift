@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HoldfastCache
 package import HoldfastSupport
 
 /// The codecs of this library, with their ids.
