@@ -399,6 +399,10 @@ public final class CacheService: Sendable {
     /// Passes the warnings of the tier and the bus to the log; no call and no event tells of them.
     private func logWarnings() {
         let log = self.warningLog
+        if let tier = self.tier, !tier.traits.withheld.isEmpty {
+            let abilities = tier.traits.withheld.sorted().joined(separator: "; ")
+            self.warn("the tier \(tier.tier.name) wraps another one, and so does without: \(abilities)")
+        }
         let tiers = self.servers.map { $0 as? any WarningSource }
         for source in tiers + [self.bus?.bus as? any WarningSource] {
             source?.onWarning { log?.log($0, at: .warning) }

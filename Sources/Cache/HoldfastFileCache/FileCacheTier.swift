@@ -58,10 +58,12 @@ public final class FileCacheTier: CacheTier {
     public let name = "file"
     /// Counts its keys for operators.
     public var traits: TierTraits {
-        TierTraits(server: self) { server in
+        var traits = TierTraits(server: self) { server in
             server.counter = self
             server.trimmer = self
         }
+        traits.durability = self
+        return traits
     }
     /// Identifies this machine since its last boot.
     public let keyspace: String

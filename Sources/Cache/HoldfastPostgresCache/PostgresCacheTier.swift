@@ -44,8 +44,12 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
         var traits = TierTraits(server: self) { server in
             server.counter = self
             server.trimmer = self
+            server.sizeLimit = self
         }
         traits.readsVersions = true
+        traits.claims = self
+        traits.batches = self
+        traits.durability = self
         return traits
     }
     package var claims: (any ClaimStore)? { self.pool.hasCacheVersion3 ? self.entryClaims : nil }

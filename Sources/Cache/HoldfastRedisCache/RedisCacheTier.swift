@@ -120,6 +120,8 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
             server.trimmer = self
         }
         traits.readsVersions = true
+        traits.claims = self
+        traits.batches = self
         traits.replicas = self.connection.configuration.readsFromReplicas ? self : nil
         return traits
     }

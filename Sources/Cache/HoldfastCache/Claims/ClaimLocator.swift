@@ -30,14 +30,14 @@ package final class ClaimLocator: Sendable {
 
     init(tier: any CacheTier, locks: GuardedLocks?, process: ProcessIdentity, clock: CacheClock) {
         let servers = tier.traits.servers
-        let server = servers.first?.tier as? any ClaimingTier
+        let server = servers.first?.tier.traits.claims
         self.replacesLocks = locks.flatMap { server?.replacesLocks(of: $0.capabilities) } ?? false
         let prefersRecords = self.replacesLocks && tier.keepsLoadLocks && locks?.capabilities.commitsEachGrant == true
         self.locks = prefersRecords ? nil : locks
         self.records = servers.contains(where: \.hasForeignKeys) ? nil : ClaimRecords(tier: tier, clock: clock)
         self.owner = Claimant.Owner(OwnerID(process: process, serial: 0, label: TierClient.lockLabel))
         self.tier = tier
-        self.entries = tier as? any ClaimingTier
+        self.entries = tier.traits.claims
     }
 
     /// Creates the locator of an operator, who knows only the tier.

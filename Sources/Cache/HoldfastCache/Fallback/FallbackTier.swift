@@ -652,7 +652,7 @@ extension FallbackTier {
         in namespace: String,
         progress: () throws -> Void
     ) async throws {
-        for scopes in log.scopes.chunked(by: (tier as? any BatchInvalidatingTier)?.maximumInvalidations ?? 1) {
+        for scopes in log.scopes.chunked(by: tier.traits.batches?.maximumInvalidations ?? 1) {
             _ = try await tier.invalidate(batch: scopes, in: namespace)
             try progress()
         }

@@ -25,7 +25,7 @@ extension CacheTier {
         of scopes: [InvalidationScope],
         send: @escaping @Sendable ([InvalidationScope]) async -> Bool
     ) async -> Bool {
-        let size = (self as? any BatchInvalidatingTier)?.maximumInvalidations
+        let size = self.traits.batches?.maximumInvalidations
         for round in scopes.chunked(by: size ?? Self.concurrentInvalidations) {
             let goesOn = await withTaskGroup(of: Bool.self) { group in
                 for batch in round.chunked(by: size ?? 1) { group.addTask { await send(batch) } }
@@ -38,7 +38,7 @@ extension CacheTier {
 
     /// Invalidates a batch of a cache, and returns the generation of each scope.
     func invalidate(batch: [InvalidationScope], in namespace: String) async throws -> [UInt64] {
-        if batch.count > 1, let tier = self as? any BatchInvalidatingTier {
+        if batch.count > 1, let tier = self.traits.batches {
             return try await tier.invalidate(all: batch, in: namespace, keepFor: CacheLimits.markLife)
         }
         var generations: [UInt64] = []

@@ -140,7 +140,9 @@ extension CacheTier {
     public var wrapped: [any CacheTier] { [] }
 
     /// Those of the wrapped tiers; without any, those of one server that offers nothing more.
-    public var traits: TierTraits { self.wrapped.isEmpty ? TierTraits(server: self) : TierTraits(of: self.wrapped) }
+    public var traits: TierTraits {
+        self.wrapped.isEmpty ? TierTraits(server: self) : TierTraits(wrapping: self.wrapped)
+    }
 
     /// The keyspace that all wrapped tiers have; otherwise unknown.
     public var keyspace: String { self.wrapped.commonKeyspace }

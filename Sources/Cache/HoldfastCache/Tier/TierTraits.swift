@@ -2,7 +2,8 @@
 
 /// What a tier offers beyond ``CacheTier``: counts for operators, replicas, a secondary store.
 ///
-/// A tier that forwards calls gets the traits of the tiers that it names in ``CacheTier/wrapped``.
+/// A tier that forwards calls inherits the servers of the tiers that it names in ``CacheTier/wrapped``. It does not inherit
+/// the abilities whose calls would bypass it, and the service logs which ones those are.
 @_documentation(visibility: internal)
 public struct TierTraits: Sendable {
     /// A tier that keeps entries itself.
@@ -15,6 +16,8 @@ public struct TierTraits: Sendable {
         package var gauge: (any MeasuredTier)?
         /// Forgets the generations of tags that no entry needs any more.
         package var trimmer: (any TagTrimmingTier)?
+        /// Keeps it within a limit of size.
+        package var sizeLimit: (any SizeLimitedTier)?
         /// Whether its keys belong to another program, so that Holdfast keeps no records of its own there.
         package var hasForeignKeys = false
         /// Whether it is the memory of this process.
@@ -25,14 +28,34 @@ public struct TierTraits: Sendable {
     package var servers: [Server]
     /// The tiers that switch between two stores.
     var fallbacks: [any SwitchingTier] = []
+    /// The names of the abilities that a wrapped tier has, and that a tier of the user does not pass on.
+    var withheld: Set<String> = []
+
+    // MARK: - Abilities that a wrapper does not inherit
+
     /// Reads replicas.
-    ///
-    /// A tier that wraps this one does not inherit it, because those reads would bypass the wrapper.
     package var replicas: (any ReplicaReadingTier)?
+    /// Keeps the claims of loads beside the entries.
+    package var claims: (any ClaimingTier)?
+    /// Takes several invalidations in one call.
+    package var batches: (any BatchInvalidatingTier)?
+    /// Has a table for values that must not be lost.
+    package var durability: (any VolatileTier)?
     /// Whether a read for ``TierReadPurpose/versions`` leaves out the values.
-    ///
-    /// A tier that wraps this one does not inherit it, because it may need whole payloads.
     package var readsVersions = false
+
+    /// The names of those abilities that the tier has.
+    private var directAbilities: [String] {
+        [
+            "reads from replicas": self.replicas != nil,
+            "claims beside entries": self.claims != nil,
+            "batches of invalidations": self.batches != nil,
+            "the durable table for sessions and idempotency keys": self.durability != nil,
+            "checks of versions without values": self.readsVersions,
+        ].filter(\.value).map(\.key)
+    }
+
+    // MARK: - Reading and creating traits
 
     /// Whether the lowest bit of versions and generations tells which of two stores they are from.
     package var hasFallback: Bool { !self.fallbacks.isEmpty }
@@ -49,11 +72,18 @@ public struct TierTraits: Sendable {
     /// Describes a tier that keeps entries itself and counts them.
     package init(counting tier: any CountingTier) { self.init(server: tier) { $0.counter = tier } }
 
-    /// Describes a tier that forwards its calls to others.
+    /// Describes a tier of the user that forwards its calls to others.
+    init(wrapping wrapped: [any CacheTier]) {
+        self.init(of: wrapped)
+        self.withheld.formUnion(wrapped.flatMap(\.traits.directAbilities))
+    }
+
+    /// Describes a tier that divides its calls among others, and whose documentation says what it does without.
     init(of wrapped: [any CacheTier]) {
         let all = wrapped.map(\.traits)
         self.servers = all.flatMap(\.servers)
         self.fallbacks = all.flatMap(\.fallbacks)
+        self.withheld = Set(all.flatMap(\.withheld))
     }
 }
 
@@ -68,7 +98,7 @@ extension TierTraits {
     ///
     /// What fails is left to the next program.
     func enforceSizeLimits() async {
-        for server in self.servers { try? await (server.tier as? any SizeLimitedTier)?.enforceSizeLimit() }
+        for server in self.servers { try? await server.sizeLimit?.enforceSizeLimit() }
     }
 }
 

@@ -47,7 +47,7 @@ struct ValueStorage: Sendable {
 
     func table(insisting: Bool = false) async throws -> (any DurableTable)? {
         if let quorum = self.quorum { return quorum }
-        return try await (self.tier as? any VolatileTier)?.durableTable(insisting: insisting)
+        return try await self.tier.traits.durability?.durableTable(insisting: insisting)
     }
 
     /// Reads names under which one value may be.

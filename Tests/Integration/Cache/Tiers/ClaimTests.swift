@@ -122,7 +122,7 @@ struct ClaimTests {
         try await self.with(server) { tier, _ in
             _ = try await tier.read([], in: self.name)
             let locator = ClaimLocator(tier: tier)
-            let store: any ClaimStore = try (tier as? any ClaimingTier)?.visibleClaims ?? #require(locator.records)
+            let store: any ClaimStore = try tier.traits.claims?.visibleClaims ?? #require(locator.records)
             func claimant(_ number: UInt64, lease: Duration = .seconds(900)) -> Claimant {
                 Claimant(
                     id: RequestID(high: number << 32, low: 1),

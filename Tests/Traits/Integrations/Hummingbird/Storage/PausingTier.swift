@@ -17,6 +17,12 @@ struct PausingTier: VolatileTier {
         self.pausedCall = call
     }
 
+    var traits: TierTraits {
+        var traits = TierTraits(server: self)
+        traits.durability = self
+        return traits
+    }
+
     /// Waits until the tier has answered a call that is then paused.
     func waitForPause() async {
         for await _ in self.arrivals.stream { return }

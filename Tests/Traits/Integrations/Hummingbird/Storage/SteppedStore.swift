@@ -14,6 +14,11 @@ final class SteppedStore: Sendable {
         fileprivate let process: Int?
 
         var name: String { "stepped" }
+        var traits: TierTraits {
+            var traits = TierTraits(server: self)
+            traits.durability = self
+            return traits
+        }
 
         func run() {}
         func durableTable(insisting: Bool) -> (any DurableTable)? { Table(tier: self) }
