@@ -28,7 +28,7 @@ def sections(runbook: str) -> dict[str, str]:
 
 def row(rule: dict[str, str], anchor: str) -> str:
     """The row of a rule, with its summary but without the labels in that."""
-    meaning = re.sub(r"^{{.*?}}: | \(?{{.*?}}\)?", "", rule["summary"].strip('"'))
+    meaning = re.sub(r"^{{.*?}}: | \({{.*}}\)| {{.*?}}", "", rule["summary"].strip('"'))
     return f"| [`{rule['alert']}`](Runbook.md#{anchor}) | {rule['severity']} | {rule.get('for', 'at once')} | {meaning} |\n"
 
 

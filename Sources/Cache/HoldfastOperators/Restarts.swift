@@ -67,9 +67,6 @@ package struct CrashLoop: Sendable {
 }
 
 extension ProcessReport {
-    /// The name of its program.
-    package var program: String { String(self.name.prefix { $0 != "[" }) }
-
     /// Returns whether the process started after the last report of another one.
     fileprivate func started(after other: ProcessReport) -> Bool {
         // Some tiers tell ages in whole seconds. Replicas that start together must not pass for each other's successors.

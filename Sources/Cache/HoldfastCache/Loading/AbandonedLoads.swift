@@ -18,7 +18,8 @@ extension ErasedCache {
             guard let self, self.abandon(load, when: { true }) else { return }
             let error = CacheError(.deadline, "a loader of \(self.name) did not end within \(limit.brief)")
             self.noteLingering(load)
-            self.countEnd(of: load, as: self.calls.outcome(of: error))
+            // The load stays open until its loader returns.
+            self.calls.count(.load, error: error)
             self.end(abandoned: load, with: .overdue(error))
         }
     }

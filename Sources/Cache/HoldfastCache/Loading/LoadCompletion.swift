@@ -24,6 +24,7 @@ struct LoadCompletion {
     /// What the load says about the source; a loader can be cancelled with the request that it serves.
     private var outcome: CallOutcome {
         switch (self.result.source, self.result.content) {
+        case _ where self.load.isComplete: .neutral
         case (.loader, .success): .succeeded
         case (.loader, .failure(let error)), (.refused, .failure(let error)): self.cache.calls.outcome(of: error)
         default: .neutral

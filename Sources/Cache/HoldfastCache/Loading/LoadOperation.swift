@@ -141,6 +141,7 @@ final class LoadOperation: Sendable {
             }
         }
         await self.work.run { await self.run() }
+        for request in self.requests { self.cache.countEnd(of: request.load, as: .neutral) }
     }
 
     private func cancel() {

@@ -76,6 +76,12 @@ package struct ProcessReport: Codable, Sendable {
     /// How long ago the report was stored, by the clock of the tier.
     package var age = Duration.zero
 
+    /// The name of its program.
+    package var program: String { Self.program(of: self.name) }
+
+    /// Returns the program in the name of a process.
+    package static func program(of process: String) -> String { String(process.prefix { $0 != "[" }) }
+
     /// Whether something has gone wrong with its locks lately.
     package var hasLockFailures: Bool {
         self.incidents?.isEmpty == false || self.calls?.values.contains { $0.troubled > 0 } == true

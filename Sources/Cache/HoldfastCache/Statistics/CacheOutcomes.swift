@@ -9,7 +9,7 @@ extension CallMonitor {
             switch error {
             case is NotFound, is FunctionFingerprint.Conflict: .neutral
             case let error as CacheError where error.code == .notRunning: .neutral
-            default: .failed(ErrorLabel.of(error))
+            default: .failed(ErrorLabel.of(error), isOutage: (error as? CacheError)?.isTierOutage == true)
             }
         }
     }

@@ -64,8 +64,8 @@ package final class CallMonitor: Sendable {
         return self.state.withLock { $0.tables[kind.rawValue].end(id, as: outcome, at: now) }
     }
 
-    /// Counts a call that cannot hang, or may take any time; it has succeeded unless there is an error.
-    package func count(_ kind: CallKind, on lock: Resource, error: (any Error)?) {
+    /// Counts an outcome without an open call; it has succeeded unless there is an error.
+    package func count(_ kind: CallKind, on lock: Resource? = nil, error: (any Error)?) {
         guard !(error is CancellationError) else { return }
         let outcome = error.map(self.classify) ?? .succeeded
         let call = CallTable.Call(start: self.now(), lock: lock)

@@ -18,17 +18,29 @@ struct CallTable: Sendable {
         var lock: Resource?
     }
 
+    /// The last call for a lock that has succeeded after a wait.
+    private struct Progress: Sendable {
+        let start: Int64
+        let end: Int64
+        /// Until when the queue counts as moving.
+        let nextDue: Int64
+    }
+
     private static let maximumLocks = 24
     /// A success after this time shows that a queue moves. Calls that begin within it can overtake each other.
     private static let shortestWait: Int64 = 1_000_000_000
+    /// The sum of short waits without a success from which callers that leave count as failures.
+    private static let longestWaitInVain: Int64 = 10_000_000_000
+    /// The longest pause of a queue that its earlier pace can excuse.
+    private static let slowestPace: Int64 = 60_000_000_000
 
     private let limit: Int64
     private var all: OutcomeCounter
     /// The locks for which calls have failed or were left lately.
     private var locks: [Resource: OutcomeCounter] = [:]
     private var open: [UInt64: Call] = [:]
-    /// The last call for each lock that has succeeded after a wait, and when older ones are forgotten next.
-    private var progress: [Resource?: ClosedRange<Int64>] = [:]
+    /// The queues that move, and when those that have stopped are forgotten next.
+    private var progress: [Resource?: Progress] = [:]
     private var nextCleanUp: Int64 = 0
 
     /// The number of all failures.
@@ -62,7 +74,8 @@ struct CallTable: Sendable {
             self.changeCounter(of: call.lock, at: now) {
                 waited = max(waited, $0.leave(callBegunAt: call.start, at: now))
             }
-            return waited >= self.limit && self.count(call, as: .failed(CallOutcome.errorOfDeparture), at: now)
+            let isLate = now - call.start >= self.limit || waited >= Self.longestWaitInVain
+            return isLate && self.count(call, as: .failed(CallOutcome.errorOfDeparture), at: now)
         case .failed(let error, let isOutage):
             self.all.fail(with: error, isOutage: isOutage, at: now)
             self.changeCounter(of: call.lock, at: now) { $0.fail(with: error, isOutage: isOutage, at: now) }
@@ -91,18 +104,21 @@ struct CallTable: Sendable {
 
     private func isOverdue(_ call: Call, at now: Int64) -> Bool {
         guard now - call.start - self.limit >= call.wait else { return false }
-        guard let last = self.progress[call.lock], last.lowerBound <= call.start + Self.shortestWait else {
+        guard let last = self.progress[call.lock], last.start <= call.start + Self.shortestWait else {
             return true
         }
-        return now >= last.upperBound + self.limit
+        return now >= last.nextDue
     }
 
     private mutating func noteProgress(of call: Call, at now: Int64) {
         if now >= self.nextCleanUp {
-            self.progress = self.progress.filter { [limit] in now < $0.value.upperBound + limit }
+            self.progress = self.progress.filter { now < $0.value.nextDue }
             self.nextCleanUp = now + self.limit
         }
-        self.progress[call.lock] = call.start...now
+        // A queue may take twice as long for its next step as for this one.
+        let step = now - max(call.start, self.progress[call.lock]?.end ?? call.start)
+        let pause = max(self.limit, min(2 * step, Self.slowestPace))
+        self.progress[call.lock] = Progress(start: call.start, end: now, nextDue: now + pause)
     }
 
     /// Changes the counter of a lock, which takes the place of another one if there are too many.

@@ -70,7 +70,7 @@ struct OutcomeCounter: Sendable {
     /// Waits add up until a call succeeds, so that a hang shows however early each caller gives up. Waits at the same
     /// time count once.
     ///
-    /// - Returns: For how long callers have waited in vain, at least as long as this one.
+    /// - Returns: For how long callers have waited in vain.
     mutating func leave(callBegunAt start: Int64, at now: Int64) -> Int64 {
         if let last = self.lastDeparture, last.succeeded == self.succeeded, start < last.time + Self.longestPause {
             self.waitedInVain += max(0, now - max(start, last.time))
@@ -78,7 +78,7 @@ struct OutcomeCounter: Sendable {
             self.waitedInVain = now - start
         }
         self.lastDeparture = Mark(time: now, succeeded: self.succeeded)
-        return max(self.waitedInVain, now - start)
+        return self.waitedInVain
     }
 
     /// Returns whether no call has failed or was left lately.

@@ -9,33 +9,53 @@ import HoldfastSupport
 ///
 /// They are judged by process, so that healthy ones do not hide one that is cut off.
 extension HealthVerdict {
+    /// The most locks of a process that are problems of their own; more of them have a common cause.
+    private static let mostLocks = 3
+
     mutating func judgeCalls(of process: ProcessReport) {
         for (name, reported) in (process.calls ?? [:]).sorted(by: { $0.key < $1.key }) {
             let kind = CallKind(name: name)
             let calls = kind == .acquisition ? self.withoutMovingQueues(reported) : reported
             guard calls.isFailing else { continue }
-            let lock = calls.worstLock
-            let waitsForHolder = kind == .acquisition && (calls.error == "LockError(timeout)" || calls.isWaiting)
-            self.add(
-                kind == .acquisition ? .requestsFail : .callsFail,
-                of: lock.flatMap { $0.isCause ? .lock($0.name) : nil } ?? .process(process.name),
-                saying: "\(Self.title(of: name)) \(Self.describe([calls], in: process.name))"
-                    + (lock.map { ", as for '\($0.name)'" } ?? ""),
-                next: waitsForHolder ? Self.adviceOnHolder : "read the log of \(process.name)",
-                failures: calls.failuresInARow
-            )
+            // An alert needs a subject that stays the same, also while many locks fail in turn.
+            let stuck = (calls.locks ?? [:]).filter { $0.value.failsRepeatedly && $0.value.troubled >= 3 }
+            var rest = calls
+            for (lock, own) in stuck.sorted(by: { $0.key < $1.key }) where stuck.count <= Self.mostLocks {
+                self.add(own, named: name, of: .lock(lock), in: process, asFor: lock)
+                rest.subtract(own, of: lock)
+            }
+            guard rest.isFailing else { continue }
+            let worst = rest.locks?.max { ($0.value.troubled, $1.key) < ($1.value.troubled, $0.key) }
+            let only = worst.flatMap { $0.value.troubled == rest.troubled ? HealthProblem.Subject.lock($0.key) : nil }
+            self.add(rest, named: name, of: only ?? .process(process.name), in: process, asFor: worst?.key)
         }
+    }
+
+    private mutating func add(
+        _ calls: RecentCalls,
+        named kind: String,
+        of subject: HealthProblem.Subject,
+        in process: ProcessReport,
+        asFor lock: String?
+    ) {
+        let isRequest = kind == CallKind.acquisition.name
+        self.add(
+            isRequest ? .requestsFail : .callsFail,
+            of: subject,
+            saying: "\(Self.title(of: kind)) \(Self.describe([calls], in: process.name))"
+                + (lock.map { ", as for '\($0)'" } ?? ""),
+            next: isRequest && calls.isWaiting ? Self.adviceOnHolder : "read the log of \(process.name)",
+            failures: calls.failuresInARow(of: kind)
+        )
     }
 
     mutating func judgeCalls(of cache: String, in users: [User]) {
         var failing: [String: [(process: String, calls: RecentCalls)]] = [:]
-        var pendingWrites = 0
         for user in users {
             var kinds = user.cache.calls ?? [:]
             kinds[CallKind.load.name] = user.cache.recent
             for (kind, calls) in kinds where calls.isFailing {
                 failing[kind, default: []].append((user.process.name, calls))
-                if kind == CallKind.writeBehind.name { pendingWrites += Int(user.cache.figures[.pendingWrites]) }
             }
         }
         // Failing loads explain failing reads.
@@ -43,17 +63,17 @@ extension HealthVerdict {
         for (name, found) in failing.sorted(by: { $0.key < $1.key }) {
             let first = found[0].process
             let text = Self.describe(found.map(\.calls), in: found.count == 1 ? first : "\(found.count) processes")
-            var failures = found.reduce(0) { $0 + $1.calls.failuresInARow }
+            var failures = found.reduce(0) { $0 + $1.calls.failuresInARow(of: name) }
             var next = "check the source behind the cache; "
             switch CallKind(name: name) {
             case .load:
-                failures = max(failures, (reads ?? []).reduce(0) { $0 + $1.calls.failuresInARow })
+                failures = max(
+                    failures,
+                    (reads ?? []).reduce(0) { $0 + $1.calls.failuresInARow(of: CallKind.read.name) }
+                )
                 next += "with a logger, \(first) logs the errors"
             case .write: next += "the callers in \(first) get the errors"
-            case .writeBehind:
-                // One call of the writer holds up all changes behind it.
-                failures = max(failures, pendingWrites)
-                next += "\(pendingWrites) changes wait for it"
+            case .writeBehind: next += "the changes of \(first) wait in its queue"
             default: next = "look up the error in the manual; the callers in \(first) get its message"
             }
             self.add(
@@ -108,20 +128,27 @@ extension HealthVerdict {
 }
 
 extension RecentCalls {
-    /// The calls that are overdue, and the failures of the series that goes on.
-    fileprivate var failuresInARow: Int { Int(self.repeated ?? self.failed) + Int(self.overdue ?? 0) }
-
     /// Whether the trouble is that calls do not end.
-    fileprivate var isWaiting: Bool { (self.overdue ?? 0) > 0 || self.error == CallOutcome.errorOfDeparture }
+    fileprivate var isWaiting: Bool {
+        (self.overdue ?? 0) > 0 || self.error == CallOutcome.errorOfDeparture || self.error == "LockError(timeout)"
+    }
 
-    /// The lock with the most trouble, and whether that is the trouble of this lock and not of the whole process.
+    /// Returns the failures of the series that goes on, with the calls that are overdue.
     ///
-    /// An alert needs a subject that stays the same while many locks fail in turn.
-    fileprivate var worstLock: (name: String, isCause: Bool)? {
-        let locks = (self.locks ?? [:]).filter { $0.value.troubled > 0 }
-        guard let (name, worst) = locks.max(by: { ($0.value.troubled, $1.key) < ($1.value.troubled, $0.key) }) else {
-            return nil
+    /// A call that hangs fails anew each time that its limit passes, unless it waits for a lock: one request may wait long.
+    fileprivate func failuresInARow(of name: String) -> Int {
+        var overdue = Int(self.overdue ?? 0)
+        if overdue > 0, let kind = CallKind(name: name), kind != .acquisition {
+            overdue = max(overdue, Int(Duration.seconds(self.oldest ?? 0) / kind.limit))
         }
-        return (name, worst.troubled * 3 >= self.troubled * 2)
+        return Int(self.repeated ?? self.failed) + overdue
+    }
+
+    /// Leaves out the trouble of one lock.
+    fileprivate mutating func subtract(_ own: RecentCalls, of lock: String) {
+        self.failed -= min(self.failed, own.failed)
+        self.repeated = self.repeated.map { $0 - min($0, own.repeated ?? 0) }
+        self.overdue = self.overdue.map { $0 - min($0, own.overdue ?? 0) }
+        self.locks?[lock] = nil
     }
 }

@@ -85,6 +85,7 @@ extension HealthVerdict {
                 case CachePart.journal.description: (.partFailing, "cannot use its journal")
                 case CachePart.writer.description: (.partFailing, "cannot write changes to the source")
                 case CachePart.feed.description: (.partFailing, "has a change feed that misses changes")
+                case CachePart.reports.description: (.partFailing, "has failed to answer operators")
                 default: (.partFailing, "has a problem with: \(part)")
                 }
             self.add(kind, of: .process(name), saying: "\(name) \(text)", next: next)

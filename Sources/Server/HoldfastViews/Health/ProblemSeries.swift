@@ -2,6 +2,7 @@
 
 import Holdfast
 package import HoldfastAlerts
+import HoldfastCache
 
 /// Turns verdicts into the series that the alerts on health evaluate: one for each kind of problem and its subject.
 ///
@@ -10,7 +11,16 @@ package import HoldfastAlerts
 package struct ProblemSeries: Sendable {
     private struct Key: Hashable {
         let kind: HealthProblem.Kind
-        let subject: HealthProblem.Subject
+        var subject: HealthProblem.Subject
+
+        /// Takes the processes of a program together, which come and go, unless the problem is that one has gone.
+        init(of problem: HealthProblem) {
+            self.kind = problem.kind
+            self.subject = problem.subject
+            if case .process(let name) = problem.subject, problem.kind != .processSilent {
+                self.subject = .process(ProcessReport.program(of: name))
+            }
+        }
     }
 
     /// Twice the time after which an alert ends.
@@ -32,10 +42,11 @@ package struct ProblemSeries: Sendable {
             counts[key.kind, default: 0] += 1
         }
         for problem in verdict.problems where problem.kind != .checking {
-            let key = Key(kind: problem.kind, subject: problem.subject)
-            if let known = self.last[key] {
-                // Of several problems with one subject, the one with the most failures speaks.
-                if known.seenAt != now || problem.failures > known.problem.failures { self.last[key] = (problem, now) }
+            let key = Key(of: problem)
+            if self.last[key]?.seenAt == now {
+                self.last[key]?.problem.failures += problem.failures
+            } else if self.last[key] != nil {
+                self.last[key] = (problem, now)
             } else if counts[key.kind, default: 0] < Self.capacity {
                 counts[key.kind, default: 0] += 1
                 self.last[key] = (problem, now)
@@ -48,8 +59,9 @@ package struct ProblemSeries: Sendable {
     /// - Parameter namingLocks: Whether a subject names its lock. Whoever scrapes metrics may not see those names.
     /// - Returns: The series; without the names, several can have the same labels.
     package func samples(namingLocks: Bool) -> [MetricSample] {
-        self.last.values.map(\.problem).map { problem in
-            let (type, name) = problem.subject.parts
+        self.last.map { key, last in
+            let problem = last.problem
+            let (type, name) = key.subject.parts
             let subject = name.flatMap { namingLocks || type != "lock" ? "\(type) \($0)" : nil } ?? type
             let labels = ["kind": problem.kind.rawValue, "subject": subject]
             var sample = MetricSample(LockNames.healthFailures, labels: labels, value: Double(problem.failures))

@@ -158,6 +158,62 @@ struct IncidentTests {
         }
     }
 
+    @Test func `a loader that ignores its timeout sends an alert, although no caller waits`() throws {
+        try Scene.play { scene in
+            let cache = try scene.cache()
+            let query = scene.start { try await scene.clock.sleep(for: .seconds(1000)) }
+            scene.clients(count: 1) { _ in
+                _ = try await cache.value(for: 1) {
+                    try await query.value
+                    return 1
+                }
+            }
+            #expect(try await scene.watch().alerts.map(\.labels["kind"]) == ["loadsFail"])
+        }
+    }
+
+    @Test func `two locks that hang send an alert each`() throws {
+        try Scene.play { scene in
+            scene.clients { try await scene.hold($0.isMultiple(of: 3) ? "a" : "b") }
+            #expect(try await scene.watch().alerts.map(\.labels["subject"]) == ["lock a", "lock b"])
+        }
+    }
+
+    @Test func `a queue of long holds sends no alert`() throws {
+        try Scene.play { scene in
+            scene.clients(count: 20) { _ in try await scene.hold("imports", for: .seconds(15.5)) }
+            try await scene.clock.sleep(for: .seconds(16))
+            #expect(try await scene.watch().kinds.isEmpty)
+        }
+    }
+
+    @Test func `clients that leave most loads early are well while the others return`() throws {
+        try Scene.play { scene in
+            let cache = try scene.cache()
+            scene.clients(leavingAfter: .milliseconds(400)) { number in
+                _ = try await cache.value(for: number) {
+                    try await scene.clock.sleep(for: .milliseconds(number.isMultiple(of: 5) ? 300 : 500))
+                    return 1
+                }
+            }
+            #expect(try await scene.watch().kinds.isEmpty)
+        }
+    }
+
+    @Test func `the requests of several processes for one lock add up`() throws {
+        try Scene.play { scene in
+            scene.clients(count: 2) { _ in try await scene.hold("stock") }
+            try await scene.clock.sleep(for: .seconds(20))
+            var seen = Observations()
+            seen.caches = .seen(TierStatus(processes: Array(repeating: scene.caches.reportForOperators(), count: 4)))
+            var series = ProblemSeries()
+            series.update(with: HealthVerdict(seen), at: scene.clock.now)
+            #expect(
+                series.samples(namingLocks: false).map { "\($0.labels["subject"] ?? ""): \($0.value)" } == ["lock: 4.0"]
+            )
+        }
+    }
+
     @Test(arguments: [1, 10])
     func `a burst of failures shows in the verdict, and sends no alert`(count: Int) throws {
         try Scene.play { scene in

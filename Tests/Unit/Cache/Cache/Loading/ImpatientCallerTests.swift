@@ -17,15 +17,15 @@ struct ImpatientCallerTests {
 
     @Test("a source that hangs is noticed although no caller waits for a second")
     func hangingSource() async throws {
-        try await self.expect(abandoned: 5, failures: 3) { cache in
-            for key in 1...5 { await self.abandonLoads(of: [key], in: cache, after: .milliseconds(400)) }
+        try await self.expect(abandoned: 27, failures: 3) { cache in
+            for key in 1...27 { await self.abandonLoads(of: [key], in: cache, after: .milliseconds(400)) }
         }
     }
 
     @Test("nothing has failed while other loads return")
     func workingSource() async throws {
-        try await self.expect(abandoned: 5, failures: 0) { cache in
-            for key in 1...5 {
+        try await self.expect(abandoned: 30, failures: 0) { cache in
+            for key in 1...30 {
                 await self.abandonLoads(of: [key], in: cache, after: .milliseconds(400))
                 _ = try await cache.value(for: -key) { "loaded" }
             }
@@ -34,16 +34,16 @@ struct ImpatientCallerTests {
 
     @Test("waits at the same time count once, and idle time does not count")
     func crowdAndPause() async throws {
-        try await self.expect(abandoned: 5, failures: 0) { cache in
-            await self.abandonLoads(of: [1, 2, 3, 4], in: cache, after: .milliseconds(400))
-            self.clock.advance(by: .seconds(5))
+        try await self.expect(abandoned: 31, failures: 0) { cache in
+            await self.abandonLoads(of: Array(11...40), in: cache, after: .milliseconds(400))
+            self.clock.advance(by: .seconds(10))
             await self.abandonLoads(of: [5], in: cache, after: .milliseconds(400))
         }
     }
 
     @Test(
         "a loader that passes on the cancellation of its request is judged by the same rule",
-        arguments: zip([2, 5], [0, 3])
+        arguments: zip([24, 27], [0, 3])
     )
     func cancelledRequests(count: Int, failures: Int) async throws {
         let service = try CacheService(clock: self.clock)
