@@ -14,7 +14,7 @@ extension HoldfastService {
     /// Runs a job at the times of a schedule, once for each time among all processes, for as long as this service runs.
     ///
     /// ```swift
-    /// try holdfast.schedule("nightly", .cron("0 3 * * *")) { run in
+    /// try holdfast.schedule("nightly", every: .cron("0 3 * * *")) { run in
     ///     try await report(for: run.time, fencedBy: run.fencingToken)
     /// }
     /// ```

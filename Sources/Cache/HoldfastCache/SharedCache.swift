@@ -37,7 +37,7 @@ import HoldfastSupport
 /// **Outages.** After a timeout or three failures in a row, the service stops calling the tier and probes it once a
 /// second. A load waits at most 20 ms for a probe. A value that is loaded meanwhile stays in this process, so it cannot
 /// overwrite a newer one. A removal that failed or was cancelled is repeated at least once a second while the process
-/// lives, and the process does not use the old entry meanwhile. More than 10,000 such keys, or 1,024 tags and prefixes,
+/// lives, and the process does not use the old entry meanwhile. More than 10,000 such keys, or as many tags and prefixes,
 /// become one invalidation of everything.
 ///
 /// **Late loads.** A removed key leaves a record in the tier for 61 minutes, about 70 bytes in Redis, so that no late

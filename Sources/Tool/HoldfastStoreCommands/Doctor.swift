@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Holdfast
-package import HoldfastCache
+import HoldfastCache
 package import HoldfastCore
 package import HoldfastOperators
 import HoldfastPostgres

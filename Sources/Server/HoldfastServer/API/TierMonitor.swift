@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
-package import HoldfastCache
+import HoldfastCache
 package import HoldfastOperators
 package import Metrics
 

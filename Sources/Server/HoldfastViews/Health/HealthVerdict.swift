@@ -4,6 +4,7 @@ import Holdfast
 import HoldfastAlerts
 import HoldfastCache
 import HoldfastCore
+import HoldfastOperators
 package import HoldfastSupport
 
 /// The one verdict on health, which the page, `holdfast top`, `holdfast doctor` and the metrics show.

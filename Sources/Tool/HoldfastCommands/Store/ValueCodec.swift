@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-package import HoldfastCache
+import HoldfastCache
 import HoldfastCodec
 import HoldfastOperators
 

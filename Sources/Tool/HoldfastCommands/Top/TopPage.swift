@@ -4,6 +4,7 @@ import Holdfast
 import HoldfastCache
 package import HoldfastConsole
 import HoldfastCore
+import HoldfastOperators
 package import HoldfastSupport
 import HoldfastViews
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Holdfast
-package import HoldfastCache
+import HoldfastCache
 package import HoldfastConsole
 package import HoldfastCore
-import HoldfastOperators
+package import HoldfastOperators
 package import HoldfastViews
 
 /// What `holdfast top` shows, and how keys and reads of the store change it.

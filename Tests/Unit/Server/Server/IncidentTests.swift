@@ -175,7 +175,8 @@ struct IncidentTests {
     @Test func `two locks that hang send an alert each`() throws {
         try Scene.play { scene in
             scene.clients { try await scene.hold($0.isMultiple(of: 3) ? "a" : "b") }
-            #expect(try await scene.watch().alerts.map(\.labels["subject"]) == ["lock a", "lock b"])
+            let alerts = try await scene.watch().alerts
+            #expect(alerts.map(\.labels["subject"]) == ["lock a", "lock b"])
         }
     }
 
